@@ -8,6 +8,7 @@ use pbft_node::ExitCode;
 use pbft_protocol::agreement::Record;
 use pbft_replica::{Audit, EpochCursor, NeededSnapshot, read_hand_offs};
 use pbft_storage::Journal;
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::evidence::{Proof, file};
 use pbft_toolkit::failure::Failure;
@@ -123,7 +124,7 @@ impl AuditCommand {
 
     fn item(&self, proof: &Proof) -> Result<Item, Failure> {
         let file = self.export.as_ref().map(|folder| file::write_into(folder, proof)).transpose()?;
-        Ok(Item::new(proof, file))
+        Ok(Item::new(proof, &Names::find(Some(&self.genesis), None), file))
     }
 }
 

@@ -1,6 +1,7 @@
 //! `pbft doctor`: observes a cluster twice, and prints the findings that persist.
 
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::doctor::{Diagnosis, FastPathUse, Finding, Severity, diagnose};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
@@ -40,11 +41,12 @@ struct Output {
 
 impl Doctor {
     pub fn run(self) -> ExitCode {
-        self.options.client.format.end(self.options.run(examine), show)
+        let names = Names::of_home(&self.options.client.home);
+        self.options.client.format.end(self.options.run(async |observer| examine(observer, &names).await), show)
     }
 }
 
-async fn examine(observer: Observer) -> Result<(Output, ExitCode), Failure> {
+async fn examine(observer: Observer, names: &Names) -> Result<(Output, ExitCode), Failure> {
     // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
     let connect_time = observer.wait_for_connections().await;
     // Replicas of wire version 1 give no link report, so this wait is fixed. Connecting took more than a round trip.
@@ -58,6 +60,7 @@ async fn examine(observer: Observer) -> Result<(Output, ExitCode), Failure> {
         let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
         diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
     }
+    diagnosis.findings = diagnosis.findings.into_iter().map(|finding| finding.named(names, &observer.members())).collect();
     if let Some(replica) = observer.seen_by() {
         print_stderr(&format!("pbft: {}", seen_by_note(replica)));
     }

@@ -6,6 +6,7 @@
 use pbft_files::{Kind, Limit, address_mistake, read_bytes};
 use pbft_message::{Chain, PeerAddresses};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::{Addresses, ClusterFile};
 use pbft_toolkit::client_home::{ClientOptions, local_chain, read_toml};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
@@ -31,6 +32,7 @@ pub struct HomeFiles {
     genesis: Vec<u8>,
     config: Table,
     chain: Chain,
+    cluster_file: Option<String>,
 }
 
 /// The two ports of an existing replica.
@@ -85,7 +87,8 @@ impl HomeFiles {
     fn read(like: &Path) -> Result<Self, Failure> {
         let chain = local_chain(like)?;
         let genesis = read_bytes(&like.join("genesis.toml"), Limit::GENESIS).map_err(Failure::configuration)?;
-        Ok(Self { genesis, config: read_toml(&like.join("config.toml"), Limit::CONFIG)?, chain })
+        let cluster_file = ClusterFile::of_home(like)?.map(|file| file.text()).transpose()?;
+        Ok(Self { genesis, cluster_file, config: read_toml(&like.join("config.toml"), Limit::CONFIG)?, chain })
     }
 
     fn set(&mut self, name: &str, address: SocketAddr) {
@@ -100,19 +103,11 @@ impl HomeFiles {
 
     /// Replaces a client's addresses with those that the replicas use among themselves. Returns the ports of those replicas.
     fn ask_for_addresses(&mut self, client_home: &Path) -> Vec<Ports> {
-        let options = ClientOptions { home: client_home.to_owned(), timeout: ASK_TIMEOUT, format: Format::Table };
-        let asked = options.run(|cluster| async move {
-            // The answers of f + 1 replicas suffice.
-            let _ = cluster.current_chain().await;
-            let answers: Vec<PeerAddresses> = cluster.client.peer_addresses(ASK_TIMEOUT).await.into_values().collect();
-            Ok((cluster.client.chain(), cluster.addresses, answers))
-        });
-        let agreed = asked.ok().and_then(|(chain, for_clients, answers)| {
+        let agreed = ask_replicas(client_home).ok().and_then(|(chain, addresses)| {
             self.chain = chain;
-            let for_replicas = agreed_addresses(&for_clients, &answers, self.chain.head().amended().weak_quorum())?;
-            Some((for_replicas, for_clients))
+            addresses
         });
-        let Some((for_replicas, for_clients)) = agreed else {
+        let Some(Addresses { for_replicas, for_clients }) = agreed else {
             print_warning(
                 "too few replicas confirmed the addresses that they use among themselves, so config.toml has the client's. If the \
                  cluster has separate client ports, correct replicas and listen_clients in it, or use --join with a replica's home",
@@ -127,7 +122,8 @@ impl HomeFiles {
 
     pub fn write(&self, home: &Path) -> Result<(), Failure> {
         let config = toml::to_string_pretty(&self.config).map_err(Failure::configuration)?;
-        for (name, bytes) in [("genesis.toml", &*self.genesis), ("config.toml", config.as_bytes())] {
+        let names = self.cluster_file.as_ref().map(|text| (ClusterFile::FILE, text.as_bytes()));
+        for (name, bytes) in [("genesis.toml", &*self.genesis), ("config.toml", config.as_bytes())].into_iter().chain(names) {
             FILE.write(&home.join(name), bytes).map_err(|error| write_failure(&home.join(name), &error))?;
         }
         let file = home.join(Chain::FILE);
@@ -137,6 +133,19 @@ impl HomeFiles {
             self.chain.write_file(&file).map_err(|error| write_failure(&file, &error))
         }
     }
+}
+
+/// Asks the running replicas for the newest hand-offs and their addresses. The addresses are `None` if too few replicas agree.
+pub fn ask_replicas(client_home: &Path) -> Result<(Chain, Option<Addresses>), Failure> {
+    let options = ClientOptions { home: client_home.to_owned(), timeout: ASK_TIMEOUT, format: Format::Table };
+    options.run(|cluster| async move {
+        // The answers of f + 1 replicas suffice.
+        let _ = cluster.current_chain().await;
+        let answers: Vec<PeerAddresses> = cluster.client.peer_addresses(ASK_TIMEOUT).await.into_values().collect();
+        let (chain, for_clients) = (cluster.client.chain(), cluster.addresses);
+        let for_replicas = agreed_addresses(&for_clients, &answers, chain.head().amended().weak_quorum());
+        Ok((chain, for_replicas.map(|for_replicas| Addresses { for_replicas, for_clients })))
+    })
 }
 
 /// The addresses for a new replica. Each needs `needed` replicas that name it, so that faulty ones cannot choose it.
@@ -161,7 +170,7 @@ fn client_address(listen: SocketAddr, examples: &[Ports]) -> Option<SocketAddr> 
     Some(SocketAddr::new(listen.ip(), i32::from(listen.port()).checked_add(distance)?.try_into().ok()?))
 }
 
-fn port(address: &str) -> Option<u16> {
+pub fn port(address: &str) -> Option<u16> {
     address.rsplit_once(':')?.1.parse().ok()
 }
 

@@ -1,13 +1,15 @@
 //! `pbft key`: shows a home's public keys, and does its owner's side of a key rotation.
 
 use super::replica::home_failure;
-use crate::public_keys::{PREDECESSOR_COMMENT, PublicKeys};
+use crate::public_keys::PREDECESSOR_COMMENT;
 use pbft_crypto::{PublicKey, key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
 use pbft_node::{ExitCode, Home, NEXT_KEY_FILES};
+use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::testnet::random_key;
 use serde::Serialize;
 use std::fs;
@@ -185,9 +187,9 @@ fn output(home: &Path, file: PathBuf, finished: bool) -> Result<Output, Failure>
     Ok(Output { ok: true, keys: public_keys(home, &file)?, file, finished })
 }
 
-fn public_keys(home: &Path, transport_key: &Path) -> Result<PublicKeys, Failure> {
-    let public = |path: &Path| read_secret_key(path).map(|key| key.public()).map_err(Failure::configuration);
-    Ok(PublicKeys { signing_key: public(&key_path(home, "signing.key"))?, transport_key: public(transport_key)? })
+pub fn public_keys(home: &Path, transport_key: &Path) -> Result<PublicKeys, Failure> {
+    let signing_key = SigningKey::of_home(home)?.public();
+    Ok(PublicKeys { signing_key, transport_key: read_secret_key(transport_key).map_err(Failure::configuration)?.public() })
 }
 
 fn show(output: &Output) {

@@ -1,15 +1,15 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use super::join::{HomeFiles, Listen};
-use crate::public_keys::PublicKeys;
-use pbft_crypto::{Digest, SecretKey, write_secret_key};
+use pbft_crypto::{Digest, PublicKey, SecretKey, write_secret_key};
 use pbft_node::{ExitCode, initialise_data, is_development_key};
+use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
 use pbft_toolkit::testnet::{make_folder, random_key};
 use serde::Serialize;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Generate the keys of a replica or client.
 ///
@@ -81,17 +81,25 @@ impl Keygen {
         let home = self.join.as_deref().map(derive).transpose()?;
         make_folder(&folder)?;
         home.map(|home| home.write(&self.output)).transpose()?;
-        for (file, key) in files.iter().zip([&signing, &transport]) {
-            write_secret_key(file, key).map_err(Failure::io)?;
-        }
+        write_keys(&self.output, [&signing, &transport])?;
         if self.replica {
-            initialise_data(&self.output, Digest::ZERO, signing.public())
-                .map_err(|error| Failure::new(error.exit_code(), "Journal", error))?;
+            create_journal(&self.output, signing.public())?;
         }
         let insecure = is_development_key(&signing);
         let keys = PublicKeys { signing_key: signing.public(), transport_key: transport.public() };
         Ok(Output { ok: true, keys, files, insecure })
     }
+}
+
+/// Writes a signing key and a transport key into a home's `keys/`.
+pub fn write_keys(home: &Path, keys: [&SecretKey; 2]) -> Result<(), Failure> {
+    let files = ["keys/signing.key", "keys/transport.key"].map(|name| home.join(name));
+    files.iter().zip(keys).try_for_each(|(file, key)| write_secret_key(file, key)).map_err(Failure::io)
+}
+
+/// Creates an empty journal, which the first start binds to a cluster.
+pub fn create_journal(home: &Path, owner: PublicKey) -> Result<(), Failure> {
+    initialise_data(home, Digest::ZERO, owner).map_err(|error| Failure::new(error.exit_code(), "Journal", error))
 }
 
 /// Derives development key pair N from the seeds 2N and 2N + 1.

@@ -2,6 +2,8 @@
 
 pub mod account;
 pub mod audit;
+pub mod backup;
+pub mod ceremony;
 pub mod change;
 pub mod client;
 mod data;
@@ -31,4 +33,5 @@ pub mod status;
 pub mod testnet_command;
 pub mod top;
 pub mod version;
+pub mod volume;
 pub mod web;

@@ -1,10 +1,11 @@
 //! `pbft operator`: proposes adding and removing operators (R22).
 
-use super::client::read_entry;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
 use crate::membership::propose::ProposeOptions;
+use crate::public_keys::KeysFile;
 use pbft_message::{Amendment, ClientId, Configuration};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Role;
 use pbft_toolkit::failure::Failure;
 use std::path::PathBuf;
 
@@ -23,7 +24,7 @@ enum OperatorSubcommand {
     /// Add an operator.
     #[command(after_help = "Example:\n  pbft keygen --output new > new.toml\n  pbft operator add new.toml --home net/operator")]
     Add {
-        /// File with the operator's public keys, as printed by `pbft keygen`; `-` is standard input.
+        /// The operator's card, or its public keys as printed by `pbft keygen`; `-` is standard input.
         keys: PathBuf,
         #[command(flatten)]
         options: Options,
@@ -52,7 +53,11 @@ impl OperatorCommand {
         match self.command {
             OperatorSubcommand::Add { keys, options } => options.propose.run(|current| {
                 let threshold = options.threshold.unwrap_or(current.threshold());
-                Ok(Amendment::Operators { add: vec![read_entry(&keys)?], remove: Vec::new(), threshold })
+                Ok(Amendment::Operators {
+                    add: vec![KeysFile::read(&keys, Role::Operator)?.keys.into()],
+                    remove: Vec::new(),
+                    threshold,
+                })
             }),
             OperatorSubcommand::Remove { signing_key, options } => options.propose.run(|current| {
                 let threshold = options.threshold.unwrap_or(current.threshold());

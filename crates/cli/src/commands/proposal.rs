@@ -5,13 +5,15 @@ use super::recover::write_successor;
 use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::Outcome;
-use pbft_crypto::{Digest, key_path, read_secret_key};
+use pbft_crypto::Digest;
 use pbft_files::parent_directory;
-use pbft_message::{Approval, Chain, ChangeError, ClientId, SignedChange};
+use pbft_message::{Chain, ChangeError, ClientId, SignedChange};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::{ClusterFile, Names};
 use pbft_toolkit::client_home::{ClientOptions, known_chain, read_genesis};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_text};
+use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -92,6 +94,8 @@ struct Shown {
     signed_by: Vec<ClientId>,
     signatures_required: u32,
     approved: bool,
+    #[serde(skip)]
+    names: Names,
 }
 
 #[derive(Serialize)]
@@ -114,7 +118,8 @@ impl ProposalCommand {
 impl Show {
     fn show(&self) -> Result<Shown, Failure> {
         let proposal = Proposal::read(&self.file)?;
-        Shown::new(&proposal, &proposal.chain(&known_chain(self.genesis.as_deref(), self.home.as_deref())?)?)
+        let (genesis, home) = (self.genesis.as_deref(), self.home.as_deref());
+        Shown::new(&proposal, &self.file, &proposal.chain(&known_chain(genesis, home)?)?, Names::find(genesis, home))
     }
 }
 
@@ -122,10 +127,10 @@ impl Sign {
     fn sign(&self) -> Result<Shown, Failure> {
         let mut proposal = Proposal::read(&self.file)?;
         let chain = proposal.chain(&known_chain(None, Some(&self.home))?)?;
-        let key = read_secret_key(&key_path(&self.home, "signing.key")).map_err(Failure::configuration)?;
+        let key = SigningKey::of_home(&self.home)?;
         proposal.is_approved(chain.head())?;
-        proposal.add_approvals([Approval::sign(&proposal.subject.digest(), &key)]);
-        let shown = Shown::new(&proposal, &chain)?;
+        proposal.add_approvals([key.approve(&proposal.subject.digest())?]);
+        let shown = Shown::new(&proposal, &self.file, &chain, Names::of_home(&self.home))?;
         proposal.update(&self.file)?;
         Ok(shown)
     }
@@ -193,16 +198,25 @@ impl Submit {
 }
 
 impl Shown {
-    fn new(proposal: &Proposal, chain: &Chain) -> Result<Self, Failure> {
+    fn new(proposal: &Proposal, file: &Path, chain: &Chain, names: Names) -> Result<Self, Failure> {
+        let mut description = Description::of(&proposal.subject, chain)?.named(&names);
+        // A successor's replicas have no confirmed names yet, so the operators compare the words of their cards instead.
+        if let Subject::Succession(succession) = &proposal.subject
+            && let Ok(cards) = ClusterFile::read(&file.with_file_name(ClusterFile::FILE))
+            && *cards.genesis() == succession.successor
+        {
+            description.effects.push(format!("Its cluster file has the words: {}", cards.words().join(" ")));
+        }
         Ok(Self {
             ok: true,
             cluster_id: chain.cluster_id(),
             epoch: chain.epoch().0,
             digest: proposal.subject.digest(),
-            description: Description::of(&proposal.subject, chain)?,
+            description,
             signed_by: proposal.approvals.iter().map(|approval| approval.operator).collect(),
             signatures_required: chain.head().threshold(),
             approved: proposal.is_approved(chain.head())?,
+            names,
         })
     }
 
@@ -215,7 +229,7 @@ impl Shown {
             self.signed_by.len(),
             self.signatures_required
         ));
-        self.signed_by.iter().for_each(|operator| print_text(&format!("  {operator}")));
+        self.signed_by.iter().for_each(|operator| print_text(&self.names.annotate(&format!("  {operator}"))));
         print_text(&format!(
             "Checked offline: the proposal is stale if the cluster has left epoch {}, or a revision named above.",
             self.epoch

@@ -4,6 +4,7 @@ use pbft_live_view::hub::Hub;
 use pbft_live_view::monitor::Monitor;
 use pbft_live_view::server::Server;
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_json, print_text};
@@ -46,8 +47,14 @@ impl Web {
             Format::Table => print_text(&format!("The live view is at {}\nPress Ctrl-C to stop.", server.url())),
         }
         tokio::spawn(server.serve(hub.clone(), None));
-        let monitor =
-            Monitor { hub: &hub, client, addresses: home.config.addresses, timeout: self.client.timeout, supervisor: None };
+        let monitor = Monitor {
+            hub: &hub,
+            client,
+            addresses: home.config.addresses,
+            names: Names::of_home(&self.client.home),
+            timeout: self.client.timeout,
+            supervisor: None,
+        };
         tokio::select! {
             () = monitor.run() => Ok(ExitCode::Yes),
             code = signalled => Ok(code),

@@ -5,6 +5,7 @@ use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_text, print_warning};
 use pbft_toolkit::service_options::{describe_settings, enforced_quota};
@@ -35,6 +36,11 @@ impl Description {
                 Ok(Self { effects, warnings: Vec::new() })
             }
         }
+    }
+
+    /// Adds its organisation's name to each key.
+    pub fn named(self, names: &Names) -> Self {
+        Self { effects: self.effects.iter().map(|line| names.annotate(line)).collect(), ..self }
     }
 
     pub fn print(&self) {
@@ -198,6 +204,6 @@ fn place(address: &Address) -> String {
     }
 }
 
-fn size(members: &Genesis) -> String {
+pub fn size(members: &Genesis) -> String {
     format!("{} replicas (f = {}, a quorum is {})", members.replica_count(), members.max_faulty(), members.quorum())
 }

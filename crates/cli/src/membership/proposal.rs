@@ -5,7 +5,7 @@ mod format;
 pub use format::{Proposal, Subject};
 
 use pbft_files::{Kind, Limit, read_text};
-use pbft_message::{Approval, Chain, ChangeError, Configuration};
+use pbft_message::{Approval, Chain, ChangeError, Configuration, Genesis};
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
@@ -18,6 +18,9 @@ const NEW: Kind = Kind { name: LIMIT.name, private: false, replaces: None };
 const SIGNED: Kind = Kind { replaces: Some(|_| true), ..NEW };
 
 impl Proposal {
+    /// The name of the proposal among the files of a successor.
+    pub const SUCCESSOR_FILE: &str = "proposal.toml";
+
     pub fn read(path: &Path) -> Result<Self, Failure> {
         let text = read_text(path, LIMIT).map_err(|error| error.to_string());
         text.and_then(|text| Self::parse(&text)).map_err(|problem| Failure::configuration(format!("{}: {problem}", path.display())))
@@ -59,6 +62,16 @@ impl Proposal {
             return Err(refusal(&ChangeError::Stale { proposed: epoch, current: chain.epoch() }));
         }
         Ok(chain)
+    }
+
+    /// The genesis of the successor that this proposal names. Fails unless enough operators of `lost` have signed.
+    pub fn approved_successor(&self, lost: &Configuration) -> Result<&Genesis, Failure> {
+        let Subject::Succession(succession) = &self.subject else { return Err(Failure::configuration("this is not a succession")) };
+        // Nobody can sign for a cluster without operators, so its users must agree on the successor by other means.
+        if !lost.amended().operators.is_empty() {
+            lost.check_approvals(&self.subject.digest(), &self.approvals).map_err(|error| refusal(&error))?;
+        }
+        Ok(&succession.successor)
     }
 
     /// Checks the signatures. Returns whether there are enough.

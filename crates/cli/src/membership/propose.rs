@@ -5,9 +5,11 @@ use super::proposal::{Proposal, Subject};
 use super::repeat::{Intent, Removals, Stage};
 use pbft_message::{Amendment, Chain, Change, ChangeError, Configuration, SignedChange};
 use pbft_node::ExitCode;
-use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home, warn_of_stale_chain};
+use pbft_toolkit::ceremony::Names;
+use pbft_toolkit::client_home::{ClientOptions, Cluster, warn_of_stale_chain};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, escape_path, is_output_lost, print_stderr, print_text, print_warning};
+use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::{MadeBy, refusal, submit_change};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -79,7 +81,8 @@ impl Outcome {
     /// Prints a command's result and returns its exit code.
     pub fn report(outcome: Result<Self, Failure>, options: &ClientOptions) -> ExitCode {
         let made = outcome.as_ref().ok().and_then(|outcome| outcome.made.clone());
-        let code = options.format.end(outcome.map(|outcome| (outcome, ExitCode::Yes)), Self::print);
+        let named = |outcome: Self| Self { description: outcome.description.named(&Names::of_home(&options.home)), ..outcome };
+        let code = options.format.end(outcome.map(|outcome| (named(outcome), ExitCode::Yes)), Self::print);
         // This comes last, so that the repeat of a command that was killed still counts as one.
         if let Some(change) = made.filter(|_| !is_output_lost()) {
             Removals::in_home(&options.home).record(&change, Stage::Reported);
@@ -158,7 +161,7 @@ impl ProposeOptions {
         if self.client.format == Format::Table {
             std::mem::take(&mut description.warnings).iter().for_each(|warning| print_warning(warning));
         }
-        let signed = SignedChange::new(change, [&load_client_home(&self.client.home)?.config.signing_key]);
+        let signed = SignedChange { approvals: vec![SigningKey::of_home(&self.client.home)?.approve(&change.digest())?], change };
         Outcome::of_submission((&cluster, &self.client), signed, &chain, description, self.force).await
     }
 }

@@ -4,9 +4,10 @@ use pbft_localnet::{Cluster, free_ports, wait_until};
 use pbft_message::ReplicaId;
 use pbft_node::ReplicaConfig;
 use serde_json::Value;
+use std::ffi::OsString;
 use std::fs;
 use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -38,10 +39,10 @@ impl From<Output> for Outcome {
     }
 }
 
-/// A `pbft` command that ignores the caller's `PBFT_HOME` and `PBFT_TIMEOUT`.
+/// A `pbft` command that ignores the caller's `PBFT_HOME`, `PBFT_TIMEOUT` and SSH agent.
 pub fn command() -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_pbft"));
-    command.env_remove("PBFT_HOME").env_remove("PBFT_TIMEOUT").stdin(Stdio::null());
+    command.env_remove("PBFT_HOME").env_remove("PBFT_TIMEOUT").env_remove("SSH_AUTH_SOCK").stdin(Stdio::null());
     command
 }
 
@@ -64,6 +65,82 @@ pub fn assert_error((code, document): (i32, Value), exit_code: i32, error: &str)
 
 pub fn path(path: &Path) -> &str {
     path.to_str().unwrap()
+}
+
+/// Runs command lines in a folder, with environment variables.
+#[derive(Clone)]
+pub struct Shell {
+    folder: PathBuf,
+    variables: Vec<(&'static str, OsString)>,
+}
+
+impl Shell {
+    pub fn new(folder: &Path) -> Self {
+        Self { folder: folder.to_owned(), variables: vec![("PBFT_TIMEOUT", "60s".into())] }
+    }
+
+    pub fn with(&self, name: &'static str, value: impl Into<OsString>) -> Self {
+        Self { variables: [self.variables.clone(), vec![(name, value.into())]].concat(), ..self.clone() }
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.folder.join(name)
+    }
+
+    pub fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    pub fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
+        fs::write(self.path(name), contents).unwrap();
+    }
+
+    /// Runs `pbft`.
+    pub fn line(&self, line: &str) -> Outcome {
+        self.run(command().args(line.split(' ')))
+    }
+
+    /// Runs other programs with `sh`, and returns their output. They must succeed.
+    #[track_caller]
+    pub fn script(&self, script: &str) -> String {
+        let outcome = self.run(Command::new("sh").args(["-ec", script]).env_remove("SSH_AUTH_SOCK"));
+        assert_eq!(outcome.code, 0, "{script}: {}", outcome.stderr);
+        outcome.text().trim().to_owned()
+    }
+
+    fn run(&self, command: &mut Command) -> Outcome {
+        command.current_dir(&self.folder).envs(self.variables.clone()).output().unwrap().into()
+    }
+
+    /// Like [`Self::line`] with `-o json`. The command must succeed.
+    #[track_caller]
+    pub fn succeed(&self, line: &str) -> Value {
+        let outcome = self.line(&format!("{line} -o json"));
+        assert_eq!(outcome.code, 0, "pbft {line}: {} {}", outcome.text(), outcome.stderr);
+        outcome.json()
+    }
+
+    /// The command must fail with this exit code and error code. Returns its standard error.
+    #[track_caller]
+    pub fn fail(&self, line: &str, exit_code: i32, error: &str) -> String {
+        let outcome = self.line(&format!("{line} -o json"));
+        assert_error((outcome.code, outcome.json()), exit_code, error);
+        outcome.stderr
+    }
+}
+
+#[track_caller]
+pub fn assert_contains(text: impl AsRef<str>, part: &str) {
+    assert!(text.as_ref().contains(part), "{part:?} is not in: {}", text.as_ref());
+}
+
+/// Whether a program is installed. A test that needs a missing one is skipped; `.ci/run` installs them all.
+pub fn is_installed(program: &str) -> bool {
+    let found = std::env::split_paths(&std::env::var_os("PATH").unwrap()).any(|folder| folder.join(program).exists());
+    if !found {
+        eprintln!("skipped: {program} is not installed");
+    }
+    found
 }
 
 fn id(replica: usize) -> ReplicaId {
@@ -105,6 +182,16 @@ impl Network {
         (1..4).for_each(|replica| network.restart(replica));
         let stable = network.pbft(&["status", "--wait-stable", "--timeout", "60s"]);
         assert_eq!(stable.code, 0, "{stable:?}");
+        network
+    }
+
+    /// Starts the replicas whose complete homes are in `folder`.
+    pub fn of_homes(folder: TempDir, homes: &[String], addresses: Vec<SocketAddr>) -> Self {
+        let homes: Vec<PathBuf> = homes.iter().map(|home| folder.path().join(home)).collect();
+        let genesis = toml::from_str(&fs::read_to_string(homes[0].join("genesis.toml")).unwrap()).unwrap();
+        let mut network = Self { cluster: Cluster::new(folder.path(), genesis, addresses, None).unwrap(), folder };
+        (network.cluster.program, network.cluster.homes) = (env!("CARGO_BIN_EXE_pbft").into(), homes);
+        (0..4).for_each(|replica| network.restart(replica));
         network
     }
 
@@ -182,24 +269,24 @@ impl Network {
 
     /// Runs a command line in the network's folder, by default as client 0.
     pub fn line(&self, line: &str) -> Outcome {
-        let mut command = command();
-        command.args(line.split(' ')).current_dir(self.folder()).env("PBFT_HOME", self.client()).env("PBFT_TIMEOUT", "60s");
-        command.output().unwrap().into()
+        self.shell().line(line)
+    }
+
+    /// The shell of [`Self::line`].
+    pub fn shell(&self) -> Shell {
+        Shell::new(self.folder()).with("PBFT_HOME", self.client())
     }
 
     /// Like [`Self::line`] with `-o json`. The command must succeed.
     #[track_caller]
     pub fn succeed(&self, line: &str) -> Value {
-        let outcome = self.line(&format!("{line} -o json"));
-        assert_eq!(outcome.code, 0, "pbft {line}: {} {}", outcome.text(), outcome.stderr);
-        outcome.json()
+        self.shell().succeed(line)
     }
 
     /// Like [`Self::line`]. The command must be refused with this error code.
     #[track_caller]
     pub fn refuse(&self, line: &str, error: &str) {
-        let outcome = self.line(&format!("{line} -o json"));
-        assert_error((outcome.code, outcome.json()), 4, error);
+        self.shell().fail(line, 4, error);
     }
 
     /// Like [`Self::line`], with the standard output written to `file`. The command must succeed.

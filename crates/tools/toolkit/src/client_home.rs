@@ -2,8 +2,9 @@
 
 use crate::failure::Failure;
 use crate::output::{Format, print_warning};
+use crate::signing_key::OpenSshKey;
 use pbft_client::{Client, ClientError, ClientHome, HomeError};
-use pbft_crypto::read_secret_key;
+use pbft_crypto::{key_path, read_secret_key};
 use pbft_files::{Limit, address_mistake, duration};
 use pbft_message::{Chain, Genesis, Timestamp};
 use pbft_node::ExitCode;
@@ -61,7 +62,7 @@ impl ClientOptions {
 
     /// The addresses in the home's `config.toml`.
     pub fn addresses(&self) -> Result<Vec<String>, Failure> {
-        ClientHome::load(&self.home).map(|home| home.config.addresses).map_err(Failure::configuration)
+        read_client_home(&self.home).map(|home| home.config.addresses)
     }
 
     /// Like [`Self::run`], but reads the transport key from the given file in `keys/`.
@@ -102,12 +103,20 @@ pub fn run_until_interrupted<T>(work: impl Future<Output = Result<T, Failure>>) 
     result
 }
 
-/// Reads and validates a client's home directory, and warns of addresses that cannot be reached.
-pub fn load_client_home(path: &Path) -> Result<ClientHome, Failure> {
-    let home = ClientHome::load(path).map_err(|error| match error {
+/// Reads and validates a client's home directory. It does not ask for a passphrase.
+pub fn read_client_home(path: &Path) -> Result<ClientHome, Failure> {
+    let signer = OpenSshKey::read(&key_path(path, "signing.key"))?.map(Into::into);
+    ClientHome::load_with_signer(path, signer).map_err(|error| match error {
         HomeError::DevelopmentKey(_) => Failure::new(ExitCode::Configuration, "DevelopmentKey", error),
         _ => Failure::configuration(error),
-    })?;
+    })
+}
+
+/// Reads a client's home in order to connect, and warns of addresses that cannot be reached.
+pub fn load_client_home(path: &Path) -> Result<ClientHome, Failure> {
+    let home = read_client_home(path)?;
+    // Typing the passphrase later would use up a request's timeout.
+    OpenSshKey::read(&key_path(path, "signing.key"))?.iter().try_for_each(OpenSshKey::unlock)?;
     for mistake in home.config.addresses.iter().filter_map(|address| address_mistake(address)) {
         print_warning(&format!("{}: replicas: {mistake}", path.join("config.toml").display()));
     }
@@ -204,7 +213,7 @@ pub fn find_genesis(file: Option<&Path>, home: Option<&Path>) -> Result<Genesis,
 /// Reads the genesis as [`find_genesis`] does, and the hand-offs that `home` has stored for it.
 pub fn known_chain(file: Option<&Path>, home: Option<&Path>) -> Result<Chain, Failure> {
     // A client may keep its hand-offs outside its home.
-    if let Some(Ok(client)) = home.filter(|_| file.is_none()).map(ClientHome::load) {
+    if let Some(Ok(client)) = home.filter(|_| file.is_none()).map(read_client_home) {
         return Ok(client.chain().clone());
     }
     let chain = Chain::new(Arc::new(find_genesis(file, home)?));

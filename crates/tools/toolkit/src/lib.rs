@@ -5,6 +5,7 @@
 
 #![allow(missing_docs, reason = "an internal library")]
 
+pub mod ceremony;
 pub mod client_home;
 pub mod cluster;
 pub mod doctor;
@@ -18,6 +19,7 @@ pub mod profile;
 pub mod progress;
 pub mod service_options;
 pub mod signals;
+pub mod signing_key;
 pub mod strategies;
 pub mod submit_change;
 pub mod testnet;

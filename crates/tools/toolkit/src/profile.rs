@@ -4,11 +4,11 @@ use clap::ValueEnum;
 use pbft_network::NetworkConfig;
 use pbft_node::TimingConfig;
 use pbft_protocol::Bandwidth;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The kind of network between the replicas.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
     /// One site: the default settings.
@@ -28,6 +28,11 @@ pub struct Tuning {
 }
 
 impl Profile {
+    /// The profile that a home's `[network]` table resembles.
+    pub fn like(network: NetworkConfig) -> Self {
+        if network.min_bandwidth < NetworkConfig::default().min_bandwidth { Self::Wan } else { Self::Lan }
+    }
+
     /// The profile's settings.
     pub fn tuning(self) -> Tuning {
         match self {

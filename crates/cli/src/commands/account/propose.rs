@@ -6,12 +6,13 @@ use crate::membership::policy_text::{edit_text, edits_of};
 use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::print_next_steps;
 use pbft_kv::{Error, Store};
-use pbft_message::{Approval, Chain, Configuration, PolicyChange, codec};
+use pbft_message::{Chain, Configuration, PolicyChange, codec};
 use pbft_node::ExitCode;
 use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError};
-use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain, load_client_home};
+use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_text, print_warning};
+use pbft_toolkit::signing_key::SigningKey;
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -64,7 +65,7 @@ impl PolicyOptions {
         }
         let (outcome, change) =
             (Outcome::of(&edits, &policy, head)?, PolicyChange::new(head, policy.revision, codec::encode(&edits)));
-        let approval = Approval::sign(&change.digest(), &load_client_home(&self.client.home)?.config.signing_key);
+        let approval = SigningKey::of_home(&self.client.home)?.approve(&change.digest())?;
         store.change_policy(change, vec![approval]).await.map(|()| outcome).map_err(|error| store_failure(&store, error))
     }
 

@@ -5,13 +5,14 @@ mod operator;
 
 use super::key;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
-use crate::public_keys::PublicKeys;
+use crate::public_keys::KeysFile;
 use clap::{Subcommand, ValueEnum};
 use names::{Selector, look_up_names, parse_name, set_name};
 use operator::check_operator;
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::ceremony;
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_table, print_text};
@@ -303,8 +304,7 @@ impl Row {
 
 /// Reads a client's public keys from a file.
 pub fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
-    let keys = PublicKeys::read(file)?;
-    Ok(ClientEntry { signing_key: ClientId(keys.signing_key), transport_key: keys.transport_key })
+    KeysFile::read(file, ceremony::Role::Client).map(|file| file.keys.into())
 }
 
 /// Submits a membership operation and waits for its result.

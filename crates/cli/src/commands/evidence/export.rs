@@ -6,6 +6,7 @@ use pbft_crypto::Digest;
 use pbft_files::is_stream;
 use pbft_message::{Chain, Epoch};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::evidence::{Proof, file};
 use pbft_toolkit::failure::Failure;
@@ -73,7 +74,7 @@ impl Export {
             accused: evidence.accused().0.0,
             kind: evidence.kind().name(),
             file: self.file.clone(),
-            description: proof.describe(),
+            description: proof.describe(&Names::of_home(&self.options.home)),
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use pbft_crypto::PublicKey;
 use pbft_message::EvidenceKind;
+use pbft_toolkit::ceremony::{Names, with_name};
 use pbft_toolkit::evidence::{Proof, describe_kind};
 use pbft_toolkit::output::{escape_path, print_table, print_text};
 use serde::Serialize;
@@ -18,6 +19,8 @@ pub struct Item {
     /// The replica's id in `epoch`.
     accused: u32,
     accused_key: Option<PublicKey>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    organisation: Option<String>,
     epoch: u64,
     kind: EvidenceKind,
     view: u64,
@@ -28,13 +31,14 @@ pub struct Item {
 }
 
 impl Item {
-    pub fn new(proof: &Proof, file: Option<PathBuf>) -> Self {
+    pub fn new(proof: &Proof, names: &Names, file: Option<PathBuf>) -> Self {
         let evidence = &proof.evidence;
         let (accused, view, sequence) = evidence.accused();
         Self {
             id: evidence.id().to_string(),
             accused: accused.0,
             accused_key: proof.accused_key(),
+            organisation: proof.organisation(names),
             epoch: proof.chain.epoch().0,
             kind: evidence.kind(),
             view: view.0,
@@ -49,7 +53,14 @@ pub fn print_items(items: &[Item]) {
     let row = |item: &Item| {
         let sequence = item.sequence.map(|sequence| sequence.to_string()).unwrap_or_default();
         let id = item.id.chars().take(ID_DIGITS).collect();
-        [id, item.accused.to_string(), item.kind.name().to_owned(), item.epoch.to_string(), item.view.to_string(), sequence]
+        [
+            id,
+            with_name(item.accused, item.organisation.as_deref()),
+            item.kind.name().to_owned(),
+            item.epoch.to_string(),
+            item.view.to_string(),
+            sequence,
+        ]
     };
     print_table(&["id", "replica", "offence", "epoch", "view", "sequence"], items.iter().map(row));
     for kind in items.iter().map(|item| item.kind).collect::<BTreeSet<_>>() {

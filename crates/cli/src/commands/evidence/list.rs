@@ -3,6 +3,7 @@
 use super::{Item, print_items};
 use pbft_message::{Chain, Epoch, Lie};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::evidence::{Proof, file};
 use pbft_toolkit::failure::Failure;
@@ -30,7 +31,9 @@ impl List {
         };
         self.options
             .format
-            .end(write_all(&folder, &proofs).map(|items| (items, ExitCode::Yes)), |items| show(items, &proofs, &chain))
+            .end(write_all(&folder, &proofs, &Names::of_home(&self.options.home)).map(|items| (items, ExitCode::Yes)), |items| {
+                show(items, &proofs, &chain)
+            })
     }
 }
 
@@ -66,8 +69,8 @@ fn one_per_offence(proofs: Vec<Proof>) -> Vec<Proof> {
     proofs.into_iter().filter(|proof| known.insert((proof.chain.epoch(), proof.evidence.lie()))).collect()
 }
 
-fn write_all(folder: &Path, proofs: &[Proof]) -> Result<Vec<Item>, Failure> {
-    proofs.iter().map(|proof| Ok(Item::new(proof, Some(file::write_into(folder, proof)?)))).collect()
+fn write_all(folder: &Path, proofs: &[Proof], names: &Names) -> Result<Vec<Item>, Failure> {
+    proofs.iter().map(|proof| Ok(Item::new(proof, names, Some(file::write_into(folder, proof)?)))).collect()
 }
 
 fn show(items: &[Item], proofs: &[Proof], chain: &Chain) {

@@ -4,6 +4,7 @@ use pbft_crypto::{Digest, PublicKey};
 use pbft_files::ReadError;
 use pbft_message::{Chain, Genesis};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::find_genesis;
 use pbft_toolkit::evidence::{Proof, file};
 use pbft_toolkit::failure::Failure;
@@ -49,7 +50,7 @@ impl Verify {
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = find_genesis(self.genesis.as_deref(), self.home.as_deref())?;
         match file::read(&self.file) {
-            Ok(bytes) => Ok(verify_bytes(genesis, &bytes)),
+            Ok(bytes) => Ok(verify_bytes(&Names::find(self.genesis.as_deref(), self.home.as_deref()), genesis, &bytes)),
             Err(ReadError::Io(error)) => Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Ok(not_evidence(&error.to_string())),
         }
@@ -68,7 +69,7 @@ fn not_evidence(cause: &str) -> Output {
     }
 }
 
-fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
+fn verify_bytes(names: &Names, genesis: Genesis, bytes: &[u8]) -> Output {
     let (cluster, evidence, hand_offs) = match file::decode(bytes) {
         Ok(decoded) => decoded,
         Err(error) => return not_evidence(&error),
@@ -85,7 +86,9 @@ fn verify_bytes(genesis: Genesis, bytes: &[u8]) -> Output {
         Err(error) => return output(false, error.to_string()),
     };
     match Proof::verify(&chain, chain.epoch(), evidence) {
-        Ok(proof) => Output { epoch: Some(chain.epoch().0), accused_key: proof.accused_key(), ..output(true, proof.describe()) },
+        Ok(proof) => {
+            Output { epoch: Some(chain.epoch().0), accused_key: proof.accused_key(), ..output(true, proof.describe(names)) }
+        }
         Err(invalid) => output(false, invalid.to_string()),
     }
 }
@@ -136,21 +139,21 @@ mod tests {
         let evidence = Evidence::PrePrepares(pre_prepare(1), pre_prepare(2));
         let cluster = genesis("a").cluster_id();
         let bytes = file::encode(cluster, &evidence, &[]);
-        let valid = verify_bytes(genesis("a"), &bytes);
+        let valid = verify_bytes(&Names::default(), genesis("a"), &bytes);
         assert_eq!((valid.ok, valid.accused, valid.kind), (true, Some(1), Some("two_pre_prepares")));
         assert!(valid.reason.contains("replica 1 signed two pre-prepares"), "{}", valid.reason);
 
-        let other_cluster = verify_bytes(genesis("b"), &bytes);
+        let other_cluster = verify_bytes(&Names::default(), genesis("b"), &bytes);
         assert_eq!((other_cluster.ok, other_cluster.accused), (false, Some(1)));
         assert!(other_cluster.reason.contains("the evidence is for cluster"), "{}", other_cluster.reason);
-        let relabelled = verify_bytes(genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence, &[]));
+        let relabelled = verify_bytes(&Names::default(), genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence, &[]));
         assert_eq!((relabelled.ok, relabelled.accused), (false, Some(1)));
         assert!(relabelled.reason.contains("signature"), "{}", relabelled.reason);
 
         let same_twice = file::encode(cluster, &Evidence::PrePrepares(pre_prepare(1), pre_prepare(1)), &[]);
-        assert!(!verify_bytes(genesis("a"), &same_twice).ok);
+        assert!(!verify_bytes(&Names::default(), genesis("a"), &same_twice).ok);
 
-        let torn = verify_bytes(genesis("a"), bytes.get(..bytes.len() - 1).unwrap());
+        let torn = verify_bytes(&Names::default(), genesis("a"), bytes.get(..bytes.len() - 1).unwrap());
         assert_eq!((torn.ok, torn.accused, torn.kind), (false, None, None));
         assert!((0..bytes.len()).all(|length| file::decode(&bytes[..length]).unwrap_err().contains("truncated")));
         assert!(file::decode(b"pbft evidence 1\r\n").unwrap_err().contains("converted as text"));

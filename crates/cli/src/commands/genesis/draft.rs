@@ -1,8 +1,8 @@
 //! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
 
-use crate::public_keys::PublicKeys;
 use pbft_files::{ListPlace, find_toml_list};
 use pbft_message::{Genesis, Parameters, ServiceParameters};
+use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::failure::Failure;
 use std::path::Path;
 

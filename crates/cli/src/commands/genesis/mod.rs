@@ -1,10 +1,11 @@
 //! `pbft genesis`: creates and inspects genesis files.
 
-mod ceremony;
+mod build;
 mod draft;
 mod output;
 
-pub use ceremony::write_finalised;
+pub use build::{check_accounts, warnings, write_finalised};
+pub use draft::finalised;
 
 use output::{Output, print};
 use pbft_node::ExitCode;
@@ -30,7 +31,7 @@ enum GenesisSubcommand {
             \n  pbft keygen --replica --output home > alpha.toml\
             \n  pbft genesis add draft.toml replica alpha.toml\
             \n  pbft genesis add draft.toml client shop.toml")]
-    Add(ceremony::Add),
+    Add(build::Add),
     /// Validate a draft, write the final genesis, and show the values that participants should compare.
     ///
     /// The key-value store's version and quota are set here, and the cluster id covers them.
@@ -40,7 +41,7 @@ enum GenesisSubcommand {
             \n  pbft genesis finalise draft.toml genesis.toml\
             \n  pbft genesis finalise draft.toml genesis.toml --quota-bytes 512MiB"
     )]
-    Finalise(ceremony::Finalise),
+    Finalise(build::Finalise),
     /// Show the cluster id, the number of faults tolerated, and the fingerprints of all keys.
     ///
     /// The cluster id is a hash of the whole genesis, so participants with the same id have the same genesis.

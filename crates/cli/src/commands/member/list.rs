@@ -3,6 +3,7 @@
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Chain, ClientId, Parameters};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::ceremony::{Names, with_name};
 use pbft_toolkit::client_home::warn_of_stale_chain;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
@@ -60,6 +61,8 @@ struct Listed {
 #[derive(Serialize)]
 struct Member {
     replica: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    organisation: Option<String>,
     address: String,
     signing_key: PublicKey,
     transport_key: PublicKey,
@@ -75,11 +78,12 @@ struct Exported {
 
 impl List {
     pub fn run(self) -> ExitCode {
+        let names = Names::of_home(&self.options.client.home);
         let listed = self.options.run(async |observer| {
             let current = catch_up(&observer).await?;
-            Ok(listing(&observer.chain(), observer.addresses(), current))
+            Ok(listing(&observer.chain(), &names, observer.addresses(), current))
         });
-        self.options.client.format.end(listed.map(|listed| (listed, ExitCode::Yes)), show)
+        self.options.client.format.end(listed.map(|listed| (listed, ExitCode::Yes)), |listed| show(listed, &names))
     }
 }
 
@@ -108,10 +112,11 @@ async fn catch_up(observer: &Observer) -> Result<bool, Failure> {
     Ok(false)
 }
 
-fn listing(chain: &Chain, addresses: Vec<String>, current: bool) -> Listed {
+fn listing(chain: &Chain, names: &Names, addresses: Vec<String>, current: bool) -> Listed {
     let (head, members) = (chain.head(), chain.head().amended());
     let replicas = (0..).zip(&members.replicas).zip(addresses).map(|((replica, keys), address)| Member {
         replica,
+        organisation: names.of_key(keys.signing_key),
         address,
         signing_key: keys.signing_key,
         transport_key: keys.transport_key,
@@ -135,16 +140,18 @@ fn listing(chain: &Chain, addresses: Vec<String>, current: bool) -> Listed {
     }
 }
 
-fn show(listed: &Listed) {
+fn show(listed: &Listed, names: &Names) {
     let Listed { cluster_id, epoch, n, f, quorum, signatures_required, protocol_version, service_version, .. } = listed;
     print_text(&format!("cluster {cluster_id}, epoch {epoch}: n = {n}, f = {f}, a quorum is {quorum}"));
-    let row = |member: &Member| [member.replica.to_string(), escape(&member.address), member.signing_key.to_string()];
+    let row = |member: &Member| {
+        [with_name(member.replica, member.organisation.as_deref()), escape(&member.address), member.signing_key.to_string()]
+    };
     print_table(&["replica", "address", "signing key"], listed.replicas.iter().map(row));
     match listed.operators.len() {
         0 => print_text("The cluster has no operators, so it can never change."),
         count => print_text(&format!("A change needs {signatures_required} of these {count} operators:")),
     }
-    listed.operators.iter().for_each(|operator| print_text(&format!("  {operator}")));
+    listed.operators.iter().for_each(|operator| print_text(&names.annotate(&format!("  {operator}"))));
     let service = describe_settings(*service_version, listed.quota_bytes);
     print_text(&format!("protocol version {protocol_version}, service {service}; -o json adds the parameters"));
 }

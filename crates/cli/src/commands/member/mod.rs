@@ -5,10 +5,11 @@ mod target;
 
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Removals;
-use crate::public_keys::PublicKeys;
+use crate::public_keys::KeysFile;
 use pbft_files::address_mistake;
 use pbft_message::{Address, Amendment, Chain, Configuration, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::{Card, Role};
 use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
 use target::Target;
@@ -39,9 +40,8 @@ enum MemberSubcommand {
         \n  pbft keygen --replica --output new --join net/replica-0 --listen 127.0.0.1:7104 > new.toml\
         \n  pbft member add new.toml --address 127.0.0.1:7104 --home net/operator\
         \n  pbftd start --home new")]
-#[command(mut_arg("address", |address| address.required(true)))]
 struct Add {
-    /// File with the replica's public keys, as printed by `pbft keygen --replica`; `-` is standard input.
+    /// The replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     keys: PathBuf,
     #[command(flatten)]
     place: Place,
@@ -65,7 +65,7 @@ struct Remove {
 
 /// Replace a replica that lost its disk, lied or is moving. Start the new home afterwards.
 ///
-/// The new replica takes over the id and, without --address, the address.
+/// The new replica takes over the id and, without a card or --address, the address.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
         \n  pbft keygen --replica --output new --join net/replica-3 > new.toml\
@@ -74,7 +74,7 @@ struct Remove {
 struct Replace {
     /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
     replica: Target,
-    /// File with the new public keys, as printed by `pbft keygen --replica`; `-` is standard input.
+    /// The new replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
     #[command(flatten)]
@@ -100,7 +100,7 @@ struct Rotate {
 
 #[derive(clap::Args)]
 struct Place {
-    /// The address at which the others reach the replica.
+    /// The address at which the others reach the replica. By default, that on its card.
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
     address: Option<String>,
     /// The address at which clients reach it, if it differs.
@@ -109,6 +109,13 @@ struct Place {
 }
 
 impl Place {
+    /// Reads a replica's keys, and takes the addresses from its card unless they are given.
+    fn read_replica(self, file: &Path) -> Result<(ReplicaEntry, Self), Failure> {
+        let KeysFile { keys, card, .. } = KeysFile::read(file, Role::Replica)?;
+        let card = card.filter(|_| self.address.is_none());
+        Ok((keys.into(), card.map_or(self, |Card { address, client_address, .. }| Self { address, client_address })))
+    }
+
     /// The announced address. Fails if a replica other than `own` is known to have it.
     fn address(&self, current: &Configuration, configured: &[String], own: Option<ReplicaId>) -> Result<Option<Address>, Failure> {
         let Some(replicas) = self.address.clone() else { return Ok(None) };
@@ -122,7 +129,7 @@ impl Place {
     }
 }
 
-fn parse_address(text: &str) -> Result<String, String> {
+pub fn parse_address(text: &str) -> Result<String, String> {
     address_mistake(text).map_or_else(|| Ok(text.to_owned()), Err)
 }
 
@@ -132,16 +139,17 @@ impl MemberCommand {
             MemberSubcommand::List(list) => list.run(),
             MemberSubcommand::Export(export) => export.run(),
             MemberSubcommand::Add(Add { keys, place, options }) => options.run(|current| {
-                let keys = read_entry(&keys)?;
+                let (keys, place) = place.read_replica(&keys)?;
                 let address = place.address(current, &options.client.addresses()?, current.replica_with(keys.signing_key))?;
-                let address = address.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give --address"))?;
+                let address =
+                    address.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give --address, or the replica's card"))?;
                 Ok(Amendment::AddReplica { keys, address })
             }),
             MemberSubcommand::Remove(Remove { replica, options }) => {
                 options.run_with_chain(|chain| replica.removal(chain, &Removals::in_home(&options.client.home)))
             }
             MemberSubcommand::Replace(Replace { replica: target, with, place, options }) => options.run_with_chain(|chain| {
-                let keys = read_entry(&with)?;
+                let (keys, place) = place.read_replica(&with)?;
                 let replica = target.id_for(&keys, chain)?;
                 let own = chain.head().replica_with(keys.signing_key).unwrap_or(replica);
                 let address = place.address(chain.head(), &options.client.addresses()?, Some(own))?;
@@ -161,19 +169,14 @@ impl MemberCommand {
 
 /// Refuses keys that another replica has made: the named one would retire, because it does not hold them.
 fn rotation(chain: &Chain, target: &Target, file: &Path) -> Result<Amendment, Failure> {
-    let (PublicKeys { signing_key, transport_key }, predecessor) = PublicKeys::read_with_predecessor(file)?;
-    let (keys, current) = (ReplicaEntry { signing_key, transport_key }, chain.head());
+    let KeysFile { keys, predecessor, .. } = KeysFile::read(file, Role::Replica)?;
+    let (keys, current) = (ReplicaEntry::from(keys), chain.head());
     let replica = target.id_for(&keys, chain)?;
-    let owner = match predecessor.filter(|_| !current.has_listed(signing_key)).map(|key| current.replica_with(key)) {
+    let owner = match predecessor.filter(|_| !current.has_listed(keys.signing_key)).map(|key| current.replica_with(key)) {
         Some(Some(owner)) if owner != replica => format!("replica {owner}"),
         Some(None) => "a replica that is not a member".to_owned(),
         _ => return Ok(Amendment::ReplaceReplica { replica, keys, address: None }),
     };
     let message = format!("these are the next keys of {owner}, not of replica {replica}. Nothing was changed");
     Err(Failure::new(ExitCode::Refused, "InvalidChange", message))
-}
-
-/// Reads a replica's public keys from a file.
-pub fn read_entry(file: &Path) -> Result<ReplicaEntry, Failure> {
-    PublicKeys::read(file).map(|PublicKeys { signing_key, transport_key }| ReplicaEntry { signing_key, transport_key })
 }

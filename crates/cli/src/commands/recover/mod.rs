@@ -1,27 +1,32 @@
 //! `pbft recover`: builds the successor of a cluster that has lost more than f replicas (R22).
 
+mod cluster_file;
 mod loss;
 mod revision;
 mod work_files;
 
 use super::data::open_to_read;
 use super::genesis::write_finalised;
-use super::member::read_entry;
 use super::snapshot;
 use crate::membership::describe::reset_settings;
 use crate::membership::proposal::{Proposal, Subject};
+use crate::public_keys::KeysFile;
 use loss::Source;
-use pbft_crypto::{Digest, key_path, read_secret_key};
-use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Genesis, ReplicaEntry};
+use pbft_backup::FetchOptions;
+use pbft_crypto::Digest;
+use pbft_files::parent_directory;
+use pbft_message::{Chain, ChangeError, ClientId, ClientRole, Genesis};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::{INITIAL_STATE_FILE, Loss, Salvage, Salvaged, unpack_initial_state, write_initial_state};
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
 use pbft_storage::{ChunkFiles, FileDisk};
+use pbft_toolkit::ceremony::{ClusterFile, Role};
 use pbft_toolkit::client_home::known_chain;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
+use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
 use revision::{LostStore, Start};
 use serde::Serialize;
@@ -32,16 +37,16 @@ use work_files::with_work_files;
 ///
 /// This rebuilds the newest state that the surviving journals and backups prove, reports what may be lost, and writes that state
 /// and a proposal. Once k operators have signed, the successor's genesis is written; it has a new cluster id and the same
-/// operators and clients. Entries keep their revisions. No network is needed, and the sources are only read.
+/// operators and clients. Entries keep their revisions. No replica needs to run, and the sources are only read.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
         \n  pbft recover net/replica-0 nightly.snapshot --home net/operator --output successor \\\
         \n      --replica a.toml --replica b.toml --replica c.toml --replica d.toml")]
 pub struct Recover {
-    /// Homes or data directories of stopped replicas, and backups written by `pbft snapshot save`. Give all that survive.
+    /// Homes or data directories of stopped replicas, backups, and repositories of `pbft backup`. Give all that survive.
     #[arg(required = true, value_name = "SOURCE")]
     sources: Vec<PathBuf>,
-    /// File with the public keys of a new replica, as printed by `pbft keygen --replica`. Give at least four, in the order of ids.
+    /// The card of a new replica, or its public keys as printed by `pbft keygen --replica`. Give at least four, in the order of ids.
     #[arg(long = "replica", required = true, value_name = "KEYS")]
     replicas: Vec<PathBuf>,
     /// The directory to create for the results.
@@ -54,6 +59,8 @@ pub struct Recover {
     /// every revision that the lost cluster or another successor has issued. With this option, ensuring that is up to you.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(..=1 << 53))]
     revision_margin: Option<u64>,
+    #[command(flatten)]
+    fetch: FetchOptions,
     #[command(flatten)]
     format: FormatOption,
 }
@@ -82,6 +89,8 @@ struct Output {
     proposal: PathBuf,
     /// `None` until k operators have signed.
     genesis: Option<PathBuf>,
+    /// `None` unless all new replicas were given by their cards.
+    cluster_file: Option<PathBuf>,
     #[serde(skip)]
     loss: Loss,
 }
@@ -92,12 +101,13 @@ impl Recover {
     }
 
     fn recover(&self) -> Result<Output, Failure> {
+        self.fetch.check_sources(&self.sources)?;
         let chain = known_chain(None, Some(&self.home))?;
-        let replicas = self.replicas.iter().map(|file| read_entry(file)).collect::<Result<Vec<_>, _>>()?;
-        with_work_files(&self.output, |files| self.build_successor(chain, replicas, files))
+        let replicas = self.replicas.iter().map(|file| KeysFile::read(file, Role::Replica)).collect::<Result<Vec<_>, _>>()?;
+        with_work_files(&self.output, |files| self.build_successor(chain, &replicas, files))
     }
 
-    fn build_successor(&self, chain: Chain, replicas: Vec<ReplicaEntry>, files: Option<&ChunkFiles>) -> Result<Output, Failure> {
+    fn build_successor(&self, chain: Chain, replicas: &[KeysFile], files: Option<&ChunkFiles>) -> Result<Output, Failure> {
         let genesis = chain.head().genesis().clone();
         match genesis.service.name.as_str() {
             "kv" => {
@@ -124,7 +134,9 @@ impl Recover {
     ) -> Result<(Salvaged<S>, Vec<Source>), Failure> {
         let genesis = chain.head().genesis().clone();
         let (mut salvage, mut sources, mut directories) = (Salvage::new(chain).unpacking_into(files), Vec::new(), Vec::new());
-        for path in &self.sources {
+        for given in &self.sources {
+            let fetched = self.fetch.fetch(given, genesis.cluster_id(), parent_directory(&self.output))?;
+            let path = fetched.path();
             let is_replica = path.is_dir() && !snapshot::is_backup_directory(path);
             let added = if is_replica {
                 match open_to_read(path) {
@@ -146,9 +158,9 @@ impl Recover {
             let damage = added.err().map(|failure| failure.to_string());
             if let Some(damage) = &damage {
                 let extent = if is_replica { "is used only as far as it is valid" } else { "is not used" };
-                print_warning(&format!("{} {extent}: {damage}", path.display()));
+                print_warning(&format!("{} {extent}: {damage}", given.display()));
             }
-            sources.push(Source { path: path.clone(), counted: false, reason: None, damage });
+            sources.push(Source { path: given.clone(), counted: false, reason: None, damage });
         }
         if !salvage.has_state() {
             self.load_initial(&genesis, &mut service, files)?;
@@ -170,31 +182,29 @@ impl Recover {
             .map_err(Failure::configuration)
     }
 
-    fn write<S: Service>(
-        &self,
-        (salvaged, sources): (Salvaged<S>, Vec<Source>),
-        replicas: Vec<ReplicaEntry>,
-    ) -> Result<Output, Failure> {
+    fn write<S: Service>(&self, (salvaged, sources): (Salvaged<S>, Vec<Source>), replicas: &[KeysFile]) -> Result<Output, Failure> {
         let (chain, loss) = (&salvaged.chain, salvaged.loss);
-        let mut keys = replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]);
+        let mut keys = replicas.iter().flat_map(|file| [file.keys.signing_key, file.keys.transport_key]);
         if let Some(key) = keys.find(|key| chain.head().has_listed(*key)) {
             return Err(refusal(&ChangeError::KeyInUse(key)));
         }
-        let succession = salvaged.successor(replicas);
+        let succession = salvaged.successor(replicas.iter().map(|file| file.keys.into()).collect());
         succession.successor.check().map_err(Failure::configuration)?;
         reset_settings(&succession.successor, chain.head()).iter().for_each(|warning| print_warning(warning));
         for hazard in succession.successor.hazards() {
             print_warning(&format!("{hazard}, with pbft change parameters once the successor runs"));
         }
+        let cluster_file = cluster_file::of_successor(&succession.successor, replicas, &self.home)?;
+        let key = SigningKey::of_home(&self.home).ok().filter(|key| chain.head().is_operator(ClientId(key.public())));
+        let approval = key.map(|key| key.approve(&succession.digest())).transpose()?;
         let mut folder = FileDisk::open_unlocked(&self.output).map_err(Failure::io)?;
         write_initial_state(&mut folder, &succession.successor, &salvaged.service).map_err(Failure::io)?;
+        let path = self.output.join(ClusterFile::FILE);
+        let cluster_file = cluster_file.map(|file| file.write(&path).map(|()| path)).transpose()?;
         let cluster_id = succession.successor.cluster_id();
         let mut proposal = Proposal::new(Subject::Succession(Box::new(succession)), chain);
-        let key = read_secret_key(&key_path(&self.home, "signing.key"))
-            .ok()
-            .filter(|key| chain.head().is_operator(ClientId(key.public())));
-        proposal.add_approvals(key.map(|key| Approval::sign(&proposal.subject.digest(), &key)));
-        let file = self.output.join("proposal.toml");
+        proposal.add_approvals(approval);
+        let file = self.output.join(Proposal::SUCCESSOR_FILE);
         proposal.create(&file)?;
         let is_approved = chain.head().amended().operators.is_empty() || proposal.is_approved(chain.head())?;
         let read_only = salvaged.clients.iter().filter(|(_, role)| *role == ClientRole::Read);
@@ -212,6 +222,7 @@ impl Recover {
             revision_warning: None,
             read_only_clients: read_only.map(|(entry, _)| entry.signing_key).collect(),
             proposal: file,
+            cluster_file,
             genesis: is_approved.then(|| write_successor(&proposal, chain, &self.output)).transpose()?.map(|(genesis, _)| genesis),
             loss,
         })
@@ -231,14 +242,23 @@ impl Recover {
         }
         let (folder, proposal) = (escape_path(&self.output), escape_path(&output.proposal));
         print_text(&format!("\nThe successor is cluster {}. Next:", output.cluster_id));
+        print_text("- Make sure that no old replica, and no successor built before this one, ever runs again.");
+        if let Some(file) = &output.cluster_file {
+            if output.genesis.is_none() {
+                print_text(&format!("- Have the operators run pbft proposal sign {proposal}, one after another."));
+            }
+            let file = escape_path(file);
+            return print_text(&format!(
+                "- Send {folder} to each organisation, which runs pbft ceremony adopt {file} DIR and starts its replica."
+            ));
+        }
         if output.genesis.is_none() {
             print_text(&format!(
                 "- Have the operators run pbft proposal sign {proposal}, then run pbft proposal submit {proposal}."
             ));
         }
         print_text(&format!(
-            "- Make sure that no old replica, and no successor built before this one, ever runs again.\n\
-             - Copy {folder}/genesis.toml and {folder}/{INITIAL_STATE_FILE} into each new replica's home, write its config.toml, and start it.\n\
+            "- Copy {folder}/genesis.toml and {folder}/{INITIAL_STATE_FILE} into each new replica's home, write its config.toml, and start it.\n\
              - In each client's and operator's home, replace genesis.toml, delete hand-offs, and list the new addresses in config.toml.\n  \
              Before that, pbft proposal show {proposal} --home HOME proves to its owner that the operators chose this successor."
         ));
@@ -247,12 +267,7 @@ impl Recover {
 
 /// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.
 pub fn write_successor(proposal: &Proposal, chain: &Chain, folder: &Path) -> Result<(PathBuf, Digest), Failure> {
-    let Subject::Succession(succession) = &proposal.subject else { return Err(Failure::configuration("this is not a succession")) };
-    // Nobody can sign for a cluster without operators, so its users must agree on the successor by other means.
-    if !chain.head().amended().operators.is_empty() {
-        chain.head().check_approvals(&proposal.subject.digest(), &proposal.approvals).map_err(|error| refusal(&error))?;
-    }
-    let file = folder.join("genesis.toml");
-    write_finalised(&file, &succession.successor)?;
-    Ok((file, succession.successor.cluster_id()))
+    let (successor, file) = (proposal.approved_successor(chain.head())?, folder.join("genesis.toml"));
+    write_finalised(&file, successor)?;
+    Ok((file, successor.cluster_id()))
 }

@@ -1,9 +1,8 @@
 //! Finds out how far a backup must reach to be current, by asking the running replica what its peers have executed.
 
 use crate::commands::data::data_directory;
-use pbft_files::{Limit, read_toml};
 use pbft_message::{Chain, Genesis, SequenceNumber};
-use pbft_node::{ReplicaConfig, fetch_status, local_report};
+use pbft_node::{Home, fetch_status, local_report};
 use pbft_protocol::agreement::Timing;
 use pbft_storage::FileDisk;
 use std::net::SocketAddr;
@@ -24,8 +23,9 @@ pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Ar
     if FileDisk::open_to_read(&data_directory(home)).is_ok() {
         return Err("the replica is not running".to_owned());
     }
-    let config: ReplicaConfig =
-        read_toml(&home.join("config.toml"), Limit::CONFIG).map_err(|error| format!("config.toml: {error}"))?;
+    let mut config = Home::read_config(home).map_err(|error| error.to_string())?;
+    // The HTTP port follows this address by default.
+    config.listen = std::env::var("PBFT_LISTEN").ok().and_then(|listen| listen.parse().ok()).unwrap_or(config.listen);
     let address = http.unwrap_or_else(|| config.http_address());
     // Peers report periodically, so one that is heard after this interval has reported since the start.
     let interval = config.timing.status.max(Timing::default().idle_status).saturating_add(REPORT_DELAY);

@@ -3,6 +3,7 @@
 use super::backup_file::{invalid, open};
 use crate::commands::data::chunk_files;
 use crate::commands::kv::BUSY_PAUSE;
+use pbft_backup::FetchOptions;
 use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
@@ -26,11 +27,13 @@ const REQUEST_OVERHEAD: usize = 1024;
 
 #[derive(clap::Args)]
 pub struct Load {
-    /// A file or directory written by `pbft snapshot save` from any replica of the lost cluster.
+    /// A file or directory written by `pbft snapshot save`, or a repository of `pbft backup`. It may come from any replica.
     file: PathBuf,
     /// The genesis of the lost cluster.
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
+    #[command(flatten)]
+    fetch: FetchOptions,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -67,8 +70,9 @@ impl Load {
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
         }
+        let backup = self.fetch.fetch(&self.file, lost.cluster_id(), &std::env::temp_dir())?;
         // The batches must run under the lost cluster's exact limits, or operations that it refused would succeed.
-        let file = open(&self.file)?.unpacking_into(files);
+        let file = open(backup.path())?.unpacking_into(files);
         let replayed = replay_backup(file, KeyValueStore::new(&lost.service), &Authenticator::new(lost.clone()));
         let state = replayed.map_err(invalid)?.snapshot();
         let chunks = (0..state.chunk_count()).map(|index| state.handle(index)).collect();

@@ -9,6 +9,7 @@ mod save;
 mod verify;
 
 pub use backup_file::{failure, invalid, is_backup_directory, open};
+pub use save::save;
 
 use pbft_node::ExitCode;
 

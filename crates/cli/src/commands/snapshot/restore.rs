@@ -3,6 +3,7 @@
 use super::backup_file::{Extent, failure, invalid, open};
 use crate::commands::data::lock_failure;
 use crate::commands::replica::{home_failure, load};
+use pbft_backup::FetchOptions;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
 use pbft_replica::{RestoredInto, restore_backup, verify_backup};
@@ -15,11 +16,13 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Restore {
-    /// A file or directory written by `pbft snapshot save` from any replica of the cluster.
+    /// A file or directory written by `pbft snapshot save`, or a repository of `pbft backup`. It may come from any replica.
     file: PathBuf,
     /// The replica's home.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: PathBuf,
+    #[command(flatten)]
+    fetch: FetchOptions,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -42,14 +45,15 @@ impl Restore {
     fn restore(&self) -> Result<Output, Failure> {
         let home = load(&self.home)?;
         let authenticator = Authenticator::new(home.genesis.clone());
-        let contents = verify_backup(open(&self.file)?, &authenticator).map_err(invalid)?;
+        let backup = self.fetch.fetch(&self.file, home.genesis.cluster_id(), &self.home)?;
+        let contents = verify_backup(open(backup.path())?, &authenticator).map_err(invalid)?;
         let data = home.data();
         make_folder(&data)?;
         let disk = FileDisk::open(&data).map_err(lock_failure)?;
         let identity = home.data_identity().map_err(home_failure)?;
         // The journal of a replica that has never started is not bound to a cluster yet.
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
-        let into = restore_backup((disk.share(), disk), &identity, open(&self.file)?, &contents).map_err(failure)?;
+        let into = restore_backup((disk.share(), disk), &identity, open(backup.path())?, &contents).map_err(failure)?;
         let learner = into == RestoredInto::NoJournal;
         Ok(Output { ok: true, replica: home.config.replica.0, extent: Extent::of(&contents), learner })
     }

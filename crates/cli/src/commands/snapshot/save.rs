@@ -42,7 +42,7 @@ pub struct Save {
 }
 
 #[derive(Serialize)]
-struct Output {
+pub struct Output {
     ok: bool,
     cluster_id: Digest,
     #[serde(flatten)]
@@ -51,14 +51,14 @@ struct Output {
     /// The bytes written. A directory gets only the chunks that it lacks.
     copied_bytes: u64,
     /// Whether the backup is confirmed to hold all that was acknowledged before the command started.
-    current: bool,
+    pub current: bool,
     /// The reason why it is not.
     warning: Option<String>,
 }
 
 impl Save {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.save().map(|output| (output, ExitCode::Yes)), |output| {
+        self.output.format.end(save(&self.home, &self.file, self.http).map(|output| (output, ExitCode::Yes)), |output| {
             print_text(&format!(
                 "{}: saved {}; copied {}",
                 escape_path(&output.file),
@@ -67,26 +67,27 @@ impl Save {
             ));
         })
     }
+}
 
-    fn save(&self) -> Result<Output, Failure> {
-        let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
-        let destination = Destination::open(&self.file, genesis.cluster_id())?;
-        let data = data_directory(&self.home);
-        let acknowledged = acknowledged_sequence(&self.home, self.http, &genesis);
-        let _kept = FileDisk::open_unlocked_to_read(&data).and_then(|disk| disk.keep_chunk_files()).map_err(Failure::io)?;
-        let mut backup = read(&self.home, &data, &genesis)?;
-        if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
-            std::thread::sleep(JOURNAL_DELAY);
-            backup = read(&self.home, &data, &genesis)?;
-        }
-        let copied_bytes = destination.write(&backup)?;
-        let warning = warning(backup.contents().last_sequence(), backup.newest_commit(), acknowledged);
-        if let Some(warning) = &warning {
-            print_warning(warning);
-        }
-        let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
-        Ok(Output { ok: true, cluster_id, extent, file: self.file.clone(), copied_bytes, current: warning.is_none(), warning })
+/// Saves the backup of the replica in `home`, whose HTTP address `http` may override.
+pub fn save(home: &Path, file: &Path, http: Option<SocketAddr>) -> Result<Output, Failure> {
+    let genesis = Arc::new(read_genesis(&home.join("genesis.toml"))?);
+    let destination = Destination::open(file, genesis.cluster_id())?;
+    let data = data_directory(home);
+    let acknowledged = acknowledged_sequence(home, http, &genesis);
+    let _kept = FileDisk::open_unlocked_to_read(&data).and_then(|disk| disk.keep_chunk_files()).map_err(Failure::io)?;
+    let mut backup = read(home, &data, &genesis)?;
+    if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
+        std::thread::sleep(JOURNAL_DELAY);
+        backup = read(home, &data, &genesis)?;
     }
+    let copied_bytes = destination.write(&backup)?;
+    let warning = warning(backup.contents().last_sequence(), backup.newest_commit(), acknowledged);
+    if let Some(warning) = &warning {
+        print_warning(warning);
+    }
+    let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
+    Ok(Output { ok: true, cluster_id, extent, file: file.to_owned(), copied_bytes, current: warning.is_none(), warning })
 }
 
 /// Explains why a backup that ends at `last` may lack acknowledged writes, if it may.

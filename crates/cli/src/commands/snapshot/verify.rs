@@ -1,6 +1,7 @@
 //! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
 use super::backup_file::{Extent, invalid, open};
+use pbft_backup::FetchOptions;
 use pbft_crypto::Digest;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
@@ -14,11 +15,13 @@ use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
-    /// A file or directory written by `pbft snapshot save`.
+    /// A file or directory written by `pbft snapshot save`, or a repository of `pbft backup`. It may come from any replica.
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
+    #[command(flatten)]
+    fetch: FetchOptions,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -47,7 +50,8 @@ impl Verify {
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(read_genesis(&self.genesis)?);
         let cluster_id = genesis.cluster_id();
-        let contents = verify_backup(open(&self.file)?, &Authenticator::new(genesis)).map_err(invalid)?;
+        let backup = self.fetch.fetch(&self.file, cluster_id, &std::env::temp_dir())?;
+        let contents = verify_backup(open(backup.path())?, &Authenticator::new(genesis)).map_err(invalid)?;
         let signers =
             contents.certificate().into_iter().flat_map(|stable| &stable.checkpoints).map(|(signer, _)| signer.0).collect();
         Ok(Output { ok: true, cluster_id, extent: Extent::of(&contents), signers })

@@ -2,6 +2,7 @@
 
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::observer::{NOT_VOTING, Reports};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,8 @@ pub struct StatusError {
 #[derive(Debug, Serialize)]
 pub struct ReplicaStatus {
     pub replica: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub organisation: Option<String>,
     pub reachable: bool,
     #[serde(flatten)]
     pub report: Option<Report>,
@@ -77,6 +80,7 @@ impl StatusDocument {
     /// Builds the document. `problem` is the error code and message, if the status is not ok.
     pub fn new(
         chain: &Chain,
+        names: &Names,
         reports: &Reports,
         seen_by: Option<ReplicaId>,
         proven_faulty: BTreeSet<ReplicaId>,
@@ -85,6 +89,7 @@ impl StatusDocument {
         let genesis = chain.head().amended();
         let replica = |id: ReplicaId| ReplicaStatus {
             replica: id.0,
+            organisation: names.of_replica(genesis, id),
             reachable: reports.contains_key(&id),
             report: reports.get(&id).map(|report| Report::new(report, genesis, seen_by.is_none_or(|own| own == id))),
         };
@@ -178,7 +183,7 @@ mod tests {
 
     #[test]
     fn a_replica_status_serialises_with_its_json_keys() {
-        let status = ReplicaStatus { replica: 2, reachable: false, report: None };
+        let status = ReplicaStatus { replica: 2, organisation: None, reachable: false, report: None };
         assert_eq!(serde_json::to_value(&status).unwrap(), serde_json::json!({ "replica": 2, "reachable": false }));
         let report = ReplicaReport { refused: vec![("TooOld".to_owned(), 2)], ..report(1, 64, 64, 7) };
         let json = |is_own| serde_json::to_value(Report::new(&report, &healthy().genesis, is_own)).unwrap();

@@ -6,6 +6,7 @@ use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument, instability};
 use pbft_message::{Genesis, ReplicaReport};
 use pbft_node::{ExitCode, escape};
+use pbft_toolkit::ceremony::{Names, with_name};
 use pbft_toolkit::doctor::observation::is_voting;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::observer::{NOT_VOTING, Observer, ObserverOptions, Reports, accused, seen_by_note};
@@ -67,7 +68,8 @@ impl Status {
         }
         let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
         let faulty = accused(&observer.lies(&reports).await);
-        Ok((StatusDocument::new(&observer.chain(), &reports, observer.seen_by(), faulty, problem), code))
+        let names = Names::of_home(&self.options.client.home);
+        Ok((StatusDocument::new(&observer.chain(), &names, &reports, observer.seen_by(), faulty, problem), code))
     }
 }
 
@@ -94,12 +96,12 @@ fn show(document: &StatusDocument) {
     let header = ["replica", "role", "view", "executed", "stable", "state root", "peers up", "view changes", "evidence", "refused"];
     let is_faulty = |status: &ReplicaStatus| document.proven_faulty.iter().any(|id| id.0 == status.replica);
     print_table(&header, document.replicas.iter().map(|status| row(status, is_faulty(status))));
-    for replica in &document.proven_faulty {
+    for replica in document.replicas.iter().filter(|status| is_faulty(status)).map(label) {
         print_text(&format!("replica {replica} is proven to have lied: see `pbft evidence list`"));
     }
     for status in &document.replicas {
         if let Some(alarm) = status.report.as_ref().and_then(|report| report.details.as_ref()?.alarm.as_ref()) {
-            print_text(&format!("replica {} stopped voting: {}", status.replica, escape(alarm)));
+            print_text(&format!("replica {} stopped voting: {}", label(status), escape(alarm)));
         }
     }
     if let Some(replica) = document.seen_by {
@@ -110,10 +112,14 @@ fn show(document: &StatusDocument) {
     }
 }
 
+fn label(status: &ReplicaStatus) -> String {
+    with_name(status.replica, status.organisation.as_deref())
+}
+
 fn row(status: &ReplicaStatus, is_faulty: bool) -> Vec<Cell> {
     let Some(report) = &status.report else {
         return vec![
-            Cell::new(status.replica),
+            Cell::new(label(status)),
             Cell::new(if is_faulty { "unreachable, lied" } else { "unreachable" }).fg(Color::Red),
         ];
     };
@@ -128,7 +134,7 @@ fn row(status: &ReplicaStatus, is_faulty: bool) -> Vec<Cell> {
         (role, false) => Cell::new(format!("{role}, changing view")).fg(Color::Yellow),
     };
     let mut cells = vec![
-        Cell::new(status.replica),
+        Cell::new(label(status)),
         role,
         Cell::new(report.view),
         Cell::new(report.executed),

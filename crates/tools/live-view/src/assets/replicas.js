@@ -33,7 +33,7 @@ function contents(replica, condition, claims) {
   ];
   return [
     html("header", {},
-      html("h3", {}, `Replica ${replica.id}`),
+      html("h3", {}, `Replica ${replica.id}${replica.organisation ? ` (${replica.organisation})` : ""}`),
       html("span", { class: "pill" }, replica.role === null ? "silent" : role)),
     html("dl", {}, ...figures.map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value)))),
     html("footer", {}, html("p", {}, condition), replica.accused ? html("p", { class: "accused" }, "≠ Caught lying") : ""),

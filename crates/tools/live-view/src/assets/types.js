@@ -5,6 +5,7 @@
  *
  * @typedef {object} Replica The figures are the replica's own claims, and null if it is unreachable.
  * @property {number} id
+ * @property {string | null} organisation
  * @property {"running" | "paused" | "killed" | null} process
  * @property {boolean} reachable
  * @property {"primary" | "backup" | "learner" | null} role

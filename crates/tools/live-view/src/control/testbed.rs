@@ -16,6 +16,7 @@ use pbft_client::Client;
 use pbft_crypto::PublicKey;
 use pbft_localnet::{Cluster, Link};
 use pbft_message::{Chain, Epoch, ReplicaId};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::cluster::{configured_client, free_ports};
 use pbft_toolkit::failure::Failure;
 use std::cell::RefCell;
@@ -111,8 +112,14 @@ impl<'a, 'c> Testbed<'a, 'c> {
         let _server = AbortOnDropHandle::new(tokio::spawn(server.serve(self.hub.clone(), Some(controls))));
         let _collector = AbortOnDropHandle::new(tokio::spawn(self.collector.clone().run(self.hub.clone())));
         let addresses = self.cluster.borrow().addresses.iter().map(SocketAddr::to_string).collect();
-        let monitor =
-            Monitor { hub: &self.hub, client: self.observer.clone(), addresses, timeout: QUERY_TIMEOUT, supervisor: Some(self) };
+        let monitor = Monitor {
+            hub: &self.hub,
+            client: self.observer.clone(),
+            addresses,
+            names: Names::default(),
+            timeout: QUERY_TIMEOUT,
+            supervisor: Some(self),
+        };
         let logs = self.hub.while_watched(|| follow_logs(&self.hub, &self.observer, || self.logs()));
         tokio::join!(monitor.run(), logs, self.perform_jobs(queue), self.follow_epochs());
     }

@@ -6,6 +6,7 @@ use crate::now;
 use crate::trace::Summary;
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, Configuration, Epoch, Evidence, Lie, ReplicaId, Statement};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::evidence::{Proof, file};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -44,7 +45,7 @@ pub struct Proofs(Vec<Item>);
 
 impl Proofs {
     /// Keeps, announces and offers a piece of evidence if it is new and valid.
-    pub fn add(&mut self, chain: &Chain, epoch: Epoch, evidence: Evidence, hub: &Hub) {
+    pub fn add(&mut self, chain: &Chain, epoch: Epoch, evidence: Evidence, names: &Names, hub: &Hub) {
         let (lie, (accused, view, sequence)) = (evidence.lie(), evidence.accused());
         let key = chain.up_to(epoch).and_then(|chain| Some(chain.head().amended().replica(accused)?.signing_key));
         let is_known = self.0.iter().any(|item| (item.epoch, item.lie) == (epoch, lie));
@@ -53,7 +54,7 @@ impl Proofs {
         }
         let Ok(proof) = Proof::verify(chain, epoch, evidence) else { return };
         let sent = |statement| SentStatement { summary: Summary::of_statement(statement), sent_to: BTreeSet::new() };
-        let (id, description) = (proof.evidence.id().to_string(), proof.describe());
+        let (id, description) = (proof.evidence.id().to_string(), proof.describe(names));
         hub.offer_evidence(id.clone(), file::encode(chain.cluster_id(), &proof.evidence, proof.chain.hand_offs()).into());
         hub.event(now(), "evidence", chain.head().current_id(epoch, accused), Some(view), &format!("Proven: {description}."));
         self.0.push(Item {

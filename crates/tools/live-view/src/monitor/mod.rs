@@ -13,6 +13,7 @@ use super::{now, shorten};
 use evidence::Proofs;
 use pbft_client::Client;
 use pbft_message::{Chain, Epoch, View};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::doctor::diagnose;
 use pbft_toolkit::doctor::{Diagnosis, Finding};
 use pbft_toolkit::observer::{Observer, Reports};
@@ -44,6 +45,7 @@ pub struct Monitor<'a> {
     pub client: Client,
     /// The addresses of the genesis's replicas.
     pub addresses: Vec<String>,
+    pub names: Names,
     /// Time allowed for a quorum's reports.
     pub timeout: Duration,
     /// `None` for a real cluster.
@@ -78,7 +80,7 @@ impl Monitor<'_> {
         let Some((chain, reports)) = &latest.reports else { return };
         self.supervisor.into_iter().for_each(|supervisor| proofs.learn_recipients(supervisor));
         let local = self.supervisor.map(|supervisor| supervisor.local(chain));
-        self.hub.publish(&state::line(chain, reports, &self.addresses, &latest.findings, proofs, local.as_ref()));
+        self.hub.publish(&state::line(chain, reports, &self.addresses, &self.names, &latest.findings, proofs, local.as_ref()));
     }
 
     async fn poll(&self, latest: &RefCell<Latest>) {
@@ -165,7 +167,8 @@ impl Monitor<'_> {
         loop {
             let found = diagnose(&observer, DIAGNOSIS_TIMEOUT).await;
             let persists = |finding: &&Finding| before.iter().any(|earlier| finding.is_same(earlier));
-            latest.borrow_mut().findings = Diagnosis::new(found.iter().filter(persists).cloned().collect()).findings;
+            let named = |finding: &Finding| finding.clone().named(&self.names, &observer.members());
+            latest.borrow_mut().findings = Diagnosis::new(found.iter().filter(persists).map(named).collect()).findings;
             before = found;
             sleep(DIAGNOSIS_INTERVAL).await;
         }
@@ -185,7 +188,7 @@ impl Monitor<'_> {
             let chain = self.client.chain();
             let current = current.into_iter().flat_map(|(_, pieces)| pieces).map(|piece| (chain.epoch(), piece));
             for (epoch, piece) in current.chain(past.into_iter().flat_map(|(_, pieces)| pieces)) {
-                proofs.borrow_mut().add(&chain, epoch, piece, self.hub);
+                proofs.borrow_mut().add(&chain, epoch, piece, &self.names, self.hub);
             }
             (known, fetched) = (counts, Instant::now());
             self.publish_state(&latest.borrow(), &mut proofs.borrow_mut());

@@ -6,6 +6,7 @@ use super::throughput::vouched;
 use crate::{now, shorten};
 use pbft_byzantine::Strategy;
 use pbft_message::{Chain, ReplicaReport};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::doctor::Finding;
 use pbft_toolkit::observer::Reports;
 use serde_json::{Value, json};
@@ -18,6 +19,7 @@ pub fn line(
     chain: &Chain,
     reports: &Reports,
     addresses: &[String],
+    names: &Names,
     findings: &[Finding],
     proofs: &Proofs,
     local: Option<&Local>,
@@ -43,6 +45,7 @@ pub fn line(
         replicas.push(json!({
             "id": id,
             "key": key,
+            "organisation": names.of_key(key),
             "process": own.map(|own| own.process),
             "reachable": report.is_some(),
             "role": report.map(role),

@@ -1,5 +1,7 @@
 //! The types that `pbft doctor` reports: findings and their severities.
 
+use crate::ceremony::Names;
+use pbft_message::{Genesis, ReplicaId};
 use serde::Serialize;
 
 /// Severity of a finding, in increasing order.
@@ -35,6 +37,19 @@ impl Finding {
 
     pub fn critical(code: &'static str, replica: Option<u32>, message: impl Into<String>, action: impl Into<String>) -> Self {
         Self { severity: Severity::Critical, ..Self::warning(code, replica, message, action) }
+    }
+
+    /// Names the organisation that runs the affected replica.
+    #[must_use]
+    pub fn named(self, names: &Names, members: &Genesis) -> Self {
+        let Some((id, name)) = self.replica.and_then(|id| Some((id, names.of_replica(members, ReplicaId(id))?))) else {
+            return self;
+        };
+        let message = match self.message.strip_prefix(&format!("replica {id} ")) {
+            Some(rest) => format!("replica {id} ({name}) {rest}"),
+            None => format!("{} ({name} runs replica {id})", self.message),
+        };
+        Self { message, ..self }
     }
 
     /// Whether both findings describe the same problem. Messages are ignored because their figures change over time.

@@ -1,5 +1,6 @@
 //! Evidence together with the epoch in which it is valid.
 
+use crate::ceremony::Names;
 use pbft_crypto::PublicKey;
 use pbft_message::{Authenticator, Chain, Epoch, Evidence, EvidenceKind, Invalid};
 
@@ -23,11 +24,17 @@ impl Proof {
         self.chain.head().amended().replica(self.evidence.accused().0).map(|entry| entry.signing_key)
     }
 
+    /// The name of the organisation that owns that key.
+    pub fn organisation(&self, names: &Names) -> Option<String> {
+        names.of_key(self.accused_key()?)
+    }
+
     /// Describes the offence in one sentence.
-    pub fn describe(&self) -> String {
+    pub fn describe(&self, names: &Names) -> String {
+        let owner = self.organisation(names).map(|name| format!("; the replica belongs to {name}")).unwrap_or_default();
         match (self.chain.epoch(), self.accused_key()) {
-            (Epoch(epoch @ 1..), Some(key)) => format!("{} of epoch {epoch}, with key {key}", describe(&self.evidence)),
-            _ => describe(&self.evidence),
+            (Epoch(epoch @ 1..), Some(key)) => format!("{} of epoch {epoch}, with key {key}{owner}", describe(&self.evidence)),
+            _ => describe(&self.evidence) + &owner,
         }
     }
 }

@@ -1,11 +1,10 @@
 //! Reads a cluster's state from one replica's HTTP endpoint.
 
-use crate::client_home::{known_chain, local_chain, read_toml};
+use crate::client_home::{known_chain, local_chain};
 use crate::failure::Failure;
 use pbft_crypto::Digest;
-use pbft_files::Limit;
 use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport};
-use pbft_node::{ExitCode, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_report};
+use pbft_node::{ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_report};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -28,7 +27,7 @@ pub struct LocalReplica {
 impl LocalReplica {
     /// Reads a replica's genesis and configuration. `http` overrides the configured address.
     pub fn load(home: &Path, http: Option<SocketAddr>) -> Result<Self, Failure> {
-        let mut config: ReplicaConfig = read_toml(&home.join("config.toml"), Limit::CONFIG)?;
+        let mut config = Home::read_config(home).map_err(Failure::configuration)?;
         config.http = http.or(config.http);
         Ok(Self { place: RefCell::new((known_chain(None, Some(home))?, config.replica)), config, home: home.to_owned() })
     }

@@ -1,15 +1,15 @@
-//! `pbft genesis add` and `finalise`: the key ceremony, which builds a genesis from the participants' public keys.
+//! `pbft genesis add` and `finalise`: build a genesis step by step from the participants' public keys.
 
 use super::draft;
 use super::output::Output;
 use crate::commands::keygen::development_keys;
-use crate::public_keys::PublicKeys;
-use clap::ValueEnum;
+use crate::public_keys::KeysFile;
 use pbft_crypto::PublicKey;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
 use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
 use pbft_services::kv::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION};
+use pbft_toolkit::ceremony::{PublicKeys, Role};
 use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, write_failure};
@@ -41,15 +41,6 @@ pub struct Add {
     output: FormatOption,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Role {
-    /// Replicas are numbered from 0 in the order in which they are added.
-    Replica,
-    Client,
-    /// An operator can add and revoke clients, and a majority of them can replace replicas.
-    Operator,
-}
-
 #[derive(clap::Args)]
 pub struct Finalise {
     /// The draft genesis.
@@ -76,13 +67,12 @@ impl Add {
     pub fn run(self) -> ExitCode {
         let added = self.add().map(|number| (Added { ok: true, number }, ExitCode::Yes));
         self.output.format.end(added, |added| {
-            let who = self.who.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-            print_text(&format!("added {who} {} to {}", added.number, escape_path(&self.draft)));
+            print_text(&format!("added {} {} to {}", self.who, added.number, escape_path(&self.draft)));
         })
     }
 
     fn add(&self) -> Result<usize, Failure> {
-        let keys = PublicKeys::read(&self.keys)?;
+        let keys = KeysFile::read(&self.keys, self.who)?.keys;
         // Concurrent additions would overwrite each other. Not every file system has locks.
         let _lock = File::open(parent_directory(&self.draft)).and_then(|directory| directory.lock().map(|()| directory));
         let (text, genesis) = self.read_draft()?;
@@ -165,9 +155,7 @@ impl Finalise {
         if self.accounts {
             genesis.require_accounts();
         }
-        if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
-            return Err(self.failure("accounts need at least one operator to sign them, and the key-value store in version 3"));
-        }
+        check_accounts(&genesis).map_err(|problem| self.failure(problem))?;
         write_finalised(&self.genesis, &genesis)?;
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));
@@ -214,12 +202,21 @@ impl Finalise {
     }
 }
 
+/// Refuses a genesis that requires accounts which nobody could create.
+pub fn check_accounts(genesis: &Genesis) -> Result<(), &'static str> {
+    if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
+        return Err("accounts need at least one operator to sign them, and the key-value store in version 3");
+    }
+    Ok(())
+}
+
 /// Writes a finalised genesis to a new file.
 pub fn write_finalised(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
     GENESIS.write(path, draft::finalised(genesis)?.as_bytes()).map_err(|error| write_failure(path, &error))
 }
 
-fn warnings(genesis: &Genesis) -> Vec<String> {
+/// The reasons to think twice before founding a cluster with this genesis.
+pub fn warnings(genesis: &Genesis) -> Vec<String> {
     let mut warnings = genesis_warnings(genesis);
     warnings.extend(genesis.hazards().iter().map(ToString::to_string));
     let service = &genesis.service.name;

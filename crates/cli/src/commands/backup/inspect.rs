@@ -1,0 +1,136 @@
+//! `pbft backup list`, `check` and `fetch`, which only read a repository.
+
+use humantime_serde::re::humantime::format_rfc3339_seconds;
+use pbft_backup::{Description, FetchOptions, Repository, scratch_directory};
+use pbft_files::{duration, parent_directory};
+use pbft_node::ExitCode;
+use pbft_toolkit::client_home::{parse_time, run_until_interrupted};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::rename;
+use pbft_toolkit::output::{FormatOption, escape_path, print_table, print_text};
+use serde::Serialize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(clap::Args)]
+struct Options {
+    /// A directory, or s3://BUCKET/PREFIX.
+    #[arg(env = "PBFT_BACKUP_REPOSITORY")]
+    repository: PathBuf,
+    #[command(flatten)]
+    output: FormatOption,
+}
+
+/// List the backups in a repository, oldest first.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft backup list s3://backups/alpha")]
+pub struct List {
+    #[command(flatten)]
+    options: Options,
+}
+
+/// Check that a repository has a recent and complete backup. This needs no key, and can run on any machine.
+///
+/// The exit code is 1 if the newest current backup is too old, or if one of its files is missing or damaged.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft backup check s3://backups/alpha --max-age 3h")]
+pub struct Check {
+    /// The greatest acceptable age.
+    #[arg(long, value_name = "TIME", default_value = "3h", value_parser = parse_time)]
+    max_age: Duration,
+    /// Also download the backup's files and compare their checksums.
+    #[arg(long)]
+    read_data: bool,
+    #[command(flatten)]
+    options: Options,
+}
+
+/// Copy one backup out of a repository, decrypted, together with the cluster's genesis.toml and cluster.toml.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft backup fetch s3://backups/alpha --output fetched --identity backup.key")]
+pub struct Fetch {
+    /// The backup directory to create.
+    #[arg(long = "output", value_name = "DIR")]
+    directory: PathBuf,
+    #[command(flatten)]
+    fetch: FetchOptions,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    ok: bool,
+    backups: Vec<Description>,
+}
+
+#[derive(Serialize)]
+struct Found {
+    ok: bool,
+    #[serde(flatten)]
+    backup: Description,
+}
+
+impl Options {
+    fn report(&self, backup: Result<Description, Failure>, verdict: &str) -> ExitCode {
+        self.output.format.end(backup.map(|backup| (Found { ok: true, backup }, ExitCode::Yes)), |Found { backup, .. }| {
+            print_text(&format!("backup {} of {} {verdict}", backup.number, format_rfc3339_seconds(backup.time)));
+        })
+    }
+}
+
+impl List {
+    pub fn run(self) -> ExitCode {
+        let backups = run_until_interrupted(async { Repository::open(&self.options.repository)?.backups().await });
+        let row = |Description { number, cluster_id, time, last_sequence, current, encrypted }: &Description| {
+            let [current, encrypted] = [*current, *encrypted].map(|holds| if holds { "yes" } else { "no" }.to_owned());
+            [
+                number.to_string(),
+                format_rfc3339_seconds(*time).to_string(),
+                cluster_id.short(),
+                last_sequence.to_string(),
+                current,
+                encrypted,
+            ]
+        };
+        self.options.output.format.end(backups.map(|backups| (Listed { ok: true, backups }, ExitCode::Yes)), |listed| {
+            print_table(
+                &["backup", "time", "cluster", "sequence number", "was current", "encrypted"],
+                listed.backups.iter().map(row),
+            );
+        })
+    }
+}
+
+impl Check {
+    pub fn run(self) -> ExitCode {
+        self.options.report(run_until_interrupted(self.check()), "is complete")
+    }
+
+    async fn check(&self) -> Result<Description, Failure> {
+        let repository = Repository::open(&self.options.repository)?;
+        // A time far in the future is a wrong clock's, and would hide a stopped timer.
+        let is_recent = |backup: &Description| backup.time.elapsed().unwrap_or_else(|ahead| ahead.duration()) <= self.max_age;
+        let Some(backup) = repository.backups().await?.into_iter().rfind(|backup| backup.current).filter(is_recent) else {
+            let (location, age) = (self.options.repository.display(), duration::display(self.max_age));
+            let message = format!("{location} has no current backup from the last {age}: check the timer and its log");
+            return Err(Failure::new(ExitCode::No, "StaleBackup", message));
+        };
+        repository.check(backup.number, self.read_data).await.map(|()| backup)
+    }
+}
+
+impl Fetch {
+    pub fn run(self) -> ExitCode {
+        self.options.report(self.fetch(), &format!("is in {}", escape_path(&self.directory)))
+    }
+
+    fn fetch(&self) -> Result<Description, Failure> {
+        if self.directory.exists() {
+            return Err(Failure::new(ExitCode::Io, "Exists", format!("{} exists: choose another name", self.directory.display())));
+        }
+        let unfinished = scratch_directory(parent_directory(&self.directory))?;
+        let backup = self.fetch.fetch_into(&self.options.repository, None, unfinished.path())?;
+        rename(unfinished.path(), &self.directory).map(|()| backup)
+    }
+}

@@ -1,0 +1,113 @@
+//! `pbft ceremony combine`: writes the cluster file of a new cluster, or adds cards to that of a running one.
+
+use super::summary::Summary;
+use crate::commands::genesis::check_accounts;
+use crate::commands::join::ask_replicas;
+use pbft_message::{Chain, Genesis, Parameters, ServiceParameters};
+use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::{Addresses, Card, ClusterFile, Role, parse_name};
+use pbft_toolkit::client_home::read_client_home;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{FormatOption, escape_path, print_text};
+use pbft_toolkit::profile::Profile;
+use pbft_toolkit::service_options::ServiceOptions;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// Combine the organisations' cards into a cluster file, which each of them then adopts.
+///
+/// Anyone can do this, and need not be trusted. The replicas of a new cluster get their ids in the order of the cards.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\
+        \n  pbft ceremony combine *.card --name registry --profile wan --accounts\
+        \n  pbft ceremony combine epsilon.card --join alpha/client")]
+pub struct Combine {
+    /// The files that `pbft ceremony card` wrote.
+    #[arg(required = true, value_name = "CARD")]
+    cards: Vec<PathBuf>,
+    /// Add the cards to the running cluster of this client's or operator's home. Its operators must still admit the new keys.
+    #[arg(long, value_name = "HOME")]
+    #[arg(conflicts_with_all = ["name", "accounts", "test_network", "quota_bytes", "service_version", "protocol_version"])]
+    join: Option<PathBuf>,
+    /// The cluster's name.
+    #[arg(long, default_value = "cluster", value_parser = parse_name)]
+    name: String,
+    /// The network between the replicas, which sets the timers. The default is wan, or with --join that of the home.
+    #[arg(long, value_enum)]
+    profile: Option<Profile>,
+    /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
+    #[arg(long)]
+    accounts: bool,
+    /// Found a cluster for trials, in which `pbft byzantine` may run.
+    #[arg(long)]
+    test_network: bool,
+    #[command(flatten)]
+    service_options: ServiceOptions,
+    /// The file to write. It replaces only another cluster file.
+    #[arg(long, value_name = "FILE", default_value = ClusterFile::FILE)]
+    output: PathBuf,
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+impl Combine {
+    pub fn run(self) -> ExitCode {
+        self.format.format.end(self.combine().map(|file| (Summary::of(&file), ExitCode::Yes)), |summary| {
+            summary.print();
+            print_text(&format!("Send {} to every organisation, for pbft ceremony adopt.", escape_path(&self.output)));
+        })
+    }
+
+    fn combine(&self) -> Result<ClusterFile, Failure> {
+        let cards = self.cards.iter().map(|path| Card::read(path)).collect::<Result<Vec<_>, _>>()?;
+        let (mut seen, mut roles) =
+            (BTreeSet::new(), cards.iter().flat_map(|card| card.keys.keys().map(|role| (&card.name, *role))));
+        if let Some((name, role)) = roles.find(|named| !seen.insert(*named)) {
+            return Err(Failure::configuration(format!("two cards give {name} a {role}: leave one out, or ask for another name")));
+        }
+        let file = match &self.join {
+            Some(home) => self.extend(home, cards)?,
+            None => self.found(cards)?,
+        };
+        file.write(&self.output).map(|()| file)
+    }
+
+    fn found(&self, cards: Vec<Card>) -> Result<ClusterFile, Failure> {
+        let keys = |role| cards.iter().filter_map(move |card| card.member(role));
+        let mut genesis = Genesis {
+            name: self.name.clone(),
+            test_network: self.test_network,
+            parameters: Parameters::default(),
+            service: ServiceParameters::default(),
+            replicas: keys(Role::Replica).map(Into::into).collect(),
+            operators: keys(Role::Operator).map(Into::into).collect(),
+            clients: keys(Role::Client).map(Into::into).collect(),
+        };
+        self.service_options.apply(&mut genesis)?;
+        if self.accounts {
+            genesis.require_accounts();
+        }
+        genesis.check().map_err(Failure::configuration)?;
+        check_accounts(&genesis).map_err(Failure::configuration)?;
+        let (profile, addresses) = (self.profile.unwrap_or(Profile::Wan), Addresses::of_cards(&cards));
+        Ok(ClusterFile { chain: Chain::new(Arc::new(genesis)), profile, addresses, cards })
+    }
+
+    fn extend(&self, home: &Path, new_cards: Vec<Card>) -> Result<ClusterFile, Failure> {
+        let (chain, confirmed) = ask_replicas(home)?;
+        let mut file = match (ClusterFile::of_home(home)?, confirmed) {
+            (Some(adopted), _) => ClusterFile { chain, ..adopted },
+            (None, Some(addresses)) => {
+                ClusterFile { chain, profile: Profile::like(read_client_home(home)?.network), addresses, cards: Vec::new() }
+            }
+            (None, None) => {
+                let message = "too few replicas confirmed their addresses: run pbft doctor, and try again";
+                return Err(Failure::new(ExitCode::Unknown, "NoQuorum", message));
+            }
+        };
+        file.profile = self.profile.unwrap_or(file.profile);
+        new_cards.into_iter().for_each(|card| file.add(card));
+        Ok(file)
+    }
+}

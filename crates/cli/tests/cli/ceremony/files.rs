@@ -1,0 +1,106 @@
+//! Mistakes and forgeries in cards and cluster files.
+
+use super::{CARDS, Founders, adopt, signing_key};
+use crate::harness::assert_contains;
+use serde_json::json;
+
+#[test]
+fn a_clients_card_is_never_taken_for_a_replicas() {
+    let (_founders, shell) = Founders::new("replica");
+    shell.succeed("ceremony card shop --roles client");
+    shell.fail("genesis add draft.toml replica shop/shop.card", 3, "WrongRole");
+    shell.fail("genesis add draft.toml client alpha/alpha.card", 3, "WrongRole");
+    assert_contains(
+        shell.fail(&format!("ceremony combine {}", CARDS.replace("delta", "shop")), 3, "Configuration"),
+        "names 3 replicas",
+    );
+    shell.write("edited.card", shell.read("shop/shop.card").replace("client", "replica"));
+    assert_contains(
+        shell.fail(&format!("ceremony combine {CARDS} edited.card"), 3, "Configuration"),
+        "changed after it was signed",
+    );
+
+    shell.succeed(&format!("ceremony combine {CARDS} shop/shop.card"));
+    let (client, replica) = (signing_key(&shell, "shop/client"), signing_key(&shell, "delta/replica"));
+    shell.write("cluster.toml", shell.read("cluster.toml").replacen(&client, &replica, 1).replacen(&replica, &client, 1));
+    assert_contains(
+        shell.fail("ceremony show cluster.toml", 3, "Configuration"),
+        "the client of shop is listed among the replicas",
+    );
+}
+
+#[test]
+fn any_change_to_the_cluster_file_changes_its_words_and_is_pointed_out() {
+    let (founders, shell) = Founders::new("replica,operator");
+    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS}"))["warnings"], json!([]));
+    let (genuine, command) = (shell.read("cluster.toml"), adopt(&shell, "cluster.toml", "alpha"));
+    shell.succeed("keygen --output stranger");
+    for (from, to, sign) in [
+        (&*founders.addresses[1].to_string(), "127.0.0.1:1", "the replica of beta has another address"),
+        (&signing_key(&shell, "beta/operator"), &signing_key(&shell, "stranger"), "is on no card"),
+        ("test_network = false", "test_network = true", "TEST network"),
+        ("max_clients = 10000", "max_clients = 9", "max_clients = 9"),
+        ("\"wan\"", "\"lan\"", "a single site"),
+    ] {
+        shell.write("cluster.toml", genuine.replacen(from, to, 1));
+        assert_contains(shell.succeed("ceremony show cluster.toml").to_string(), sign);
+        shell.fail(&command, 1, "NotConfirmed");
+    }
+    shell.fail("ceremony adopt cluster.toml alpha", 2, "Usage");
+    assert_eq!(shell.script("ls alpha/replica"), "data\nkeys");
+
+    shell.write("cluster.toml", format!("\u{feff}{}", genuine.replace('\n', "\r\n")));
+    assert_eq!(shell.succeed(&command)["homes"], json!(["alpha/replica", "alpha/operator"]));
+}
+
+#[test]
+fn an_organisation_notices_a_card_that_only_has_its_name() {
+    let (_founders, shell) = Founders::new("replica");
+    shell.succeed("ceremony card alpha --address 127.0.0.1:1 --output impostor");
+    assert_contains(shell.fail(&format!("ceremony combine {CARDS} impostor/alpha.card"), 3, "Configuration"), "two cards");
+    shell.succeed(&format!("ceremony combine {}", CARDS.replace("alpha/", "impostor/")));
+    shell.fail(&adopt(&shell, "cluster.toml", "alpha"), 3, "NoCard");
+
+    shell.succeed("ceremony card alpha --roles operator --output impostor");
+    shell.succeed(&format!("ceremony combine {CARDS} impostor/alpha.card"));
+    assert_contains(shell.line(&adopt(&shell, "cluster.toml", "alpha")).stderr, "another card with your name has the operator");
+
+    shell.succeed("ceremony card alpha --roles replica --address 127.0.0.1:1 --output impostor");
+    shell.script("echo '[[cards]]' >> cluster.toml; sed 's/^\\[/[cards./' impostor/alpha.card >> cluster.toml");
+    assert_contains(shell.line("ceremony show cluster.toml").stderr, "alpha has a further replica");
+}
+
+#[test]
+fn a_repeated_ceremony_corrects_an_address_and_keeps_keys_and_own_settings() {
+    let (_founders, shell) = Founders::new("replica,client");
+    let first = shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&adopt(&shell, "cluster.toml", "beta"));
+    shell.write("beta/replica/config.toml", shell.read("beta/replica/config.toml") + "[limits]\npipeline = 3\n");
+    let card = "ceremony card beta --roles replica,client --address 127.0.0.1:1 --client-address 127.0.0.1:2";
+    assert_eq!(shell.succeed(card)["created"], json!([]));
+    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS}"))["cluster_id"], first["cluster_id"]);
+    assert_contains(shell.line(&adopt(&shell, "cluster.toml", "beta")).stderr, "changes to 127.0.0.1:2");
+    let config = pbft_node::Home::load(&shell.path("beta/replica")).unwrap().config;
+    assert_eq!((config.listen.port(), config.listen_clients.unwrap().port(), config.limits.pipeline), (1, 2, 3));
+    assert_eq!(pbft_client::ClientHome::load(shell.path("beta/client")).unwrap().config.addresses[1], "127.0.0.1:2");
+
+    shell.succeed(&format!("ceremony combine {CARDS} --name other"));
+    shell.fail(&adopt(&shell, "cluster.toml", "beta/client"), 3, "Foreign");
+    shell.script("mv beta/client moved");
+    assert_contains(shell.fail(card, 3, "Configuration"), "beta/client is missing");
+}
+
+#[test]
+fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
+    let (_founders, shell) = Founders::new("replica,client");
+    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&adopt(&shell, "cluster.toml", "alpha"));
+    for (command, variable, value) in [
+        ("snapshot restore none --home alpha/replica", "PBFT_CONFIG_LIMITS__PIPELIME", "4"),
+        ("snapshot restore none --home alpha/replica", "PBFT_CONFIG_STORAGE__CACHE_BYTES", "64M"),
+        ("snapshot restore none --home alpha/replica", "PBFT_CONFIG_TIMING__HEARTBEAT", "1h"),
+        ("get key --home alpha/client", "PBFT_CLIENT_CONFIG_REPLICAS", "127.0.0.1:1,127.0.0.1:2"),
+    ] {
+        assert_contains(shell.with(variable, value).fail(command, 3, "Configuration"), variable);
+    }
+}

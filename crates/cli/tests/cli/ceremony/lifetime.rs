@@ -1,0 +1,105 @@
+//! Clusters that are founded, joined and recovered with the ceremony's commands alone.
+
+use super::{CARDS, Founders, NAMES, adopt, signing_key};
+use crate::harness::{Network, Shell, assert_contains, eventually};
+use pbft_localnet::free_ports;
+use serde_json::{Value, json};
+
+fn organisations(shell: &Shell, home: &str) -> Value {
+    let status = shell.succeed(&format!("status --wait-stable --home {home}"));
+    status["replicas"].as_array().unwrap().iter().map(|replica| replica["organisation"].clone()).collect()
+}
+
+#[test]
+fn a_newcomer_replaces_a_liar_and_both_are_shown_by_name() {
+    let (founders, shell) = Founders::new("replica,operator,client");
+    shell.succeed(&format!("ceremony combine {CARDS} --test-network"));
+    let mut network = founders.start(&shell);
+    let shell = shell.with("PBFT_HOME", "beta/client");
+    assert_eq!(organisations(&shell, "beta/client"), json!(NAMES));
+    network.restart_as(3, "double-vote");
+    let proof = eventually("evidence", || {
+        shell.succeed("put key value");
+        shell.succeed("evidence list").get(0).cloned()
+    });
+    assert_eq!(proof["organisation"], "delta");
+    assert_contains(shell.line(&format!("evidence verify {}", proof["file"].as_str().unwrap())).text(), "belongs to delta");
+    network.kill(3);
+    assert_contains(shell.line("doctor").text(), "replica 3 (delta)");
+
+    shell.succeed(&format!("ceremony card epsilon --roles replica --address {}", free_ports(1).unwrap()[0]));
+    shell.script("cp cluster.toml founding.toml");
+    shell.succeed("ceremony combine epsilon/epsilon.card --join beta/client");
+    ["beta", "epsilon"].iter().for_each(|name| drop(shell.succeed(&adopt(&shell, "cluster.toml", name))));
+    shell.succeed("member replace 3 --with epsilon/epsilon.card");
+    NAMES[..3].iter().for_each(|name| drop(shell.succeed(&format!("proposal sign proposal-1.toml --home {name}/operator"))));
+    let shown = shell.line("proposal show proposal-1.toml");
+    for (name, role) in [("delta", "replica"), ("epsilon", "replica"), ("gamma", "operator")] {
+        assert_contains(shown.text(), &format!("{} ({name})", signing_key(&shell, &format!("{name}/{role}"))));
+    }
+    shell.succeed("proposal submit proposal-1.toml");
+    network.start_home("epsilon/replica");
+    eventually("the newcomer to vote", || {
+        (shell.line("status --wait-stable --timeout 1s --home epsilon/replica").code == 0).then_some(())
+    });
+    assert_eq!(organisations(&shell, "beta/client"), json!(["alpha", "beta", "gamma", "epsilon"]));
+    assert_eq!(shell.succeed("evidence list")[0]["organisation"], "delta");
+    assert_contains(shell.fail(&adopt(&shell, "founding.toml", "beta"), 3, "NoCard"), "drops or renames a replica of epsilon");
+
+    // Only a change can move a replica whose address a change has announced.
+    let config = shell.read("epsilon/replica/config.toml");
+    shell.succeed("ceremony card epsilon --roles replica --address 127.0.0.1:1");
+    assert_contains(shell.line("ceremony combine epsilon/epsilon.card --join beta/client").text(), "ALREADY RUNNING");
+    shell.succeed(&adopt(&shell, "cluster.toml", "epsilon"));
+    assert_eq!(shell.read("epsilon/replica/config.toml"), config);
+}
+
+#[test]
+fn r22_after_the_loss_of_every_disk_a_successor_is_adopted_once_the_operators_have_signed() {
+    let (founders, shell) = Founders::new("replica,operator,client");
+    shell.succeed(&format!("ceremony combine {CARDS}"));
+    let mut network = founders.start(&shell);
+    shell.succeed("put key kept --home delta/client");
+    eventually("a current backup", || (shell.line("backup run vault --home alpha/replica").code == 0).then_some(()));
+    shell.fail("ceremony card alpha --address 127.0.0.1:1 --new-replica", 6, "Locked");
+    network.kill_all();
+    shell.script("rm -r */replica/data alpha/replica");
+
+    for (name, address) in NAMES.iter().zip(free_ports(4).unwrap()) {
+        let made = shell.succeed(&format!("ceremony card {name} --address {address} --new-replica"));
+        assert_eq!(made["created"], json!([format!("{name}/replica")]));
+    }
+    shell.succeed(&format!("recover vault --home alpha/operator --output next --replica {}", CARDS.replace(' ', " --replica ")));
+    let shown = shell.succeed("ceremony show next/cluster.toml");
+    assert_eq!((shown["members"].as_array().unwrap().len(), &shown["warnings"]), (12, &json!([])));
+    assert_contains(shell.line("proposal show next/proposal.toml --home beta/operator").text(), shown["words"].as_str().unwrap());
+    for name in ["beta", "gamma"] {
+        shell.fail(&adopt(&shell, "next/cluster.toml", "delta"), 4, "TooFewSignatures");
+        shell.succeed(&format!("proposal sign next/proposal.toml --home {name}/operator"));
+    }
+    assert_eq!(shell.script("ls delta/replica"), "data\nkeys");
+    shell.write("next/forged.toml", shell.read("next/cluster.toml").replace("max_clients = 10000", "max_clients = 99"));
+    assert_contains(shell.fail(&adopt(&shell, "next/forged.toml", "delta"), 3, "Configuration"), "names another successor");
+    for name in NAMES {
+        shell.succeed(&adopt(&shell, "next/cluster.toml", name));
+        network.start_home(&format!("{name}/replica"));
+    }
+    assert_eq!(shell.line("get key --home delta/client").text().trim(), "kept");
+    assert_eq!(organisations(&shell, "delta/operator"), json!(NAMES));
+}
+
+#[test]
+fn a_cluster_that_was_founded_without_cards_gains_names_and_a_client() {
+    let network = Network::start(None);
+    let shell = network.shell();
+    let (address, config) =
+        (shell.succeed("member list")["replicas"][1]["address"].clone(), shell.read("net/replica-1/config.toml"));
+    shell.script("mkdir beta; ln -s ../net/replica-1 beta/replica");
+    shell.succeed(&format!("ceremony card beta --roles replica,client --address {}", address.as_str().unwrap()));
+    eventually("the addresses", || (shell.line("ceremony combine beta/beta.card --join net/client-0").code == 0).then_some(()));
+    shell.succeed(&adopt(&shell, "cluster.toml", "beta"));
+    shell.succeed("client add beta/beta.card --home net/operator");
+    shell.succeed("status --wait-stable");
+    assert_eq!(organisations(&shell, "beta/client"), json!([null, "beta", null, null]));
+    assert_eq!(shell.read("net/replica-1/config.toml"), config);
+}

@@ -1,0 +1,212 @@
+//! Adds backups to a repository, checks them and removes the expired ones.
+//!
+//! A manifest is written after its objects and deleted before them, so an interruption never leaves an incomplete backup.
+
+use crate::encryption::{Recipient, encrypt};
+use crate::manifest::{self, Description, HOME_FILES, Manifest, is_chunk};
+use crate::object::{ChecksumWriter, Object};
+use crate::retention::Retention;
+use crate::storage::{Storage, as_url};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use pbft_crypto::Digest;
+use pbft_files::{parent_directory, sync_directory};
+use pbft_replica::BACKUP_FILE;
+use pbft_storage::CHUNK_DIRECTORY;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::path_failure;
+use pbft_toolkit::output::print_warning;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{DirBuilder, File};
+use std::io::{self, Seek, Write};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+
+const MANIFESTS: &str = "backups";
+const OBJECTS: &str = "objects";
+/// Transfers run side by side, to hide the round trips to a distant server.
+pub const PARALLEL_TRANSFERS: usize = 8;
+/// Each run reads a share of the objects that it reuses, so that all are checked within this many runs.
+const SCRUB_RUNS: u32 = 128;
+
+pub struct Repository(Storage);
+
+impl Repository {
+    /// Whether a location is a URL or a repository's directory.
+    pub fn is_at(location: &Path) -> bool {
+        as_url(location).is_some() || [MANIFESTS, OBJECTS].iter().all(|name| location.join(name).is_dir())
+    }
+
+    pub fn open(location: &Path) -> Result<Self, Failure> {
+        Storage::open(location).map(Self)
+    }
+
+    /// Opens a repository, and creates its directory if necessary. The parent must exist, so that a disk that is not mounted is noticed.
+    pub fn create(location: &Path) -> Result<Self, Failure> {
+        let directories = [location.to_owned(), location.join(MANIFESTS), location.join(OBJECTS)];
+        for path in directories.iter().filter(|path| as_url(location).is_none() && !path.exists()) {
+            let created = DirBuilder::new().mode(0o700).create(path).and_then(|()| sync_directory(parent_directory(path)));
+            created.map_err(|error| path_failure("create", path, &error))?;
+        }
+        Self::open(location)
+    }
+
+    /// The numbers of all backups, oldest first.
+    pub(crate) async fn numbers(&self) -> Result<BTreeSet<u32>, Failure> {
+        let number = |name: &str| name.strip_suffix(".json")?.parse().ok().filter(|number| manifest_name(*number) == name);
+        self.0.list(MANIFESTS, |name, _| number(name)).await.map(BTreeSet::from_iter)
+    }
+
+    pub(crate) async fn manifest(&self, number: u32) -> Result<Manifest, Failure> {
+        let (path, mut bytes) = (manifest_path(number), Vec::new());
+        self.0.read(&path, manifest::MAX_BYTES, &mut bytes).await?;
+        Manifest::parse(&bytes, number).map_err(|problem| self.0.invalid(&path, problem))
+    }
+
+    /// All backups, oldest first. A damaged manifest gives only a warning, so that it hides no other backup.
+    pub async fn backups(&self) -> Result<Vec<Description>, Failure> {
+        let mut backups = Vec::new();
+        for number in self.numbers().await? {
+            backups.extend(unless_damaged(self.manifest(number).await)?.map(|manifest| manifest.backup));
+        }
+        Ok(backups)
+    }
+
+    pub async fn next_number(&self) -> Result<u32, Failure> {
+        let next = self.numbers().await?.last().unwrap_or(&0).checked_add(1);
+        next.ok_or_else(|| self.0.invalid(MANIFESTS, "no number is left: use another repository"))
+    }
+
+    /// Stores a backup directory and the public files of `home`. Returns the number of bytes uploaded.
+    pub async fn add(&self, backup: Description, directory: &Path, home: &Path, recipients: &[Recipient]) -> Result<u64, Failure> {
+        let stored: BTreeMap<[u8; 32], Object> = self.objects().await?.into_iter().map(|object| (object.source, object)).collect();
+        let keys = Vec::from_iter(recipients.iter().map(|recipient| recipient.text.clone()).collect::<BTreeSet<_>>());
+        let previous = self.manifest(backup.number.saturating_sub(1)).await.map(|manifest| manifest.files).unwrap_or_default();
+        let store = async |(name, path): (String, PathBuf)| {
+            let source = *Digest::of("pbft backup object", &[format!("{name} {}", keys.join(" ")).as_bytes()]).as_bytes();
+            // Only a chunk's name determines its contents.
+            if let Some(&object) = stored.get(&source).filter(|_| is_chunk(&name)) {
+                let is_trusted =
+                    previous.get(&name) == Some(&object) && u32::from(source[0]) % SCRUB_RUNS != backup.number % SCRUB_RUNS;
+                if is_trusted || unless_damaged(self.read_back(object).await)?.is_some() {
+                    return Ok((name, object, 0));
+                }
+            }
+            self.upload(&path, source, recipients, directory).await.map(|object| (name, object, object.bytes))
+        };
+        let files = files_to_store(directory, home).map_err(|error| path_failure("list", directory, &error))?;
+        let files: Vec<(String, Object, u64)> =
+            stream::iter(files).map(store).buffer_unordered(PARALLEL_TRANSFERS).try_collect().await?;
+        let (number, uploaded) = (backup.number, files.iter().map(|(_, _, bytes)| bytes).sum());
+        let files = files.into_iter().map(|(name, object, _)| (name, object)).collect();
+        let manifest = Manifest { format: manifest::FORMAT, backup, recipients: keys, files };
+        if self.next_number().await? != number {
+            return Err(self
+                .0
+                .invalid(MANIFESTS, "another run has added a backup meanwhile: give each replica its own repository"));
+        }
+        self.0.write(&manifest_path(number), &*serde_json::to_vec_pretty(&manifest).map_err(Failure::io)?).await?;
+        self.check(number, false).await.map(|()| uploaded)
+    }
+
+    /// Uploads a file and reads it back. `scratch` holds the encrypted copy meanwhile.
+    async fn upload(&self, path: &Path, source: [u8; 32], recipients: &[Recipient], scratch: &Path) -> Result<Object, Failure> {
+        let prepare = || {
+            let mut copy = tempfile::tempfile_in(scratch)?;
+            let mut writer = ChecksumWriter::new(&mut copy);
+            encrypt(recipients, File::open(path)?, &mut writer)?;
+            let object = writer.finish(source);
+            copy.rewind().map(|()| (object, copy))
+        };
+        let (object, copy) = prepare().map_err(|error| path_failure("prepare the upload of", path, &error))?;
+        self.0.write(&object_path(object), copy).await?;
+        self.read_back(object).await.map(|()| object)
+    }
+
+    /// Checks an object, and deletes it if it is damaged.
+    async fn read_back(&self, object: Object) -> Result<(), Failure> {
+        let checked = self.download(object, io::sink()).await;
+        if checked.as_ref().is_err_and(|failure| failure.code == "Invalid") {
+            self.0.delete(&object_path(object)).await?;
+            return Err(self.0.invalid(&object_path(object), "it was damaged and has been deleted: check the storage"));
+        }
+        checked
+    }
+
+    /// Copies an object's stored bytes to `output`, and checks them.
+    pub(crate) async fn download(&self, object: Object, output: impl Write) -> Result<(), Failure> {
+        let (path, mut writer) = (object_path(object), ChecksumWriter::new(output));
+        self.0.read(&path, object.bytes, &mut writer).await?;
+        let problem = "it is damaged: delete it, so that the next backup stores the file again";
+        if writer.finish(object.source) == object { Ok(()) } else { Err(self.0.invalid(&path, problem)) }
+    }
+
+    /// Checks that all objects of a backup exist and have the right size. With `read_data`, it also checks their contents.
+    pub async fn check(&self, number: u32, read_data: bool) -> Result<(), Failure> {
+        let (needed, stored) = (self.manifest(number).await?.files, self.objects().await?);
+        if let Some(object) = needed.values().find(|object| !stored.contains(object)) {
+            return Err(self
+                .0
+                .invalid(&object_path(*object), format!("backup {number} needs it, but it is missing or cut off: back up again")));
+        }
+        let reads = needed.into_values().filter(|_| read_data).map(|object| self.download(object, io::sink()));
+        stream::iter(reads).buffer_unordered(PARALLEL_TRANSFERS).try_collect().await
+    }
+
+    /// Removes the expired ones among `backups`, and then the objects that no backup needs. Returns the removed numbers.
+    pub async fn prune(&self, backups: &[Description], retention: Retention) -> Result<Vec<u32>, Failure> {
+        let (expired, mut unused) = (retention.expired(backups), self.objects().await?);
+        for number in &expired {
+            self.0.delete(&manifest_path(*number)).await?;
+        }
+        // A listing may not show the newest backup yet.
+        let kept: BTreeSet<u32> = self.numbers().await?.into_iter().chain(backups.iter().map(|backup| backup.number)).collect();
+        for number in kept.into_iter().filter(|number| !expired.contains(number)) {
+            self.manifest(number).await?.files.values().for_each(|object| _ = unused.remove(object));
+        }
+        let deletions = stream::iter(unused).map(async |object| self.0.delete(&object_path(object)).await);
+        deletions.buffer_unordered(PARALLEL_TRANSFERS).try_collect().await.map(|()| expired)
+    }
+
+    /// The objects that have the size that their names state.
+    async fn objects(&self) -> Result<BTreeSet<Object>, Failure> {
+        let whole = |name: &str, bytes| Object::try_from(name.to_owned()).ok().filter(|object| object.bytes == bytes);
+        self.0.list(OBJECTS, whole).await.map(BTreeSet::from_iter)
+    }
+}
+
+/// Turns the failure for a damaged file into a warning.
+fn unless_damaged<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match result {
+        Err(failure) if failure.code == "Invalid" => {
+            print_warning(&failure.message);
+            Ok(None)
+        }
+        result => result.map(Some),
+    }
+}
+
+/// Each file's name in the manifest, and its path.
+fn files_to_store(directory: &Path, home: &Path) -> io::Result<Vec<(String, PathBuf)>> {
+    let mut files = vec![(BACKUP_FILE.to_owned(), directory.join(BACKUP_FILE))];
+    files.extend(HOME_FILES.map(|name| (name.to_owned(), home.join(name))).into_iter().filter(|(_, path)| path.exists()));
+    let chunks = directory.join(CHUNK_DIRECTORY);
+    if chunks.try_exists()? {
+        for entry in chunks.read_dir()? {
+            let name = format!("{CHUNK_DIRECTORY}/{}", entry?.file_name().display());
+            files.extend(is_chunk(&name).then(|| (name.clone(), directory.join(name))));
+        }
+    }
+    Ok(files)
+}
+
+fn manifest_name(number: u32) -> String {
+    format!("{number:08}.json")
+}
+
+fn manifest_path(number: u32) -> String {
+    format!("{MANIFESTS}/{}", manifest_name(number))
+}
+
+fn object_path(object: Object) -> String {
+    format!("{OBJECTS}/{object}")
+}

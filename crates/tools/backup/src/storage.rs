@@ -1,0 +1,122 @@
+//! Lists, reads, writes and deletes the files of a directory or an S3 bucket.
+
+use futures_util::TryStreamExt;
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::buffered::BufWriter;
+use object_store::local::LocalFileSystem;
+use object_store::prefix::PrefixStore;
+use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt};
+use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::path_failure;
+use std::error::Error;
+use std::fmt::Display;
+use std::io::{Read, Write};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::io::AsyncWriteExt;
+
+/// A larger file is uploaded in parts of this size.
+const PART_BYTES: usize = 16 << 20;
+const MAX_LISTED_FILES: usize = 10_000_000;
+/// The library's default of 30 s for a request is too short for a part on a slow link.
+const REQUEST_TIMEOUT: &str = "10m";
+
+pub struct Storage {
+    store: Arc<dyn ObjectStore>,
+    /// The directory or the URL, for messages.
+    location: String,
+}
+
+/// The location as text, if it is a URL.
+pub fn as_url(location: &Path) -> Option<&str> {
+    location.to_str().filter(|text| text.contains("://"))
+}
+
+impl Storage {
+    pub fn open(location: &Path) -> Result<Self, Failure> {
+        let store: Arc<dyn ObjectStore> = match as_url(location) {
+            Some(url) => Arc::new(open_bucket(url).map_err(|problem| Failure::configuration(format!("{url}: {problem}")))?),
+            None => {
+                location.read_dir().map_err(|error| path_failure("open the repository", location, &error))?;
+                Arc::new(LocalFileSystem::new_with_prefix(location).map_err(Failure::io)?.with_fsync(true))
+            }
+        };
+        Ok(Self { store, location: location.display().to_string().trim_end_matches('/').to_owned() })
+    }
+
+    /// Calls `select` with the name and size of each file in a directory, and collects its results.
+    pub async fn list<T>(&self, directory: &str, select: impl Fn(&str, u64) -> Option<T>) -> Result<Vec<T>, Failure> {
+        let (mut files, mut found) = (self.store.list(Some(&directory.into())), Vec::new());
+        for _ in 0..=MAX_LISTED_FILES {
+            let Some(file) = files.try_next().await.map_err(|error| self.failure("list", directory, &error))? else {
+                return Ok(found);
+            };
+            found.extend(file.location.as_ref().split_once('/').and_then(|(_, name)| select(name, file.size)));
+        }
+        Err(self.invalid(directory, format!("it has more than {MAX_LISTED_FILES} files")))
+    }
+
+    /// Copies a file to `output`. Fails if it has more than `max_bytes`.
+    pub async fn read(&self, path: &str, max_bytes: u64, mut output: impl Write) -> Result<(), Failure> {
+        let failed = |error: object_store::Error| self.failure("read", path, &error);
+        let (mut parts, mut left) = (self.store.get(&path.into()).await.map_err(failed)?.into_stream(), max_bytes);
+        while let Some(part) = parts.try_next().await.map_err(failed)? {
+            left =
+                left.checked_sub(part.len() as u64).ok_or_else(|| self.invalid(path, format!("it exceeds {max_bytes} bytes")))?;
+            output.write_all(&part).map_err(|error| self.failure("keep a local copy of", path, &error))?;
+        }
+        Ok(())
+    }
+
+    /// Writes a file, which appears whole or not at all.
+    pub async fn write(&self, path: &str, mut input: impl Read) -> Result<(), Failure> {
+        let mut writer = BufWriter::with_capacity(self.store.clone(), path.into(), PART_BYTES).with_max_concurrency(1);
+        loop {
+            let mut part = Vec::new();
+            match input
+                .by_ref()
+                .take(PART_BYTES as u64)
+                .read_to_end(&mut part)
+                .map_err(|error| self.failure("write", path, &error))?
+            {
+                0 => return writer.shutdown().await.map_err(|error| self.failure("write", path, &error)),
+                _ => writer.put(part.into()).await.map_err(|error| self.failure("write", path, &error))?,
+            }
+        }
+    }
+
+    pub async fn delete(&self, path: &str) -> Result<(), Failure> {
+        self.store.delete(&path.into()).await.map_err(|error| self.failure("delete", path, &error))
+    }
+
+    /// The failure for a file with wrong contents.
+    pub fn invalid(&self, path: &str, problem: impl Display) -> Failure {
+        Failure::new(ExitCode::No, "Invalid", format!("{}/{path}: {problem}", self.location))
+    }
+
+    fn failure(&self, operation: &str, path: &str, error: &dyn Error) -> Failure {
+        // An HTTP error leaves out its cause, such as a refused connection or an unknown certificate.
+        let cause = std::iter::successors(error.source(), |&error| error.source()).last().map(ToString::to_string);
+        let cause = cause.filter(|cause| !error.to_string().contains(cause)).map(|cause| format!(": {cause}")).unwrap_or_default();
+        Failure::io(format!("cannot {operation} {}/{path}: {error}{cause}", self.location))
+    }
+}
+
+fn open_bucket(url: &str) -> Result<PrefixStore<AmazonS3>, String> {
+    let path = url.strip_prefix("s3://").ok_or("write s3://BUCKET/PREFIX, and put the server's URL in AWS_ENDPOINT_URL")?;
+    let (bucket, prefix) = path.split_once('/').unwrap_or((path, ""));
+    if bucket.is_empty() || !bucket.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte)) {
+        return Err("a bucket's name has only letters, digits, hyphens and dots".to_owned());
+    }
+    // Without credentials, the library would ask a cloud's metadata service, and fail slowly and obscurely anywhere else.
+    let sources: [&[&str]; 3] =
+        [&["AWS_ACCESS_KEY_ID"], &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"], &["AWS_METADATA_ENDPOINT"]];
+    if !sources.iter().any(|names| names.iter().all(|name| std::env::var(name).is_ok_and(|value| !value.is_empty()))) {
+        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
+    }
+    // This fails only if the provider is installed already.
+    let _ = rustls::crypto::ring::default_provider().install_default();
+    let builder = AmazonS3Builder::from_env().with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT);
+    Ok(PrefixStore::new(builder.with_bucket_name(bucket).build().map_err(|error| error.to_string())?, prefix))
+}

@@ -1,0 +1,205 @@
+//! The cluster file: the genesis, the cards and all else that a home needs besides its keys.
+
+use super::card::{Card, PublicKeys, Role, has_format};
+use crate::failure::Failure;
+use crate::files::write_file;
+use crate::profile::Profile;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use pbft_crypto::{Digest, PublicKey};
+use pbft_files::{Kind, Limit, address_mistake, decode_text_lossy, parse_toml, read_text};
+use pbft_message::{Chain, ClientEntry, Genesis, HandOff, ReplicaEntry, codec};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+
+const FORMAT: u32 = 1;
+const LIMIT: Limit = Limit { name: "a cluster file", bytes: 16 << 20 };
+const HEADER: &str = "# pbft cluster file. It holds no secrets. Read it with pbft ceremony show.";
+const KIND: Kind = Kind {
+    name: LIMIT.name,
+    private: false,
+    replaces: Some(|start| decode_text_lossy(start).is_ok_and(|text| text.contains(HEADER))),
+};
+/// Whoever combines the cards could search for two files with the same words, which takes 2^96 attempts with 24 bytes.
+const FINGERPRINT_BYTES: usize = 24;
+/// Base64 digits in a line, few enough to survive mail.
+const LINE_DIGITS: usize = 72;
+
+/// The `host:port` of each replica of the genesis.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Addresses {
+    pub for_replicas: Vec<String>,
+    pub for_clients: Vec<String>,
+}
+
+impl Addresses {
+    /// The addresses of the cards that have a replica.
+    pub fn of_cards(cards: &[Card]) -> Self {
+        let (for_replicas, for_clients) =
+            cards.iter().filter_map(Card::addresses).map(|both| both.map(String::clone).into()).unzip();
+        Self { for_replicas, for_clients }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct ClusterFile {
+    /// The genesis, and the hand-offs that were known when the file was written.
+    pub chain: Chain,
+    pub profile: Profile,
+    pub addresses: Addresses,
+    /// Oldest first. The cards of former members stay, because evidence against them stays valid.
+    pub cards: Vec<Card>,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Document {
+    cluster_format: u32,
+    profile: Profile,
+    /// Lines of base64.
+    hand_offs: Vec<String>,
+    addresses: Addresses,
+    genesis: Genesis,
+    cards: Vec<Card>,
+}
+
+impl ClusterFile {
+    /// The name of the file in a home.
+    pub const FILE: &str = "cluster.toml";
+
+    pub fn read(path: &Path) -> Result<Self, Failure> {
+        let text = read_text(path, LIMIT).map_err(|error| error.to_string());
+        text.and_then(|text| Self::parse(&text)).map_err(|problem| Failure::configuration(format!("{}: {problem}", path.display())))
+    }
+
+    /// The file that a home has adopted, if any.
+    pub fn of_home(home: &Path) -> Result<Option<Self>, Failure> {
+        Some(home.join(Self::FILE)).filter(|path| path.exists()).map(|path| Self::read(&path)).transpose()
+    }
+
+    fn parse(text: &str) -> Result<Self, String> {
+        if !has_format(text, "cluster_format", FORMAT)? {
+            return Err("it is not a cluster file: pbft ceremony combine writes those".to_owned());
+        }
+        let Document { profile, hand_offs, addresses, genesis, cards, .. } = parse_toml(text).map_err(|error| error.to_string())?;
+        genesis.check().map_err(|error| error.to_string())?;
+        let hand_offs: Option<Vec<HandOff>> = STANDARD.decode(hand_offs.concat()).ok().and_then(|bytes| codec::decode(&bytes).ok());
+        let chain = Chain::new(Arc::new(genesis)).extend(&hand_offs.ok_or("hand_offs is damaged: copy the file again")?);
+        let file = Self { chain: chain.map_err(|error| error.to_string())?, profile, addresses, cards };
+        file.check().map(|()| file)
+    }
+
+    /// The file's text. Fails if a reader would refuse it.
+    pub fn text(&self) -> Result<String, Failure> {
+        self.check().map_err(Failure::configuration)?;
+        let digits = STANDARD.encode(codec::encode(&self.chain.hand_offs()));
+        let hand_offs = digits.as_bytes().chunks(LINE_DIGITS).map(|line| String::from_utf8_lossy(line).into_owned()).collect();
+        let Self { profile, addresses, cards, .. } = self.clone();
+        let document = Document { cluster_format: FORMAT, profile, hand_offs, addresses, genesis: self.genesis().clone(), cards };
+        Ok(format!("{HEADER}\n{}", toml::to_string_pretty(&document).map_err(Failure::configuration)?))
+    }
+
+    /// Writes the file. It replaces only another cluster file.
+    pub fn write(&self, path: &Path) -> Result<(), Failure> {
+        write_file(KIND, path, self.text()?)
+    }
+
+    /// Adds a card as the newest. If it has a replica of the genesis, its addresses replace that replica's.
+    pub fn add(&mut self, card: Card) {
+        if let Some(id) = card.member(Role::Replica).and_then(|keys| self.founder_with(keys.signing_key)) {
+            let Addresses { for_replicas, for_clients } = Addresses::of_cards(std::slice::from_ref(&card));
+            self.addresses.for_replicas.splice(id..=id, for_replicas);
+            self.addresses.for_clients.splice(id..=id, for_clients);
+        }
+        self.cards.retain(|known| *known != card);
+        self.cards.push(card);
+    }
+
+    /// The id that the genesis gives to a replica's signing key.
+    pub fn founder_with(&self, signing_key: PublicKey) -> Option<usize> {
+        self.genesis().replicas.iter().position(|entry| entry.signing_key == signing_key)
+    }
+
+    pub fn genesis(&self) -> &Genesis {
+        self.chain.head().genesis()
+    }
+
+    /// The fingerprint of all that the file says, as words that are easy to tell apart on the telephone.
+    pub fn words(&self) -> Vec<String> {
+        let cards: Vec<Digest> = self.cards.iter().map(Card::digest).collect();
+        let contents = (self.chain.cluster_id(), self.chain.head().digest(), self.profile, &self.addresses, cards);
+        let digest = Digest::of("pbft cluster file", &[&codec::encode(&contents)]);
+        let words = mnemonic::to_string(digest.as_bytes().split_at(FINGERPRINT_BYTES).0);
+        words.split('-').filter(|word| !word.is_empty()).map(str::to_owned).collect()
+    }
+
+    fn check(&self) -> Result<(), String> {
+        self.cards.iter().try_for_each(Card::check)?;
+        for addresses in [&self.addresses.for_replicas, &self.addresses.for_clients] {
+            if addresses.len() != self.genesis().replica_count() {
+                return Err("it needs one address for each replica of the genesis: combine the cards again".to_owned());
+            }
+            let mut seen = BTreeSet::new();
+            if let Some(address) = addresses.iter().find(|address| !seen.insert(*address)) {
+                return Err(format!("two replicas have the address {address:?}: one of them needs a card with another"));
+            }
+            addresses.iter().find_map(|address| address_mistake(address)).map_or(Ok(()), Err)?;
+        }
+        self.check_roles()
+    }
+
+    /// Checks that each signing key has one owner, and that the cluster uses it only in the role that its card names.
+    fn check_roles(&self) -> Result<(), String> {
+        let mut owners = BTreeMap::new();
+        for Card { name, keys, .. } in &self.cards {
+            for (&role, member) in keys {
+                if let Some((other, its_role)) =
+                    owners.insert(member.signing_key, (name, role)).filter(|known| *known != (name, role))
+                {
+                    return Err(format!(
+                        "the {role} of {name} has the key of the {its_role} of {other}: it needs a key of its own"
+                    ));
+                }
+            }
+        }
+        for (role, member) in self.members() {
+            if let Some((name, on_card)) = owners.get(&member.signing_key).filter(|(_, on_card)| *on_card != role) {
+                return Err(format!("the {on_card} of {name} is listed among the {role}s: combine the cards again"));
+            }
+        }
+        Ok(())
+    }
+
+    /// The current replicas in the order of their ids, the current operators, and the clients of the genesis.
+    pub fn members(&self) -> impl Iterator<Item = (Role, PublicKeys)> {
+        let Genesis { replicas, operators, clients, .. } = &**self.chain.head().amended();
+        let replica = |entry: &ReplicaEntry| {
+            (Role::Replica, PublicKeys { signing_key: entry.signing_key, transport_key: entry.transport_key })
+        };
+        let client = |role| {
+            move |entry: &ClientEntry| (role, PublicKeys { signing_key: entry.signing_key.0, transport_key: entry.transport_key })
+        };
+        replicas
+            .iter()
+            .map(replica)
+            .chain(operators.iter().map(client(Role::Operator)))
+            .chain(clients.iter().map(client(Role::Client)))
+    }
+
+    /// The addresses of a replica for other replicas and for clients: those that the cluster uses, or else those on its card.
+    pub fn addresses_of(&self, signing_key: PublicKey) -> Option<[&String; 2]> {
+        let current = self.chain.head();
+        if let Some(place) = current.replica_with(signing_key).and_then(|id| current.addresses().get(id.0 as usize)) {
+            return Some([place.for_replicas(&self.addresses.for_replicas)?, place.for_clients(&self.addresses.for_clients)?]);
+        }
+        self.card_with(signing_key).filter(|card| card.role_of(signing_key) == Some(Role::Replica))?.addresses()
+    }
+
+    /// The newest card with this signing key.
+    pub fn card_with(&self, signing_key: PublicKey) -> Option<&Card> {
+        self.cards.iter().rfind(|card| card.role_of(signing_key).is_some())
+    }
+}
