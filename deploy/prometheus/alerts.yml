@@ -227,3 +227,21 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} dropped {{ $value | humanize }} log lines"
           action: "Lines with event=lines_left_out identify them. The log's reader may have stalled, or a peer or client may be provoking them."
+  # node_exporter serves these metrics from the file that `pbft backup run` writes.
+  - name: pbft-backup
+    rules:
+      - alert: PbftBackupFailed
+        expr: pbft_backup_failed == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }}: the last backup of {{ $labels.backup }} failed or was not current"
+          action: "Read the log of the unit pbft-backup@{{ $labels.backup }}."
+      - alert: PbftBackupStale
+        # The last day's highest value, so that a file that disappears raises the alert too.
+        expr: time() - max_over_time(pbft_backup_last_success_timestamp_seconds[1d]) > 3 * 3600
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: {{ $labels.backup }} has no backup from the last 3 hours"
+          action: "Check that pbft-backup@{{ $labels.backup }}.timer is active, and read the unit's log."

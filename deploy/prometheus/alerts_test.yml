@@ -261,3 +261,18 @@ tests:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 59m
         exp_samples: []
+  - name: a backup that fails, stops or disappears raises an alert
+    interval: 1m
+    input_series:
+      - { series: 'pbft_backup_failed{backup="good"}', values: '0x200' }
+      - { series: 'pbft_backup_last_success_timestamp_seconds{backup="good"}', values: '0+60x200' }
+      - { series: 'pbft_backup_failed{backup="failing"}', values: '0x170 1x30' }
+      - { series: 'pbft_backup_last_success_timestamp_seconds{backup="stopped"}', values: '60x200' }
+      - { series: 'pbft_backup_last_success_timestamp_seconds{backup="gone"}', values: '60x5' }
+    promql_expr_test:
+      - expr: 'count by (alertname, backup) (ALERTS{alertstate="firing"})'
+        eval_time: 200m
+        exp_samples:
+          - { labels: '{alertname="PbftBackupFailed",backup="failing"}', value: 1 }
+          - { labels: '{alertname="PbftBackupStale",backup="stopped"}', value: 1 }
+          - { labels: '{alertname="PbftBackupStale",backup="gone"}', value: 1 }

@@ -301,8 +301,8 @@ async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exi
     assert_eq!(rows, exported, "docs/reference/metrics.md and /metrics name different metrics");
 
     let alerts = fs::read_to_string(repository().join("deploy/prometheus/alerts.yml")).unwrap();
-    // This log filter names a crate, not a metric.
-    let used = metrics_in(&alerts.replace("pbft_network=debug", ""));
+    // This log filter names a crate, not a metric. The metrics of backups come from `pbft backup run`.
+    let used = metrics_in(&alerts.replace("pbft_network=debug", "").replace("pbft_backup_", ""));
     assert!(used.len() > 20);
     assert_eq!(used.difference(&exported).collect::<Vec<_>>(), Vec::<&String>::new(), "alerts name metrics that do not exist");
     let documented = fs::read_to_string(repository().join("docs/operate/alerts.md")).unwrap();
