@@ -1,4 +1,4 @@
-# Built by deploy/build. Each image contains only one static binary from bin/.
+# Built by deploy/build. Each image contains one static binary from bin/, and no operating system.
 FROM scratch AS pbftd
 COPY bin/pbftd /pbftd
 # A replica's home is mounted at /home; it must belong to this user (or run with --user).
@@ -11,6 +11,8 @@ CMD ["start"]
 
 FROM scratch AS pbft
 COPY bin/pbft /pbft
+# For backups to S3.
+COPY bin/ca-certificates.crt /etc/ssl/certs/
 USER 10001:10001
 ENV PBFT_HOME=/home
 ENTRYPOINT ["/pbft"]

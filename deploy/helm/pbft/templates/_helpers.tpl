@@ -1,0 +1,67 @@
+{{/* The labels of a component. The argument is a list of the root, the component and optionally the organisation. */}}
+{{- define "pbft.labels" -}}
+{{- $labels := dict "app.kubernetes.io/name" "pbft" "app.kubernetes.io/instance" (first .).Release.Name "app.kubernetes.io/component" (index . 1) }}
+{{- if eq (len .) 3 }}{{ $_ := set $labels "pbft-organisation" (last . | toString) }}{{ end }}
+{{- toJson $labels }}
+{{- end }}
+
+{{/* The settings that all pods share. */}}
+{{- define "pbft.pod" -}}
+automountServiceAccountToken: false
+# The variables for services would begin with PBFT_, as our own do.
+enableServiceLinks: false
+imagePullSecrets: {{ toJson .Values.images.pullSecrets }}
+nodeSelector: {{ toJson .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- end }}
+
+{{/* The settings that all containers share. The argument is the image. */}}
+{{- define "pbft.container" -}}
+image: {{ required "set images.pbftd and images.pbft to the images of deploy/build in your registry" . | quote }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{- define "pbft.homeMounts" -}}
+- { name: home, mountPath: /home }
+- { name: keys, mountPath: /home/keys, readOnly: true }
+{{- end }}
+
+{{/* The init container that makes a home of the volume and the Secret. It fails while a replica has no journal (R16). */}}
+{{- define "pbft.prepare" -}}
+- name: prepare
+  {{- include "pbft.container" .Values.images.pbft | nindent 2 }}
+  args: [volume, prepare]
+  resources:
+    requests: { cpu: 100m, memory: 64Mi }
+  volumeMounts: {{- include "pbft.homeMounts" . | nindent 4 }}
+{{- end }}
+
+{{/* The claim of a home, which outlives the release. The argument is a list of the root and the size. */}}
+{{- define "pbft.claim" -}}
+- metadata: { name: home }
+  spec:
+    accessModes: [ReadWriteOnce]
+    resources:
+      requests: { storage: {{ last . | quote }} }
+    {{- with (first .).Values.storageClass }}
+    storageClassName: {{ quote . }}
+    {{- end }}
+{{- end }}
+
+{{/* A map as a list of variables. JSON keeps a large number from getting an exponent. */}}
+{{- define "pbft.env" -}}
+{{- range $name, $value := . }}
+- { name: {{ quote $name }}, value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }} }
+{{- end }}
+{{- end }}

@@ -1,0 +1,56 @@
+{{- $backup := .Values.backup }}
+{{- if $backup.repository }}
+{{- range .Values.organisations }}
+{{- $name := printf "%s-%v" $.Release.Name . }}
+{{- $labels := include "pbft.labels" (list $ "backup" .) }}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $name }}-backup
+  labels: {{ $labels }}
+spec:
+  schedule: {{ quote $backup.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      backoffLimit: 1
+      # A run that hangs would keep the next from starting. An interrupted upload resumes.
+      activeDeadlineSeconds: 21600
+      template:
+        metadata:
+          labels: {{ $labels }}
+        spec:
+          {{- include "pbft.pod" $ | nindent 10 }}
+          restartPolicy: Never
+          # Only the replica's node can mount its volume.
+          affinity:
+            podAffinity:
+              requiredDuringSchedulingIgnoredDuringExecution:
+                - topologyKey: kubernetes.io/hostname
+                  labelSelector:
+                    matchLabels: {{ include "pbft.labels" (list $ "replica" .) }}
+          containers:
+            - name: backup
+              {{- include "pbft.container" $.Values.images.pbft | nindent 14 }}
+              args: [backup, run, "{{ trimSuffix "/" $backup.repository }}/{{ . }}", "--http={{ $name }}-http:7180"]
+              env: {{- include "pbft.env" $backup.env | indent 16 }}
+              {{- with $backup.credentialsSecret }}
+              envFrom:
+                - secretRef: { name: {{ quote . }} }
+              {{- end }}
+              resources: {{ toJson $backup.resources }}
+              volumeMounts:
+                - { name: home, mountPath: /home }
+                {{- if $.Values.replica.initialStateClaim }}
+                - { name: initial-state, mountPath: /home/initial-state, subPath: initial-state, readOnly: true }
+                {{- end }}
+          volumes:
+            - name: home
+              persistentVolumeClaim: { claimName: home-{{ $name }}-0 }
+            {{- with $.Values.replica.initialStateClaim }}
+            - name: initial-state
+              persistentVolumeClaim: { claimName: {{ quote . }} }
+            {{- end }}
+{{- end }}
+{{- end }}

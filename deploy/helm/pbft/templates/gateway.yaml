@@ -1,0 +1,77 @@
+{{- $gateway := .Values.gateway }}
+{{- if $gateway.enabled }}
+{{- if not (or $gateway.tlsSecret $gateway.allowUnauthenticated) }}
+{{- fail "set gateway.tlsSecret, gateway.allowUnauthenticated=true or gateway.enabled=false" }}
+{{- end }}
+{{- range .Values.organisations }}
+{{- $name := printf "%s-%v-gateway" $.Release.Name . }}
+{{- $labels := include "pbft.labels" (list $ "gateway" .) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+spec:
+  selector: {{ $labels }}
+  ports:
+    - { name: etcd, port: 2379 }
+---
+# The volume keeps the hand-offs that the gateway has followed, and its secret for passwords.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+spec:
+  replicas: 1
+  serviceName: {{ $name }}
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{ $labels }}
+  volumeClaimTemplates: {{- include "pbft.claim" (list $ "1Gi") | nindent 4 }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+    spec:
+      {{- include "pbft.pod" $ | nindent 6 }}
+      initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
+      containers:
+        - name: gateway
+          {{- include "pbft.container" $.Values.images.pbft | nindent 10 }}
+          args:
+            - gateway
+            - --listen=0.0.0.0:2379
+            - --advertise-client-urls=http{{ if $gateway.tlsSecret }}s{{ end }}://{{ $name }}.{{ $.Release.Namespace }}.svc:2379
+            {{- if $gateway.tlsSecret }}
+            - --cert-file=/tls/tls.crt
+            - --key-file=/tls/tls.key
+            - --trusted-ca-file=/tls/ca.crt
+            {{- else }}
+            - --allow-unauthenticated
+            {{- end }}
+          {{- $defaults := dict "PBFT_LOG_FORMAT" "json" "PBFT_SECRET_FILE" "/home/gateway.secret" }}
+          env: {{- include "pbft.env" (mergeOverwrite $defaults $gateway.env) | indent 12 }}
+          resources: {{ toJson $gateway.resources }}
+          ports:
+            - { name: etcd, containerPort: 2379 }
+          # The kubelet has no client certificate.
+          livenessProbe:
+            tcpSocket: { port: 2379 }
+            failureThreshold: 6
+          readinessProbe:
+            tcpSocket: { port: 2379 }
+          volumeMounts:
+            {{- include "pbft.homeMounts" $ | nindent 12 }}
+            {{- if $gateway.tlsSecret }}
+            - { name: tls, mountPath: /tls, readOnly: true }
+            {{- end }}
+      volumes:
+        - name: keys
+          secret: { secretName: {{ $.Release.Name }}-{{ . }}-client, defaultMode: 0400 }
+        {{- with $gateway.tlsSecret }}
+        - name: tls
+          secret: { secretName: {{ quote . }}, defaultMode: 0400 }
+        {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,109 @@
+{{- if not .Values.organisations }}{{ fail "set organisations, or use the script deploy/helm/install" }}{{ end }}
+{{- $replica := .Values.replica }}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+spec:
+  maxUnavailable: {{ $replica.maxUnavailable }}
+  {{- if $replica.maxUnavailable }}
+  # Readiness depends on the other organisations, whose outage must not block a drain.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  {{- end }}
+  selector:
+    matchLabels: {{ include "pbft.labels" (list $ "replica") }}
+{{- range .Values.organisations }}
+{{- $name := printf "%s-%v" $.Release.Name . }}
+{{- $labels := include "pbft.labels" (list $ "replica" .) }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+  annotations: {{ toJson $replica.service.annotations }}
+spec:
+  type: {{ $replica.service.type }}
+  # A replica becomes ready only after its peers have reached it.
+  publishNotReadyAddresses: true
+  selector: {{ $labels }}
+  ports:
+    - { name: replicas, protocol: UDP, port: {{ $replica.port }} }
+    {{- with $replica.clientPort }}
+    - { name: clients, protocol: UDP, port: {{ . }} }
+    {{- end }}
+---
+# The HTTP endpoints have no authentication, so they stay out of the public service.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-http
+  labels: {{ $labels }}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ $labels }}
+  ports:
+    - { name: http, port: 7180 }
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{ $labels }}
+spec:
+  # One key, one journal. A second pod would get no journal, and so would not start.
+  replicas: 1
+  serviceName: {{ $name }}-http
+  # A pod that is not ready must still be updated.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{ $labels }}
+  volumeClaimTemplates: {{- include "pbft.claim" (list $ $replica.storage) | nindent 4 }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+    spec:
+      {{- include "pbft.pod" $ | nindent 6 }}
+      # On SIGTERM, a primary hands over to the next replica.
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{ include "pbft.labels" (list $ "replica") }}
+      initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
+      containers:
+        - name: replica
+          {{- include "pbft.container" $.Values.images.pbftd | nindent 10 }}
+          args: [start, "--http=0.0.0.0:7180"]
+          env: {{- include "pbft.env" $replica.env | indent 12 }}
+          resources: {{ toJson $replica.resources }}
+          ports:
+            - { name: http, containerPort: 7180 }
+          startupProbe:
+            httpGet: { path: /healthz, port: 7180 }
+            periodSeconds: 2
+            failureThreshold: 900
+          # Readiness depends on the other replicas, so it must not cause a restart.
+          livenessProbe:
+            httpGet: { path: /healthz, port: 7180 }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: 7180 }
+            timeoutSeconds: 5
+          volumeMounts:
+            {{- include "pbft.homeMounts" $ | nindent 12 }}
+            {{- if $replica.initialStateClaim }}
+            - { name: initial-state, mountPath: /home/initial-state, subPath: initial-state, readOnly: true }
+            {{- end }}
+      volumes:
+        - name: keys
+          secret: { secretName: {{ $name }}-replica, defaultMode: 0400 }
+        {{- with $replica.initialStateClaim }}
+        - name: initial-state
+          persistentVolumeClaim: { claimName: {{ quote . }} }
+        {{- end }}
+{{- end }}

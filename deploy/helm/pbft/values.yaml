@@ -1,0 +1,62 @@
+# The organisations to run: one in production, or four or more for a test cluster. Each needs the Secret RELEASE-NAME-replica with
+# the files of its replica's home, and for a gateway RELEASE-NAME-client. The script ../install creates them and sets this list.
+organisations: []
+
+images:
+  # deploy/build makes the images. Push them to your own registry, and name them here.
+  pbftd: ""
+  pbft: ""
+  pullSecrets: []
+
+# The class of the volumes. Empty selects the default class.
+storageClass: ""
+nodeSelector: {}
+tolerations: []
+
+replica:
+  # The ports of --address and --client-address on the card. 0 means that clients use `port` too.
+  port: 7100
+  clientPort: 0
+  service:
+    # Other organisations must reach these UDP ports. A test cluster needs only ClusterIP.
+    type: LoadBalancer
+    annotations: {}
+  # Twice the quota plus a few GiB, and as much again for the staging copy if backups are on.
+  storage: 20Gi
+  resources:
+    requests: { cpu: "1", memory: 1Gi }
+  # Settings, such as PBFT_CONFIG_STORAGE__CACHE_BYTES: 1GiB.
+  env: {}
+  # The number of this release's replicas that a drain may evict at once. With 0, a drain waits until you delete the pod yourself.
+  maxUnavailable: 1
+  # For a successor: a claim whose volume holds the file initial-state, which is too large for a Secret.
+  initialStateClaim: ""
+
+gateway:
+  enabled: true
+  # A Secret with tls.crt, tls.key and ca.crt. Clients then need a certificate from that authority.
+  tlsSecret: ""
+  # Without tlsSecret: accept that every pod that reaches the gateway can act as your client.
+  allowUnauthenticated: false
+  resources:
+    requests: { cpu: 250m, memory: 256Mi }
+  env: {}
+
+backup:
+  # s3://BUCKET/PREFIX turns backups on. The organisation's name is appended.
+  repository: ""
+  schedule: "17 * * * *"
+  # The age of the last backup at which an alert fires.
+  maxAgeHours: 3
+  # A Secret with variables such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  credentialsSecret: ""
+  resources:
+    requests: { cpu: 100m, memory: 512Mi }
+  # Options, such as PBFT_BACKUP_RECIPIENTS.
+  env: {}
+
+monitoring:
+  # Create a PodMonitor and a PrometheusRule. This needs the Prometheus operator, and for the backup alerts kube-state-metrics.
+  enabled: false
+  # The labels by which your Prometheus selects them.
+  labels: {}
