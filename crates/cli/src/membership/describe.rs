@@ -89,6 +89,8 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     }
     let first = (current.epoch().0 == 0)
         .then(|| "after this first change, no replica can go back to a build that lacks membership changes".to_owned());
+    let is_raised = next.protocol_version() > current.protocol_version() || next.service_version() > current.service_version();
+    let raised = is_raised.then(|| "after this change, no replica can go back to a release that lacks these versions".to_owned());
     let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
         .then(|| "any single operator can then take over the cluster".to_owned());
     let outgrown = (after.max_faulty() > before.max_faulty()).then(|| {
@@ -97,7 +99,7 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     });
     Description {
         effects,
-        warnings: [first, lone, outgrown, stranded_clients(current, next), quota_warning(current, next)]
+        warnings: [first, lone, outgrown, stranded_clients(current, next), quota_warning(current, next), raised]
             .into_iter()
             .flatten()
             .collect(),

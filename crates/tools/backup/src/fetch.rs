@@ -125,7 +125,8 @@ impl Download<'_> {
     }
 
     fn missing_key(&self) -> Failure {
-        let message = format!("the backup is encrypted: give --identity the secret key of {}", self.recipients.join(" or "));
+        let message =
+            format!("the backup is encrypted, and no --identity file holds the secret key of {}", self.recipients.join(" or "));
         Failure::new(ExitCode::Configuration, "KeyUnavailable", message)
     }
 }

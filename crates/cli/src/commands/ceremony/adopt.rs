@@ -45,7 +45,7 @@ struct Output {
 impl Adopt {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.adopt().map(|output| (output, ExitCode::Yes)), |output| {
-            output.homes.iter().for_each(|home| print_text(&format!("{} is ready.", escape_path(home))));
+            output.homes.iter().for_each(|home| print_text(&format!("The home {} is complete.", escape_path(home))));
         })
     }
 
@@ -83,11 +83,15 @@ impl Adopt {
             }
             None if stdin().is_terminal() && self.output.format == Format::Table => {
                 print_text("Is all of this as agreed, and has every other organisation confirmed these words? Type yes or no:");
-                stdin().lines().next().and_then(Result::ok).is_some_and(|answer| answer.trim().eq_ignore_ascii_case("yes"))
+                stdin()
+                    .lines()
+                    .next()
+                    .and_then(Result::ok)
+                    .is_some_and(|answer| ["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
             }
             None => return Err(Failure::new(ExitCode::Usage, "Usage", "cannot ask here: pass the confirmed words with --words")),
         };
-        let message = "the words are not confirmed, so nothing was changed: make sure that everyone has the same cluster file";
+        let message = "the 18 words are not confirmed, so nothing was changed: make sure that everyone has the same cluster file";
         if is_confirmed { Ok(()) } else { Err(Failure::new(ExitCode::No, "NotConfirmed", message)) }
     }
 }
@@ -97,6 +101,8 @@ fn namesakes(file: &ClusterFile, adoptions: &[Adoption<'_>]) -> Vec<String> {
     let is_known = |card: &Card| adoptions.iter().any(|adoption| adoption.knows(card));
     let has_own_name = |card: &Card| adoptions.iter().any(|adoption| adoption.name() == Some(&card.name));
     let keys = file.cards.iter().filter(|card| has_own_name(card) && !is_known(card)).flat_map(|card| &card.keys);
-    keys.map(|(role, keys)| format!("another card with your name has the {role} {}: stop unless it is yours", keys.signing_key))
-        .collect()
+    keys.map(|(role, keys)| {
+        format!("another card with your name has the {role} {}: stop unless it is or was yours", keys.signing_key)
+    })
+    .collect()
 }

@@ -124,16 +124,16 @@ fn describe(file: &ClusterFile) -> Vec<String> {
     let (current, genesis) = (file.chain.head(), file.chain.head().amended());
     let store = describe_settings(current.service_version(), enforced_quota(genesis, current.service_settings()));
     let sites = if file.profile == Profile::Wan { "distant sites" } else { "a single site" };
-    let rights = if genesis.has_accounts() { "has no rights" } else { "may read and write every key" };
+    let rights = if genesis.has_accounts() { "have no rights" } else { "may read and write every key" };
     let mut lines = vec![
         format!("Cluster {:?} has {}.", genesis.display_name(), size(genesis)),
         format!("Any {} of its {} operators control it.", current.threshold(), genesis.operators.len()),
-        format!("Until they sign a policy, each client {rights}."),
+        format!("Unless a policy that they have signed says otherwise, clients {rights}."),
         format!("The store has {store}. The protocol has version {}, with timers for {sites}.", current.protocol_version()),
     ];
     lines.push(match file.chain.epoch().0 {
         0 if genesis.initial_state().is_some() => "It is a SUCCESSOR, and starts with the data of a lost cluster.".to_owned(),
-        0 => "These members are its founders.".to_owned(),
+        0 => "The admitted replicas and operators are its founders.".to_owned(),
         changes => format!("It is ALREADY RUNNING, in epoch {changes}. Stop if you expect to found a new cluster."),
     });
     if genesis.test_network {

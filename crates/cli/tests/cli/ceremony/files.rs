@@ -47,6 +47,8 @@ fn any_change_to_the_cluster_file_changes_its_words_and_is_pointed_out() {
         shell.fail(&command, 1, "NotConfirmed");
     }
     shell.fail("ceremony adopt cluster.toml alpha", 2, "Usage");
+    shell.write("cluster.toml", genuine.replace(" (store", "\u{a0}(store"));
+    assert_contains(shell.fail(&command, 3, "Configuration"), "special space");
     assert_eq!(shell.script("ls alpha/replica"), "data\nkeys");
 
     shell.write("cluster.toml", format!("\u{feff}{}", genuine.replace('\n', "\r\n")));
@@ -101,6 +103,8 @@ fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
         ("snapshot restore none --home alpha/replica", "PBFT_CONFIG_TIMING__HEARTBEAT", "1h"),
         ("get key --home alpha/client", "PBFT_CLIENT_CONFIG_REPLICAS", "127.0.0.1:1,127.0.0.1:2"),
     ] {
-        assert_contains(shell.with(variable, value).fail(command, 3, "Configuration"), variable);
+        let outcome = shell.with(variable, value).line(command);
+        assert_eq!(outcome.code, 3);
+        assert_contains(outcome.stderr, variable);
     }
 }

@@ -137,6 +137,12 @@ impl ClusterFile {
     }
 
     fn check(&self) -> Result<(), String> {
+        // The name carries settings, which would silently be lost.
+        if self.genesis().name.contains(|char: char| char.is_whitespace() && char != ' ') {
+            return Err(
+                "the cluster's name has a special space, as mail programs insert them: send the file as an attachment".to_owned()
+            );
+        }
         self.cards.iter().try_for_each(Card::check)?;
         for addresses in [&self.addresses.for_replicas, &self.addresses.for_clients] {
             if addresses.len() != self.genesis().replica_count() {
