@@ -125,7 +125,8 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
 fn backups_and_a_successor_keep_the_version_and_the_quota() {
     let mut network = Network::start_with(None, &["--service-version", "1"]);
     network.succeed("put a 1");
-    network.succeed(&format!("change version --service 2 {AS_OPERATOR}"));
+    let raised = network.succeed(&format!("change version --service 2 {AS_OPERATOR}"));
+    assert!(raised["warnings"].to_string().contains("a release that lacks these versions"), "{raised}");
     network.succeed(&format!("change quota 2KiB {AS_OPERATOR}"));
     network.succeed("put a 2");
     let lease = network.succeed("lease grant 600")["lease"].as_str().unwrap().to_owned();
