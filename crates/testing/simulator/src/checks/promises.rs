@@ -2,7 +2,7 @@
 
 use super::votes::{Vote, VoteKind};
 use pbft_crypto::Digest;
-use pbft_message::{Batch, Chain, Lie, NULL_DIGEST, SequenceNumber, View, batch_digest};
+use pbft_message::{Batch, Chain, Lie, NULL_DIGEST, NewView, PreparedCertificate, SequenceNumber, View, batch_digest};
 use pbft_protocol::agreement::Record;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,8 @@ pub struct Promises {
     pub accepted: BTreeSet<(View, SequenceNumber, Digest)>,
     /// Its last prepare at each sequence number, unless a later new-view has omitted that batch (R32).
     last_votes: BTreeMap<SequenceNumber, (View, Digest)>,
+    /// The last prepares that only its own new-view omits. It keeps them if it leaves that view before the record is durable.
+    optional_votes: BTreeMap<SequenceNumber, (View, Digest)>,
     has_fast_path: bool,
     /// All prepared certificates.
     pub prepared: BTreeSet<(SequenceNumber, View, Digest)>,
@@ -63,6 +65,7 @@ impl Promises {
                 }
             }
             Record::Prepare(prepare) => {
+                self.optional_votes.remove(&prepare.sequence);
                 self.last_votes.insert(prepare.sequence, (prepare.view, prepare.digest));
                 self.votes.insert(Vote::new(VoteKind::Prepare, prepare.view, prepare.sequence, prepare.digest));
             }
@@ -85,9 +88,7 @@ impl Promises {
             Record::NewView(new_view) => {
                 self.entered = self.entered.max(new_view.view);
                 self.last_view = new_view.view;
-                let proposed: BTreeSet<_> = new_view.pre_prepares.iter().map(|header| (header.sequence, header.digest)).collect();
-                self.last_votes
-                    .retain(|sequence, (view, digest)| *view >= new_view.view || proposed.contains(&(*sequence, *digest)));
+                self.drop_omitted_votes(id, new_view);
                 for header in &new_view.pre_prepares {
                     self.accepted.insert((header.view, header.sequence, header.digest));
                     if header.replica.0 == id {
@@ -103,6 +104,17 @@ impl Promises {
             Record::Repaired => self.halted = false,
             Record::Learner => self.learner = true,
             Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath => {}
+        }
+    }
+
+    fn drop_omitted_votes(&mut self, id: u32, new_view: &NewView) {
+        let proposed: BTreeSet<_> = new_view.pre_prepares.iter().map(|header| (header.sequence, header.digest)).collect();
+        let is_omitted = |sequence: &SequenceNumber, (view, digest): &mut (View, Digest)| {
+            *view < new_view.view && !proposed.contains(&(*sequence, *digest))
+        };
+        self.optional_votes.extend(self.last_votes.extract_if(.., is_omitted));
+        if new_view.replica.0 != id {
+            self.optional_votes.retain(|sequence, vote| !is_omitted(sequence, vote));
         }
     }
 
@@ -129,6 +141,11 @@ impl Promises {
     /// The votes above `low` that a view change must report (R32).
     pub fn last_votes_above(&self, low: SequenceNumber) -> BTreeMap<SequenceNumber, (View, Digest)> {
         self.last_votes.range(low.next()..).filter(|_| self.has_fast_path).map(|(sequence, vote)| (*sequence, *vote)).collect()
+    }
+
+    /// Whether a view change may either report this vote or leave it out (R32).
+    pub fn is_optional(&self, vote: &PreparedCertificate) -> bool {
+        self.optional_votes.get(&vote.sequence) == Some(&(vote.view, vote.digest))
     }
 
     /// Describes a promise that is still binding but missing from `later`, which replaces these records.

@@ -45,6 +45,13 @@ fn scenarios_pass_and_are_deterministic() {
     }
 }
 
+#[test]
+fn a_primary_that_leaves_before_its_new_view_is_durable_may_report_the_votes_that_it_omits() {
+    for index in [2114, 2891, 4502] {
+        assert_eq!(run_twins(index, false).violation, None, "scenario {index}");
+    }
+}
+
 /// With f + 1 twins, some scenarios must make two correct replicas commit different batches. This shows that Twins testing can find
 /// such bugs. Checkpoints are disabled, because the first one would already be reported as a violation.
 #[test]

@@ -18,7 +18,8 @@ impl Checker {
             change.certificates().map(|certificate| (certificate.sequence, (certificate.view, certificate.digest))).collect();
         let best = known.highest_prepared(low);
         let omitted = best.iter().find(|(sequence, best)| reported.get(*sequence) != Some(*best)).map(|(sequence, _)| *sequence);
-        let votes: BTreeMap<_, _> = change.votes().map(|vote| (vote.sequence, (vote.view, vote.digest))).collect();
+        let required = change.votes().filter(|vote| !known.is_optional(vote));
+        let votes: BTreeMap<_, _> = required.map(|vote| (vote.sequence, (vote.view, vote.digest))).collect();
         let expected = known.last_votes_above(low);
         self.expect(votes == expected, Invariant::ViewChangeTellsAll, || {
             format!("replica {id} reports the votes {votes:?} for view {}, but its journal holds {expected:?}", change.view)
