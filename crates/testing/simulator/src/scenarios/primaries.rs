@@ -6,6 +6,7 @@ use crate::world::World;
 use crate::world::event::Event;
 use pbft_byzantine::{Context, Strategy};
 use pbft_message::{Message, SequenceNumber, Status, View};
+use pbft_protocol::agreement::Replica;
 use std::time::Duration;
 
 /// The number of consecutive slow proposals that is safely enough for the backups to replace the primary.
@@ -136,7 +137,9 @@ impl World {
             self.lost_primary();
         }
         if full_rotation {
+            let before = self.checker().suspicion_count();
             (0..4).for_each(|_| self.reach_checkpoint());
+            self.expect_no_suspicion(before, "a restarted replica became primary again");
         }
     }
 
@@ -262,6 +265,32 @@ impl World {
         // No request is pending and the new primary sends heartbeats, so only the stalled batch can trigger a view change.
         let (entered, max) = (self.view_of(others[0]), self.timeouts(&others).1);
         self.expect_view_change(entered, primary, self.now + max + AGREEMENT_TIME);
+    }
+
+    /// A commit from an earlier view must not hide its sender's commit for the same batch in the new view (R6, R13).
+    pub(super) fn repeated_commits(&mut self) {
+        let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
+        let (others, count) = (self.backups_of(primary), self.replica_count());
+        let voters = others[..self.members().quorum()].to_vec();
+        let (observer, repeater) = (voters[0], voters[1]);
+        let executed = |world: &Self| world.processes[observer as usize].replica().map(Replica::executed);
+        let (before, max) = (executed(self), self.timeouts(&others).1);
+        self.restrict_client(client, &[primary]);
+        self.drop_messages(move |to, message| match message {
+            Message::Prepare { prepare, .. } => prepare.view == view && prepare.replica.0 == (to + 1) % count,
+            Message::Commit(commit) if commit.view == view => commit.replica.0 != repeater,
+            // The observer needs every voter's commit.
+            Message::Commit(commit) => !voters.contains(&commit.replica.0),
+            other => matches!(other, Message::Committed { .. }),
+        });
+        self.submit_one(client);
+        self.run_until(self.now + CLIENT_RETRY + AGREEMENT_TIME / 4);
+        self.isolate(primary);
+        if self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME)
+            && !self.wait_for(self.now + RETRANSMIT_TIME, |world| executed(world) > before)
+        {
+            self.fail_stuck(Invariant::RequestsAreAnswered);
+        }
     }
 
     pub(super) fn missing_body(&mut self) {

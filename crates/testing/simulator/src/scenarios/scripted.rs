@@ -67,10 +67,12 @@ enum Scenario {
     StrandedBackup,
     /// A client submits one request a second.
     Trickle,
+    /// A batch gets too few commits in one view, and needs the same senders' commits in the next.
+    RepeatedCommits,
 }
 
 impl Scenario {
-    const ALL: [Self; 27] = [
+    const ALL: [Self; 28] = [
         Self::OneBackupReachable,
         Self::LostRelay,
         Self::RelayToNextPrimary,
@@ -98,6 +100,7 @@ impl Scenario {
         Self::LateJoin,
         Self::StrandedBackup,
         Self::Trickle,
+        Self::RepeatedCommits,
     ];
 }
 
@@ -155,6 +158,7 @@ impl World {
             Scenario::LateJoin => self.late_join(),
             Scenario::StrandedBackup => self.stranded_backup(),
             Scenario::Trickle => self.trickle(),
+            Scenario::RepeatedCommits => self.repeated_commits(),
         }
     }
 }

@@ -57,7 +57,7 @@ impl Checker {
         }
     }
 
-    fn sign<T: Body>(&self, replica: u32, body: T) -> Signed<T> {
+    pub(super) fn sign<T: Body>(&self, replica: u32, body: T) -> Signed<T> {
         self.authenticator.signer(ReplicaId(replica), replica_key(replica)).sign(body).into_inner()
     }
 }

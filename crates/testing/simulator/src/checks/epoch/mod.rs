@@ -2,6 +2,7 @@
 
 mod accusations;
 mod batches;
+mod bodies;
 mod certificates;
 mod collusion;
 mod execution;

@@ -127,9 +127,8 @@ impl Checker {
             }
             Record::ViewChange(change) => {
                 self.left_view(id, change.view);
-                let prepared: Vec<Digest> = change.prepared.iter().map(|certificate| certificate.digest).collect();
                 if self.is_current(replica) {
-                    self.check_served(id, &prepared, replica);
+                    self.check_served(change, replica);
                 }
                 self.check_view_change(id, change);
             }

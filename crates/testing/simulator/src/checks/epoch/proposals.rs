@@ -6,13 +6,8 @@ use super::state::proposals::Waiting;
 use crate::checks::invariant::Invariant;
 use crate::checks::reference::ReferenceModel;
 use pbft_crypto::Digest;
-use pbft_message::{
-    Batch, Blob, ClientId, Message, NULL_DIGEST, NewView, PrePrepare, Proposal, ReplicaId, SequenceNumber, Timestamp, View,
-};
-use pbft_protocol::Now;
-use pbft_protocol::agreement::Replica;
+use pbft_message::{Batch, Blob, ClientId, NULL_DIGEST, NewView, PrePrepare, Proposal, SequenceNumber, Timestamp, View};
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 /// Maximum turns of another client while a request waits: one that had already begun, and one if a batch was full.
 const MAX_TURNS: u32 = 2;
@@ -140,21 +135,5 @@ impl Checker {
         self.expect(!lacks, Invariant::BodiesAreHeld, || {
             format!("replica {id} opened view {view} with {}, but now fetches that body", digest.short())
         });
-    }
-
-    /// Checks that a correct replica serves the body of every batch that it reports as prepared (R13).
-    pub(super) fn check_served(&mut self, id: u32, prepared: &[Digest], replica: &Replica) {
-        let Some(peer) = (0..self.replicas.len() as u32).find(|peer| *peer != id).map(ReplicaId) else { return };
-        let serves = |digest: Digest| {
-            let asked = self.authenticator.verify_message(peer, Message::FetchBody { digest });
-            let now = Now { monotonic: Duration::ZERO, wall: 0 };
-            asked.is_ok_and(|asked| replica.clone().handle_message(now, peer, asked).is_ok())
-        };
-        let lacking = prepared.iter().copied().find(|digest| *digest != NULL_DIGEST && !serves(*digest));
-        if let Some(lacking) = lacking {
-            self.fail(Invariant::BodiesAreHeld, || {
-                format!("replica {id} reports {} as prepared, but does not serve its body", lacking.short())
-            });
-        }
     }
 }

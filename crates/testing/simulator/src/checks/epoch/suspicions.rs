@@ -2,7 +2,7 @@
 
 use super::Checker;
 use crate::checks::invariant::Invariant;
-use pbft_message::{ReplicaId, View};
+use pbft_message::{Message, ReplicaId, View};
 use pbft_protocol::agreement::{Replica, Timer};
 
 /// The number of view changes at which the timeout reaches its maximum of 4 s. Further ones are not counted.
@@ -62,6 +62,18 @@ impl Checker {
     pub(super) fn handled_heartbeat(&mut self, id: u32, from: ReplicaId, view: View) {
         self.expect(self.genesis.primary(view) == from, Invariant::SilentPrimariesAreLeft, || {
             format!("replica {id} accepts a heartbeat from replica {from}, which is not the primary of view {view}")
+        });
+    }
+
+    /// Checks that a backup that has just entered a view would hear a restarted primary, whose counter starts over (R10).
+    pub fn expect_first_heartbeat_accepted(&mut self, id: u32, replica: &Replica) {
+        if !replica.is_active() || replica.retirement().is_some() || replica.non_voting_reason().is_some() {
+            return;
+        }
+        let view = replica.view();
+        let is_accepted = self.deliver(&mut replica.clone(), self.genesis.primary(view), Message::Heartbeat { view, counter: 1 });
+        self.expect(is_accepted, Invariant::NoNeedlessViewChange, || {
+            format!("replica {id} refuses the first heartbeat of view {view}")
         });
     }
 
