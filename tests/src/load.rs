@@ -8,7 +8,7 @@ use pbft_services::kv::{Compare, Expected, Operation, Relation, Step, Target};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{RwLock, RwLockWriteGuard, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
@@ -30,6 +30,8 @@ pub struct Load {
 #[derive(Debug, Default)]
 struct Shared {
     stop: AtomicBool,
+    /// Locked for writing while the load is paused.
+    pause: RwLock<()>,
     history: History,
     answer_count: watch::Sender<usize>,
 }
@@ -59,6 +61,11 @@ impl Load {
         }
     }
 
+    /// Holds back new requests until the guard is dropped.
+    pub async fn pause(&self) -> RwLockWriteGuard<'_, ()> {
+        self.shared.pause.write().await
+    }
+
     /// Stops sending, waits for the outstanding answers, and returns the history.
     pub async fn finish(self) -> History {
         self.shared.stop.store(true, Ordering::Relaxed);
@@ -71,6 +78,7 @@ impl Load {
 
 async fn send_requests(client: Client, shared: Arc<Shared>, mut random: Rng) {
     while !shared.stop.load(Ordering::Relaxed) {
+        drop(shared.pause.read().await);
         let operations: Vec<Operation> = (0..=random.below(3)).map(|_| operation(&mut random)).collect();
         // One retry is enough: it waits for the client's timeout, `MAX_WAIT`.
         let answer = shared.history.send(&client, operations, Duration::ZERO).await.expect("a request failed");

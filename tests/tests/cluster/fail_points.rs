@@ -119,7 +119,10 @@ async fn fail_during_state_transfer(seed: u64, fail_points: &[(&str, Failure)]) 
         load.wait_for_answers(30).await;
         network.kill(victim);
         load.wait_for_answers(300).await;
+        // With so short a log, peers under load can drop each stable state before a slow replica has asked for it (R14).
+        let pause = load.pause().await;
         run_until_failure(&mut network, victim, fail_point, failure).await;
+        drop(pause);
         network.start_and_wait(&observer, victim).await;
     }
     finish_and_audit(&mut network, &observer, load).await;
