@@ -41,9 +41,9 @@ export function showOverview(state) {
   showFaults(state);
   const findings = state.findings.length > 0 ? state.findings : [{ severity: "ok", message: "No findings.", advice: "" }];
   render(byId("findings"), findings, () => findings.map(findingItem));
-  render(byId("members"), state.members, (members) => members.map(({ id, address, key }) =>
+  render(byId("members"), state.members, (members) => members.map(({ id, organisation, address, key }) =>
     html("tr", {},
-      html("td", {}, String(id)),
+      html("td", {}, organisation ? `${id} (${organisation})` : String(id)),
       html("td", { class: "mono" }, address ?? "–"),
       html("td", { class: "mono", title: key }, key))));
 }

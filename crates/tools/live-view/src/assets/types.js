@@ -40,7 +40,7 @@
  * @property {[number, number][]} cut
  * @property {{name: string, description: string}[]} strategies
  * @property {Finding[]} findings
- * @property {{id: number, key: string, address: string}[]} members
+ * @property {{id: number, key: string, organisation: ?string, address: string}[]} members
  * @property {Evidence[]} evidence
  *
  * @typedef {object} Message

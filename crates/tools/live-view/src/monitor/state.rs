@@ -41,7 +41,7 @@ pub fn line(
             None => report.is_none_or(never_votes) || proofs.accuses(key),
         };
         faults = faults.saturating_add(is_faulty.into());
-        listed.push(json!({ "id": id, "key": key, "address": address.for_clients(addresses) }));
+        listed.push(json!({ "id": id, "key": key, "organisation": names.of_key(key), "address": address.for_clients(addresses) }));
         replicas.push(json!({
             "id": id,
             "key": key,
