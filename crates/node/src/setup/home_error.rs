@@ -91,7 +91,10 @@ pub enum HomeError {
 fn hint(error: &io::Error) -> &'static str {
     match error.kind() {
         io::ErrorKind::PermissionDenied => "; make the user that runs the replica its owner (chown)",
-        io::ErrorKind::NotFound => "; is this a replica's home? pbftd keeps config.toml, genesis.toml, keys/ and data/ there",
+        io::ErrorKind::NotFound => {
+            "; is this a replica's home? pbftd keeps config.toml, genesis.toml, keys/ and data/ there. \
+             pbft ceremony adopt completes a new home"
+        }
         _ => "",
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Keys {
-    /// File with a client's public keys, as printed by `pbft keygen` or `pbft key show`. The client is authorised with exactly these
+    /// A client's card, or its public keys as printed by `pbft key show`. The client is authorised with exactly these
     /// keys, and leaves any other account. May be repeated.
     #[arg(long, value_name = "FILE")]
     key: Vec<PathBuf>,

@@ -44,7 +44,7 @@ enum ClientSubcommand {
         \n  pbft client add new.toml --home net/operator\
         \n  pbft client add --role read new.toml --home net/operator")]
 struct Add {
-    /// File with the client's public keys, as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
+    /// The client's card, or its public keys as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
     keys: PathBuf,
     /// The client's permissions: read (read only) or write (read and write).
     #[arg(long, value_enum, default_value = "write")]

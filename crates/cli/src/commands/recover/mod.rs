@@ -37,7 +37,7 @@ use work_files::with_work_files;
 ///
 /// This rebuilds the newest state that the surviving journals and backups prove, reports what may be lost, and writes that state
 /// and a proposal. Once k operators have signed, the successor's genesis is written; it has a new cluster id and the same
-/// operators and clients. Entries keep their revisions. No replica needs to run, and the sources are only read.
+/// operators and read-write clients. Entries keep their revisions. No replica needs to run, and the sources are only read.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
         \n  pbft recover net/replica-0 nightly.snapshot --home net/operator --output successor \\\

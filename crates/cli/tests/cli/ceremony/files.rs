@@ -107,4 +107,6 @@ fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
         assert_eq!(outcome.code, 3);
         assert_contains(outcome.stderr, variable);
     }
+    let outcome = shell.with("PBFT_CONFIG_LIMITS_PIPELINE", "4").line("snapshot restore none --home alpha/replica");
+    assert_contains(outcome.stderr, "two underscores separate a table from its key");
 }
