@@ -1,6 +1,6 @@
 //! Tests of `pbft backup` with a repository in a directory. The rehearsal in `.ci/deep` uses an S3 server.
 
-use crate::harness::{Network, Shell, assert_contains, eventually, is_installed};
+use crate::harness::{Network, Shell, assert_contains, command, eventually, is_installed};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -124,4 +124,41 @@ fn a_stale_or_failed_backup_fails_is_reported_and_displaces_nothing() {
     assert_eq!(shell.succeed("backup check vault")["number"], good["number"]);
     shell.write(&manifest(&good), shell.read(&manifest(&good)).replace(good["time"].as_str().unwrap(), "2020-01-01T00:00:00Z"));
     shell.fail("backup check vault", 1, "StaleBackup");
+}
+
+#[test]
+fn a_backup_that_would_fill_the_replicas_disk_is_refused() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    shell.succeed("testnet --replicas 4 --output net");
+    shell.script("mkdir -p net/replica-0/data/chunks; cd net/replica-0/data/chunks; truncate -s 1T $(seq 1024)");
+    assert_contains(shell.fail("backup run vault --home net/replica-0", 6, "Io"), "needs 1.00 PiB of free space");
+    assert_eq!(shell.script("find vault net/replica-0/backup-staging -type f"), "");
+}
+
+#[test]
+fn a_backup_number_is_refused_for_several_repositories() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    shell.succeed("testnet --replicas 4 --output net");
+    shell.script("mkdir -p one/backups one/objects; cp -r one two");
+    let mut line = "recover one two --backup 1 --home net/operator --output next".to_owned();
+    for (port, name) in (1..).zip(["alpha", "beta", "gamma", "delta"]) {
+        shell.succeed(&format!("ceremony card {name} --address 127.0.0.1:{port}"));
+        line.push_str(&format!(" --replica {name}/{name}.card"));
+    }
+    assert_contains(shell.fail(&line, 2, "Usage"), "--backup needs exactly one repository");
+}
+
+#[test]
+fn an_interrupted_fetch_removes_its_directory_for_decrypted_files() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    // Nobody writes to the pipe, so the command waits for its key.
+    shell.script("mkdir -p vault/backups vault/objects parent; mkfifo key");
+    let arguments = ["backup", "fetch", "vault", "--output", "parent/fetched", "--identity", "key"];
+    let mut fetch = command().current_dir(folder.path()).args(arguments).spawn().unwrap();
+    eventually("the temporary directory", || shell.path("parent").read_dir().unwrap().next().map(drop));
+    shell.script(&format!("kill -TERM {}", fetch.id()));
+    assert_eq!((fetch.wait().unwrap().code(), shell.script("ls -A parent")), (Some(130), String::new()));
 }

@@ -210,3 +210,22 @@ fn manifest_path(number: u32) -> String {
 fn object_path(object: Object) -> String {
     format!("{OBJECTS}/{object}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::SystemTime;
+
+    #[tokio::test]
+    async fn a_second_writer_does_not_replace_a_backup_with_the_same_number() {
+        let folder = tempfile::tempdir().unwrap();
+        let (home, repository) = (folder.path(), Repository::create(&folder.path().join("vault")).unwrap());
+        [BACKUP_FILE, "genesis.toml"].iter().for_each(|name| std::fs::write(home.join(name), "contents").unwrap());
+        let (cluster_id, time) = (Digest::ZERO, SystemTime::UNIX_EPOCH);
+        let backup = |last_sequence| Description { number: 1, cluster_id, time, last_sequence, current: true, encrypted: false };
+        repository.add(backup(7), home, home, &[]).await.unwrap();
+        let refusal = repository.add(backup(8), home, home, &[]).await.unwrap_err();
+        assert!(refusal.to_string().contains("another run has added a backup meanwhile"), "{refusal}");
+        assert_eq!(repository.manifest(1).await.unwrap().backup.last_sequence, 7);
+    }
+}

@@ -103,3 +103,24 @@ fn a_cluster_that_was_founded_without_cards_gains_names_and_a_client() {
     assert_eq!(organisations(&shell, "beta/client"), json!([null, "beta", null, null]));
     assert_eq!(shell.read("net/replica-1/config.toml"), config);
 }
+
+#[test]
+fn r22_a_cluster_file_whose_changes_contradict_the_homes_is_refused() {
+    let mut network = Network::start(None);
+    let shell = network.shell();
+    shell.succeed("ceremony card beta --roles client");
+    network.kill_all();
+    shell.script("cp -a net original");
+    // Rolling back every replica makes the cluster certify two different first changes.
+    for clients in [50, 60] {
+        (0..4).for_each(|replica| network.restart(replica));
+        shell.succeed(&format!("change parameters max_clients={clients} --home net/operator --timeout 60s"));
+        eventually("the addresses", || (shell.line("ceremony combine beta/beta.card --join net/operator").code == 0).then_some(()));
+        network.kill_all();
+        shell.script(&format!("mv cluster.toml {clients}.toml; rm -r net; cp -a original net"));
+    }
+    shell.succeed(&adopt(&shell, "50.toml", "beta"));
+    let adopted = shell.read("beta/client/cluster.toml");
+    assert_contains(shell.fail(&adopt(&shell, "60.toml", "beta"), 3, "Configuration"), "the cluster file contradicts");
+    assert_eq!(shell.read("beta/client/cluster.toml"), adopted);
+}
