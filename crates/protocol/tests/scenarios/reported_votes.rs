@@ -1,12 +1,13 @@
 //! A batch that committed on the fast path survives view changes, although nobody holds a prepared certificate (R32).
 
 use crate::bounds::{large, with_little_memory};
-use crate::cluster::signed::{new_view, other_digest, view_change};
+use crate::cluster::signed::{new_view, other_digest, proposal, view_change};
 use crate::cluster::{Cluster, save_snapshot};
 use crate::fast_path::warm;
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::agreement::Record;
+use std::time::Duration;
 
 const NINE: SequenceNumber = SequenceNumber(9);
 
@@ -79,6 +80,36 @@ fn r32_a_vote_outlives_a_view_in_which_its_replica_does_not_vote() {
         _ => None,
     });
     assert_eq!(last_vote, Some((View(2), PreparedCertificate::reported_vote(View(0), NINE, digest))));
+}
+
+#[test]
+fn r32_a_restarted_replica_serves_a_reported_vote_that_its_abandoned_new_view_omits() {
+    let mut cluster = Cluster::new(4);
+    cluster.drop_messages(|_, to, _| to == 1);
+    cluster.nodes[1].sync = Duration::from_millis(10);
+    let (digest, proposal) = proposal(&mut cluster, 0, "a");
+    cluster.inject(0, 1, proposal);
+    cluster.run(15);
+    // Replica 1 builds the NEW-VIEW of view 1 after one sync, and leaves that view during the next.
+    for view in [1, 2] {
+        for sender in [2, 3] {
+            cluster.inject(sender, 1, Message::ViewChange(view_change(&cluster, view, vec![], sender)));
+        }
+        cluster.run(15);
+    }
+    let [.., Record::NewView(abandoned), Record::ViewChange(change)] = &cluster.nodes[1].journal[..] else {
+        panic!("{:?}", cluster.nodes[1].journal);
+    };
+    assert_eq!((abandoned.pre_prepares.len(), change.votes().map(|vote| vote.digest).collect()), (0, vec![digest]));
+
+    // The second restart is from a compacted journal.
+    for restarts in 1..=2 {
+        cluster.reboot(1);
+        cluster.inject(2, 1, Message::FetchBody { digest });
+        cluster.with_replica(1, |replica, now| save_snapshot(replica, now, SequenceNumber::GENESIS));
+        cluster.run(15);
+        assert_eq!(cluster.count_sent(|from, _, message| from == 1 && message.name() == "body"), restarts);
+    }
 }
 
 #[test]

@@ -77,6 +77,7 @@ impl Compactor<'_> {
             return None;
         }
         let mut bodies: BTreeSet<Digest> = replayed.iter().map(|(_, committed)| committed.certificate.digest).collect();
+        bodies.extend(self.view_changes.reported_digests(self.log.low()));
         for (_, slot) in self.log.slots() {
             bodies.extend(slot.accepted().map(|header| header.digest));
             bodies.extend(slot.own_prepare.as_ref().map(|prepare| prepare.digest));

@@ -121,7 +121,7 @@ impl BodyMemory<'_> {
         });
         let committed = self.ordering.committed_above(SequenceNumber::GENESIS).map(|(_, committed)| committed.certificate.digest);
         let proposed = self.view_changes.cited_digests(self.log.low(), self.context.genesis());
-        slots.chain(committed).chain(proposed).collect()
+        slots.chain(committed).chain(proposed).chain(self.view_changes.reported_digests(self.log.low())).collect()
     }
 }
 

@@ -62,6 +62,12 @@ impl Suspicion {
 }
 
 impl ViewChanges {
+    /// The digests above h of the votes that this replica's pending view-change reports, whose bodies it must serve (R32). The
+    /// log may lack such a vote after a restart: replay enters a view that this replica opened, even if it had left it first.
+    pub fn reported_digests(&self, low: SequenceNumber) -> impl Iterator<Item = Digest> {
+        self.own.iter().flat_map(|change| change.votes()).filter(move |vote| vote.sequence > low).map(|vote| vote.digest)
+    }
+
     /// The digests above h that the held view-changes and new-views refer to. Their bodies are still needed. Reported votes
     /// count only once they form a candidate, because a faulty replica can report any digest (R32).
     pub fn cited_digests(&self, low: SequenceNumber, genesis: &Genesis) -> impl Iterator<Item = Digest> {
