@@ -16,7 +16,8 @@ pub struct Promises {
     pub accepted: BTreeSet<(View, SequenceNumber, Digest)>,
     /// Its last prepare at each sequence number, unless a later new-view has omitted that batch (R32).
     last_votes: BTreeMap<SequenceNumber, (View, Digest)>,
-    /// The last prepares that only its own new-view omits. It keeps them if it leaves that view before the record is durable.
+    /// The last prepares that only its own new-view omits. It keeps them if it leaves that view before the record is durable,
+    /// which the records do not show.
     optional_votes: BTreeMap<SequenceNumber, (View, Digest)>,
     has_fast_path: bool,
     /// All prepared certificates.
@@ -175,7 +176,7 @@ impl Promises {
                 return Some(format!("its vote {vote:?} is forgotten"));
             }
         }
-        for (sequence, (view, digest)) in self.last_votes_above(low).into_iter().filter(|_| later.entered == self.entered) {
+        for (sequence, (view, digest)) in self.last_votes_above(low).into_iter().filter(|_| later.entered <= self.entered) {
             let has_body = digest == NULL_DIGEST || later.bodies.contains(&digest);
             if !has_body || later.last_votes.get(&sequence).is_none_or(|kept| kept.0 < view) {
                 return Some(format!("its last vote at {sequence}, from view {view}, or that body is forgotten"));
