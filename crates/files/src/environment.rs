@@ -24,9 +24,11 @@ impl Overrides {
         let (mut settings, mut document): (T, Table) = (parse_toml(text)?, parse_toml(text)?);
         for (name, value) in &self.variables {
             set(&mut document, &name.trim_start_matches(self.prefix).to_lowercase(), value.trim());
-            let hint = if name.contains("__") { "" } else { "; two underscores separate a table from its key" };
-            let invalid =
-                |error| ReadError::Invalid(format!("the variable {}: {}{hint}", name.escape_debug(), toml_mistake(text, &error)));
+            let invalid = |error: toml::de::Error| {
+                let may_lack_table = !name.contains("__") && error.message().starts_with("unknown field");
+                let hint = if may_lack_table { "; two underscores separate a table from its key" } else { "" };
+                ReadError::Invalid(format!("the variable {}: {}{hint}", name.escape_debug(), toml_mistake(text, &error)))
+            };
             settings = document.clone().try_into().map_err(invalid)?;
         }
         Ok(settings)

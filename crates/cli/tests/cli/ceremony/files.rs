@@ -109,4 +109,6 @@ fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
     }
     let outcome = shell.with("PBFT_CONFIG_LIMITS_PIPELINE", "4").line("snapshot restore none --home alpha/replica");
     assert_contains(outcome.stderr, "two underscores separate a table from its key");
+    let outcome = shell.with("PBFT_CONFIG_REPLICA", "first").line("snapshot restore none --home alpha/replica");
+    assert!(outcome.stderr.contains("PBFT_CONFIG_REPLICA") && !outcome.stderr.contains("underscores"), "{}", outcome.stderr);
 }
