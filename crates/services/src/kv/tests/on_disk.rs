@@ -84,6 +84,9 @@ fn random_commands_give_the_results_of_version_2_before_during_and_after_the_mig
                 new.store.changed_chunks().into_iter().for_each(|index| tracked[index as usize] = snapshot.chunk(index));
                 assert!(tracked == chunks(&*snapshot) && tracked == chunks(&*copy.store.snapshot()), "seed {seed}, step {step}");
                 copy = reopened(&new);
+                if switch_at > 0 && step == switch_at + 5 {
+                    assert_ne!(copy.store.unmigrated_entries(), 0, "the store must be reopened during the migration");
+                }
             }
             let command = random_command(&mut rng, old.store.revision());
             let expected = run_batch(&mut old, &command);
