@@ -11,6 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+# The time limit for one seed with several mutants. Together they can loop for ever, and a timeout only halves the group.
+GROUP_SEED_SECONDS: int = 30
+
 
 @dataclass(frozen=True, order=True)
 class Mutant:
@@ -42,8 +45,9 @@ class Hunter:
         """Returns the first failure of the seeds from `start` to before `end`, with all mutants of the group active."""
         command = [str(self.program), str(self.first_seed + start), str(end - start), self.kind]
         environment = os.environ | {"MUTANTS": " ".join(str(mutant.number) for mutant in sorted(group))}
+        timeout = GROUP_SEED_SECONDS if len(group) > 1 and end - start == 1 else self.timeout_seconds
         try:
-            result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=self.timeout_seconds, check=False)
+            result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=timeout, check=False)
         except subprocess.TimeoutExpired:
             return self.locate(group, start, Failure(end, "TIMEOUT", "", is_error=True))
         if result.returncode == 1:
