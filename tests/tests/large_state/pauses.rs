@@ -151,7 +151,7 @@ fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved()
         checkpoints.push(pause);
     }
     let (mut snapshots, took, bytes) = saver.join().unwrap();
-    println!("saved {} MB in {took:.1?}", bytes / 1_000_000);
+    println!("saved all chunk files and a snapshot of {} kB in {took:.1?}", bytes / 1000);
     print_percentiles("a batch meanwhile", ordinary);
     print_percentiles("a batch with a checkpoint meanwhile", checkpoints);
     println!("resident {} MB, at most {} MB", memory("VmRSS"), memory("VmHWM"));
