@@ -173,6 +173,18 @@ mod tests {
     }
 
     #[test]
+    fn a_disk_may_fail_while_recovery_removes_a_finished_transfer() {
+        assert_eq!(run_membership(317, false).violation, None);
+    }
+
+    #[test]
+    fn a_learner_may_skip_the_epoch_in_which_it_halted_as_a_voter() {
+        for seed in [490, 682, 685, 724] {
+            assert_eq!(run_membership(seed, false).violation, None, "seed {seed}");
+        }
+    }
+
+    #[test]
     fn r25_r26_watches_leases_locks_and_salvage_are_safe_in_every_risky_situation() {
         expect_reached(Workload::Store, &Situation::ALL[Situation::FalseEvents as usize..Situation::WriteByRole as usize]);
     }

@@ -45,6 +45,8 @@ impl World {
             }
             if is_new && epoch == replica.chain().epoch() {
                 checker.recovery_started(id, replica.halted().map(Record::Halted).as_slice(), replica);
+            } else if is_new {
+                checker.epoch_skipped(id);
             }
             if node.correct {
                 checker.recorded(id, records, replica);

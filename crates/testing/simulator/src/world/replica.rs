@@ -34,7 +34,11 @@ impl World {
         self.trace.event(now, [5, u64::from(process), 0], &[], || {
             format!("{process} starts: {}", if result.is_ok() { "up" } else { "down" })
         });
-        if let Err(RecoveryError::Journal(OpenError::Disk(error)) | RecoveryError::Snapshot(SnapshotError::Disk(error))) = &result
+        if let Err(
+            RecoveryError::Journal(OpenError::Disk(error))
+            | RecoveryError::Snapshot(SnapshotError::Disk(error))
+            | RecoveryError::Fetched(error),
+        ) = &result
             && self.is_expected(process, error)
         {
             return self.crash(process);

@@ -48,6 +48,11 @@ impl Checker {
         self.send_history.forget(id);
     }
 
+    /// Forgets the recovery of a replica that passes over this epoch. It may have halted here before its disk was replaced.
+    pub fn epoch_skipped(&mut self, id: u32) {
+        self.recoveries.remove(&id);
+    }
+
     /// After a restart, a replica knows only those votes of its peers that are in certificates that it still needs.
     fn restore_certified(&mut self, id: u32, records: &[Record], replica: &Replica) {
         let mut certified = BTreeMap::new();
