@@ -163,7 +163,8 @@ async fn a_replica_that_sends_invalid_messages_is_disconnected_and_nobody_is_acc
     network.kill(faulty);
     let stolen = network.replica_keys(faulty).clone();
     let domain = *Authenticator::new(network.genesis.clone()).domain();
-    let commit = |replica| Commit { view: View(0), sequence: SequenceNumber(1), digest: Digest::ZERO, replica };
+    // A vote for the current view might not be verified on arrival (R33).
+    let commit = |replica| Commit { view: View(100), sequence: SequenceNumber(1), digest: Digest::ZERO, replica };
     let sign = |by, key: &SecretKey| Message::Commit(Signer::new(by, domain, key.clone()).sign(commit(by)).into_inner());
     let messages = [
         ("bad_signature", codec::encode(&sign(faulty, &Keys::generate().unwrap().signing))),
