@@ -52,6 +52,11 @@ fn a_primary_that_leaves_before_its_new_view_is_durable_may_report_the_votes_tha
     }
 }
 
+#[test]
+fn a_replica_that_requests_and_enters_a_view_in_one_step_may_drop_the_body_of_an_omitted_vote() {
+    assert_eq!(run_twins(9267, false).violation, None);
+}
+
 /// With f + 1 twins, some scenarios must make two correct replicas commit different batches. This shows that Twins testing can find
 /// such bugs. Checkpoints are disabled, because the first one would already be reported as a violation.
 #[test]

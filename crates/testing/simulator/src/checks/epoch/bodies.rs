@@ -23,7 +23,9 @@ impl Checker {
         let flooded = self.flooded(change, replica);
         let replica = flooded.as_ref().unwrap_or(replica);
         let serves = |digest: Digest| self.deliver(&mut replica.clone(), peer, Message::FetchBody { digest });
-        let reported: BTreeSet<Digest> = change.prepared.iter().map(|entry| entry.digest).collect();
+        // A replica can request a view and enter it in one step. It then drops the votes that the new view omits (R32).
+        let votes = change.votes().filter(|_| !replica.is_active());
+        let reported: BTreeSet<Digest> = change.certificates().chain(votes).map(|entry| entry.digest).collect();
         let lacking = reported.into_iter().find(|digest| *digest != NULL_DIGEST && !serves(*digest));
         if let Some(lacking) = lacking {
             self.fail(Invariant::BodiesAreHeld, || {
