@@ -63,7 +63,8 @@ impl Suspicion {
 
 impl ViewChanges {
     /// The digests above h of the votes that this replica's pending view-change reports, whose bodies it must serve (R32). The
-    /// log may lack such a vote after a restart: replay enters a view that this replica opened, even if it had left it first.
+    /// log may lack such a vote after a restart: replay applies this replica's own new-view, even if the replica abandoned that
+    /// view before the new-view was durable.
     pub fn reported_digests(&self, low: SequenceNumber) -> impl Iterator<Item = Digest> {
         self.own.iter().flat_map(|change| change.votes()).filter(move |vote| vote.sequence > low).map(|vote| vote.digest)
     }
