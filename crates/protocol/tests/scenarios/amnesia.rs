@@ -333,6 +333,7 @@ fn r16_a_rollback_halt_survives_restarts_and_compaction() {
     cluster.run_until(500, |cluster| is_rolled_back(cluster, 2));
     assert_eq!(cluster.count_events(2, |event| matches!(event, Event::Alarm(Alarm::RolledBack(_)))), 1);
     cluster.run(20);
+    assert_eq!(cluster.count_events(2, |event| *event == Event::Recovered), 0);
     cluster.isolate(2, true);
     cluster.reboot(2);
     assert!(is_rolled_back(&cluster, 2), "the halt comes from the journal, not from a peer");

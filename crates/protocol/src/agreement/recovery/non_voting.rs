@@ -90,7 +90,9 @@ impl Replica {
             self.halt(Alarm::RolledBack(from));
         }
         if waited && !self.context.is_recovering() {
-            self.output.report(Event::Recovered);
+            if self.context.is_voting() {
+                self.output.report(Event::Recovered);
+            }
             self.resume_voting();
             // Peers that have just responded sent no batches, and ignore a status until their rate limit allows another answer.
             self.timers.set(Timer::Status, self.context.now.monotonic.saturating_add(self.context.answer_gap()));
