@@ -164,8 +164,8 @@ fn protocol_memory_bound(genesis: &Genesis) -> usize {
     // Per sequence number: two votes from each replica and two certificates. Commit certificates are also kept for one window
     // below the log and one above.
     let slots = window.saturating_mul(replicas).saturating_mul(6).saturating_mul(ENTRY_BYTES);
-    // All replicas' VIEW-CHANGE messages, the current NEW-VIEW and this replica's next one.
-    let view_changes = genesis.max_message_bytes().saturating_mul(2);
+    // All replicas' VIEW-CHANGE messages, the current NEW-VIEW and this replica's next one. Ingress may hold as many others.
+    let view_changes = genesis.max_message_bytes().saturating_mul(4);
     let Parameters { max_clients, requests_in_flight, .. } = genesis.parameters;
     // The executor's client table and the core's copy.
     let clients = max_clients.saturating_mul(requests_in_flight).saturating_mul(ENTRY_BYTES);

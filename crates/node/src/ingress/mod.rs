@@ -5,6 +5,7 @@ pub mod clients;
 pub mod context;
 pub mod handshake;
 pub mod known_evidence;
+pub mod known_views;
 pub mod peer_limits;
 pub mod queries;
 pub mod rate_limit;

@@ -1,5 +1,6 @@
 //! Verifies the signatures of messages and requests in parallel, and meters that work.
 
+use crate::ingress::known_views::KnownViews;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
 use crate::telemetry::cpu::CpuClock;
@@ -12,9 +13,10 @@ use std::sync::Arc;
 /// The authenticators of ingress, and the threads on which they verify.
 pub struct Verifier {
     pub authenticator: Authenticator,
-    /// Verifies VIEW-CHANGE and NEW-VIEW messages. They are retransmitted and repeat each other's certificates, thousands of
-    /// signatures in a large cluster, so this authenticator caches verified signatures (R11).
+    /// Verifies VIEW-CHANGE and NEW-VIEW messages. They repeat each other's certificates, thousands of signatures in a large
+    /// cluster, so this authenticator caches verified signatures (R11).
     views: Authenticator,
+    known_views: KnownViews,
     /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
     relays: Authenticator,
     pool: ThreadPool,
@@ -24,21 +26,29 @@ pub struct Verifier {
 impl Verifier {
     /// `caching` creates an authenticator with a signature cache of its own.
     pub fn new(authenticator: Authenticator, caching: impl Fn() -> Authenticator, pool: ThreadPool, shared: Arc<Shared>) -> Self {
-        Self { authenticator, views: caching(), relays: caching(), pool, shared }
+        Self { authenticator, views: caching(), known_views: KnownViews::default(), relays: caching(), pool, shared }
     }
 
     pub fn enter_epoch(&mut self, chain: &Chain) {
         for authenticator in [&mut self.authenticator, &mut self.views, &mut self.relays] {
             *authenticator = authenticator.with_chain(chain.clone());
         }
+        self.known_views = KnownViews::default();
     }
 
     pub fn verify_messages(
-        &self,
+        &mut self,
         messages: Vec<(ReplicaId, Message)>,
         cpu: &mut CpuClock,
     ) -> Vec<Result<VerifiedMessage, Invalid>> {
+        // The core still gets a retransmission, because it may have ignored the first copy while it was recovering (R16).
+        if let [(from, message)] = &messages[..]
+            && let Some(known) = self.known_views.get(*from, message)
+        {
+            return vec![Ok(known)];
+        }
         let verified = self.authenticator_for(&messages).verify_messages_on(messages, &self.workers());
+        verified.iter().flatten().for_each(|message| self.known_views.add(message));
         self.count("message", &verified, cpu);
         verified
     }

@@ -240,6 +240,36 @@ async fn r19_known_evidence_is_not_verified_again() {
     assert_eq!(verified, [0, 1, 1, 1, 0]);
 }
 
+/// Replica 1's VIEW-CHANGE and NEW-VIEW for view 1, both signed with this key.
+fn view_messages(fixture: &Fixture, key: u8) -> [Message; 2] {
+    let change = |id: u8| ViewChange { view: View(1), stable: None, prepared: vec![], replica: ReplicaId(id.into()) };
+    let view_changes = (0..3).map(|id| fixture.signer(id).sign(change(id)).into_inner()).collect();
+    let new_view = NewView { view: View(1), view_changes, pre_prepares: vec![], replica: ReplicaId(1) };
+    let signer = Signer::new(ReplicaId(1), fixture.domain, secret(key));
+    [Message::ViewChange(signer.sign(change(1)).into_inner()), Message::NewView(signer.sign(new_view).into_inner())]
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r11_retransmitted_view_messages_reach_the_core_but_are_verified_once_per_epoch() {
+    let mut fixture = Fixture::new().await;
+    let [change, new_view] = view_messages(&fixture, 3);
+    for verifications in [2, 4] {
+        assert_eq!(fixture.replica_sends(1, &change, 5), 5);
+        assert_eq!([0, 1, 2].map(|id| fixture.replica_sends(id, &new_view, 5)), [5; 3]);
+        assert_eq!(fixture.ingress.context.meters().verify_bursts.get(), verifications);
+        fixture.ingress.context.verifier.enter_epoch(&Chain::new(genesis()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r11_a_known_view_message_is_refused_with_a_bad_signature_or_from_the_wrong_sender() {
+    let mut fixture = Fixture::new().await;
+    let (valid, forged) = (view_messages(&fixture, 3), view_messages(&fixture, 99));
+    assert_eq!(valid.each_ref().map(|message| fixture.replica_sends(1, message, 1)), [1, 1]);
+    assert_eq!(forged.each_ref().map(|message| fixture.replica_sends(1, message, 2)), [0, 0]);
+    assert_eq!(valid.each_ref().map(|message| fixture.replica_sends(2, message, 1)), [0, 1]);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn r19_primary_with_invalid_batches_is_throttled() {
     let mut fixture = Fixture::new().await;
