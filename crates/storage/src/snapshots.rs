@@ -133,9 +133,13 @@ impl<D: Disk> Snapshots<D> {
     }
 
     /// Removes the snapshots above `sequence`. Recovery uses it on corrupt snapshots, which would otherwise count as the newest.
+    ///
+    /// A snapshot that only lacks chunk files is kept. If no peer can supply them, it is the only description of its state.
     pub fn remove_above(&mut self, sequence: u64) -> Result<(), SnapshotError> {
         for above in self.list()?.into_iter().filter(|above| *above > sequence) {
-            self.disk.remove(&format::name(above))?;
+            if self.references_of(above)?.is_empty() {
+                self.disk.remove(&format::name(above))?;
+            }
         }
         Ok(())
     }

@@ -398,6 +398,24 @@ fn sources_with_different_damage_together_supply_all_chunks() {
 }
 
 #[test]
+fn r09_falling_back_to_an_older_snapshot_keeps_a_newer_one_that_only_lacks_a_chunk_file() {
+    let (mut disk, chunks) = (TestDisk::default(), [content(1, LARGE), content(2, LARGE), content(3, LARGE)]);
+    (1..=3).for_each(|sequence| _ = save(&mut disk.snapshots(), sequence, &chunks[..sequence as usize]).unwrap());
+    disk.remove(&name(&chunks[1])).unwrap();
+    disk.get().damage("snapshot-00000000000000000003.bin", |file| file[140] ^= 1);
+
+    let mut snapshots = disk.snapshots();
+    assert!(snapshots.load_stored(2).unwrap_err().is_damaged_chunk());
+    snapshots.remove_above(1).unwrap();
+    assert_eq!(snapshots.list().unwrap(), [1, 2]);
+
+    // Another replica has the missing chunk, although it has no snapshot of this state.
+    let (_, files, _held) = written(&chunks[1]);
+    let salvaged = snapshots.unpack(2, Some(&files)).unwrap();
+    assert_eq!(salvaged.chunks.iter().map(|chunk| chunk.read_all().unwrap()).collect::<Vec<_>>(), chunks[..2]);
+}
+
+#[test]
 fn scrubbing_finds_damage_in_the_file_of_a_snapshot() {
     let disk = TestDisk::default();
     let mut snapshots = disk.snapshots();

@@ -107,8 +107,8 @@ impl<D: Disk> Snapshots<D> {
         Ok(self.disk.size(&format::name(sequence))?.saturating_add(in_files))
     }
 
-    /// The chunk files of a snapshot. One that cannot be loaded needs none.
-    fn references_of(&mut self, sequence: u64) -> Result<BTreeSet<Digest>, SnapshotError> {
+    /// The chunk files of a snapshot. One whose own file is corrupt needs none.
+    pub(super) fn references_of(&mut self, sequence: u64) -> Result<BTreeSet<Digest>, SnapshotError> {
         if let Some(known) = self.references.get(&sequence) {
             return Ok(known.clone());
         }

@@ -68,8 +68,8 @@ impl SnapshotThread {
             files.on_progress(move || shared.watchdog.progress(Worker::Snapshot));
         }
         // A crash may have prevented or undone this removal.
-        if let Some(newest) = self.snapshots.list()?.last() {
-            self.snapshots.remove_larger(*newest, self.margin)?;
+        if let Some(saved) = self.saved {
+            self.snapshots.remove_larger(saved, self.margin)?;
         }
         let mut unsaved = None;
         let mut delay = BASE_RETRY_DELAY;
