@@ -2,7 +2,7 @@
 
 use crate::doctor::{DOCTOR, diagnosis};
 use crate::{OBSERVER, replica};
-use pbft_tests::{Load, Network, Plan, eventually, pbft};
+use pbft_tests::{Load, Network, Plan, Samples, eventually, pbft};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -22,7 +22,13 @@ async fn r31_a_change_turns_the_fast_path_on_and_the_doctor_names_who_prevents_i
     network.kill(replica(3));
     let expected = json!({ "percent": 0, "late": [{ "replica": 3, "percent": 100 }] });
     eventually("only replica 3 is named", async || (fast_path().await == expected).then_some(())).await;
-    assert_eq!(network.metrics(replica(1)).await.of("pbft_protocol_version"), 2.0);
+    let before = network.metrics(replica(1)).await;
+    assert_eq!(before.of("pbft_protocol_version"), 2.0);
+    let grown = |after: &Samples, name: &str| after.of(name) - before.of(name);
+    let ordinary = |after: &Samples| grown(after, r#"pbft_batches_committed_total{path="ordinary"}"#);
+    let after = network.wait_for_metrics(replica(1), "counts further ordinary commits", |after| ordinary(after) >= 5.0).await;
+    assert_eq!(grown(&after, r#"pbft_batches_committed_total{path="fast"}"#), 0.0);
+    assert_eq!(grown(&after, r#"pbft_late_prepares_total{voter="3"}"#), ordinary(&after));
     let local = async || (diagnosis(&network.home(replica(1))).await["fast_path"] == expected).then_some(());
     eventually("a replica's own report names it too", local).await;
     network.check_history(&observer, load.finish().await).await;

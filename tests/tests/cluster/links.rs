@@ -1,7 +1,8 @@
 //! Network faults between replicas: partitions, loss, duplication and reordering.
 
 use crate::{OBSERVER, assert_healthy, highest_view, replica, start_under_load, wait_for_view_above};
-use pbft_tests::{Link, Links, Load, MAX_WAIT, Network, Plan, eventually, test_rng};
+use pbft_client::{Client, ClientConfig};
+use pbft_tests::{Keys, Link, Links, Load, MAX_WAIT, Network, Plan, Samples, eventually, test_rng};
 use std::time::Duration;
 
 fn links(network: &Network) -> &Links {
@@ -57,6 +58,27 @@ async fn requests_are_served_despite_loss_delay_and_reordering() {
     load.wait_for_answers(150).await;
     links(&network).heal();
     assert_healthy(&network, &observer, load.finish().await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_slow_links_a_client_sends_an_operation_before_the_last_one_is_answered() {
+    const OPERATION_BYTES: usize = 10_000;
+    let mut network = Network::started(&Plan::of(4).with_links(46)).await;
+    links(&network).set_all(Link { delay: Duration::from_millis(20), ..Link::default() });
+    let Keys { signing, transport } = network.client_keys(0).clone();
+    let config = ClientConfig::new(network.genesis.clone(), signing, transport, links(&network).proxies());
+    let client = Client::connect(ClientConfig { timeout: 3 * MAX_WAIT, ..config }).unwrap();
+    network.wait_for_agreement(&client, &network.ids()).await;
+
+    // Two replicas cannot order a request, so each one that arrives keeps waiting.
+    network.kill(replica(2));
+    network.kill(replica(3));
+    for count in 1..=2 {
+        let client = client.clone();
+        tokio::spawn(async move { client.operation(vec![0; OPERATION_BYTES]).await });
+        let waiting = |metrics: &Samples| metrics.of("pbft_requests_waiting_bytes") as usize / OPERATION_BYTES;
+        network.wait_for_metrics(replica(1), &format!("holds {count} requests"), |metrics| waiting(metrics) == count).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -94,6 +94,21 @@ fn r14_a_replica_finds_a_damaged_and_a_missing_file_by_itself_and_fetches_little
 }
 
 #[test]
+fn r14_a_replica_that_was_away_fetches_only_the_values_that_it_missed() {
+    let mut network = filled(9);
+    network.kill(3);
+    write(&network, 9..12);
+    wait_until_saved(&network, 0..3, 12);
+    // The peers forget the batches that they kept in memory, so replica 3 must fetch a state.
+    network.kill_all();
+    (0..4).for_each(|replica| network.restart(replica));
+    let fetched = eventually("the transfer", || metric(&network, 3, "pbft_state_fetched_bytes_total").filter(|bytes| *bytes > 0));
+    assert_eq!(fetched / VALUE_BYTES as u64, 3);
+    network.kill(2);
+    assert_values(&network, 0..12);
+}
+
+#[test]
 fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_files() {
     let mut network = filled(9);
     let data = network.home(2).join("data");

@@ -53,6 +53,18 @@ fn r31_unanimous_prepares_commit_after_two_delays_and_one_sync() {
 }
 
 #[test]
+fn r31_nobody_proposes_or_votes_under_an_unknown_protocol_version() {
+    let votes_under = |version| {
+        let mut cluster = Cluster::new(4).with_protocol_version(version);
+        cluster.submit_to_all("first");
+        cluster.run(20);
+        cluster.count_sent(|_, _, message| matches!(message.name(), "pre-prepare" | "prepare" | "commit" | "view-change"))
+    };
+    assert_ne!(votes_under(NEWEST_PROTOCOL), 0);
+    assert_eq!(votes_under(NEWEST_PROTOCOL + 1), 0);
+}
+
+#[test]
 fn r31_a_silent_replica_costs_four_short_waits_and_then_nothing_until_it_returns() {
     let mut cluster = warm(4);
     cluster.drop_messages(|from, _, _| from == 3);

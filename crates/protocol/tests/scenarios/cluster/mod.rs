@@ -131,8 +131,12 @@ impl Cluster {
 
     /// A new cluster with the same settings in protocol version 1, which always runs the COMMIT round.
     pub fn without_fast_path(self) -> Self {
+        self.with_protocol_version(1)
+    }
+
+    pub fn with_protocol_version(self, version: u16) -> Self {
         let mut genesis = (*self.genesis).clone();
-        genesis.set_protocol_version(1);
+        genesis.set_protocol_version(version);
         Self::start(Arc::new(genesis), self.config.limits)
     }
 
