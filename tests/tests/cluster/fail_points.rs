@@ -139,6 +139,8 @@ async fn run_until_failure(network: &mut Network, victim: ReplicaId, fail_point:
         Failure::IoError(message) => {
             let last = log.lines().last().unwrap_or_default();
             println!("{last}");
+            // Reserving space in a segment visits the same fail point as a write.
+            let last = last.replace("cannot reserve space for", "cannot write");
             let is_clear = last.starts_with("pbftd: ") && last.contains(message) && last.contains("os error 5");
             assert_eq!((code, is_clear), (Some(IO), true), "{log}");
         }
