@@ -1,7 +1,7 @@
 //! Tests a store whose state is in chunk files: damage, catching up, backups, recovery and the migration to it.
 
 use crate::background::Background;
-use crate::harness::{Network, eventually};
+use crate::harness::{Network, assert_contains, eventually};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
@@ -37,6 +37,14 @@ fn segments(directory: &Path) -> BTreeMap<PathBuf, u64> {
         (file.extension()? == "bin").then_some((file, metadata.ino()))
     };
     files.filter_map(segment).collect()
+}
+
+/// The snapshots in a data directory, oldest first.
+fn snapshots(data: &Path) -> Vec<String> {
+    let files = fs::read_dir(data).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let mut names: Vec<_> = files.filter(|name| name.starts_with("snapshot-") && name.ends_with(".bin")).collect();
+    names.sort();
+    names
 }
 
 fn metric(network: &Network, replica: usize, name: &str) -> Option<u64> {
@@ -118,8 +126,7 @@ fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_file
         if metric(&network, 2, "pbft_chunks_damaged_total")? > 0 {
             return Some(());
         }
-        let files = fs::read_dir(&data).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        for name in files.filter(|name| name.starts_with("snapshot-") && name.ends_with(".bin")) {
+        for name in snapshots(&data) {
             let _ = fs::File::options().write(true).open(data.join(name)).and_then(|file| file.set_len(1000));
         }
         None
@@ -130,6 +137,36 @@ fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_file
     network.succeed("put after 1");
     assert_values(&network, 0..9);
     assert_eq!(segments(&data), before);
+}
+
+#[test]
+fn r09_a_larger_older_snapshot_is_removed_at_startup_only_if_the_newest_has_its_chunk_files() {
+    let mut network = filled(18);
+    let (data, shell) = (network.home(1).join("data"), network.shell());
+    network.kill(1);
+    let (older, old_segments) = (snapshots(&data).pop().unwrap(), segments(&data));
+    shell.script("cp -r net/replica-1/data before");
+    network.restart(1);
+    let revision = network.succeed("del large/ --prefix")["revision"].clone();
+    network.succeed(&format!("compact {revision}"));
+    write(&network, 18..24);
+    eventually("the deleted values to leave the disk", || old_segments.keys().all(|file| !file.exists()).then_some(()));
+    wait_until_saved(&network, 1..2, 6);
+    network.kill_all();
+
+    // A crash has undone the removal of the older snapshot, and the newest has lost its chunk files.
+    let newest = snapshots(&data).pop().unwrap();
+    shell.script("cp -r net/replica-1/data after && rm -r net/replica-1/data/chunks net/replica-1/data/snapshot-*");
+    shell.script(&format!("cp -r before/chunks before/{older} after/{newest} net/replica-1/data"));
+    network.restart(1);
+    eventually("the replica to start", || metric(&network, 1, "pbft_journal_bytes"));
+    network.succeed("drain --home net/replica-1");
+    assert_contains(network.wait_for_exit(1).1, "damaged_snapshot");
+    assert_eq!(snapshots(&data), [older, newest.clone()]);
+
+    shell.script("cp -r after/chunks net/replica-1/data");
+    network.restart(1);
+    eventually("the older snapshot to be removed", || (snapshots(&data) == [newest.clone()]).then_some(()));
 }
 
 #[test]
