@@ -134,6 +134,11 @@ fn a_backup_that_would_fill_the_replicas_disk_is_refused() {
     shell.script("mkdir -p net/replica-0/data/chunks; cd net/replica-0/data/chunks; truncate -s 1T $(seq 1024)");
     assert_contains(shell.fail("backup run vault --home net/replica-0", 6, "Io"), "needs 1.00 PiB of free space");
     assert_eq!(shell.script("find vault net/replica-0/backup-staging -type f"), "");
+
+    // A state in memory has no chunk files. Its larger snapshot and its journal count twice.
+    let [older, newer] = [1, 2].map(|sequence| format!("snapshot-{sequence:020}.bin"));
+    shell.script(&format!("cd net/replica-1/data; truncate -s 8T {older}; truncate -s 4T {newer} journal-00000009.log"));
+    assert_contains(shell.fail("backup run vault --home net/replica-1", 6, "Io"), "needs 24.00 TiB of free space");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use crate::commands::data::data_directory;
 use indicatif::HumanBytes;
 use pbft_crypto::Digest;
 use pbft_node::ExitCode;
-use pbft_storage::CHUNK_DIRECTORY;
+use pbft_storage::{CHUNK_DIRECTORY, is_segment, is_snapshot};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::path_failure;
 use pbft_toolkit::output::print_warning;
@@ -46,13 +46,22 @@ impl Staging {
     }
 
     fn check_space(&self, home: &Path) -> Result<(), Failure> {
-        let chunks = data_directory(home).join(CHUNK_DIRECTORY).read_dir().into_iter().flatten().flatten();
-        let new = chunks.filter(|chunk| !self.directory.join(CHUNK_DIRECTORY).join(chunk.file_name()).exists());
-        let needed = new.filter_map(|chunk| Some(chunk.metadata().ok()?.len())).fold(MARGIN_BYTES, u64::saturating_add);
+        let (data, staged) = (data_directory(home), self.directory.join(CHUNK_DIRECTORY));
+        let new_chunks = file_sizes(&data.join(CHUNK_DIRECTORY), |name| !staged.join(name).exists());
+        // The backup's main file holds a snapshot and the batches after it. The upload makes a temporary copy of that file.
+        let snapshot = file_sizes(&data, is_snapshot).into_iter().max().unwrap_or(0);
+        let main_file = file_sizes(&data, is_segment).into_iter().fold(snapshot, u64::saturating_add);
+        let needed = new_chunks.into_iter().chain([main_file.saturating_mul(2)]).fold(MARGIN_BYTES, u64::saturating_add);
         if rustix::fs::fstatvfs(&self.parent).is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < needed) {
             let (directory, needed) = (self.directory.display(), HumanBytes(needed));
             return Err(Failure::io(format!("{directory} needs {needed} of free space: free some, or choose another --staging")));
         }
         Ok(())
     }
+}
+
+/// The sizes of the files in `directory` whose names match. The replica may remove any file meanwhile, so errors are skipped.
+fn file_sizes(directory: &Path, matches: impl Fn(&str) -> bool) -> Vec<u64> {
+    let files = directory.read_dir().into_iter().flatten().flatten().filter(|file| file.file_name().to_str().is_some_and(&matches));
+    files.filter_map(|file| Some(file.metadata().ok()?.len())).collect()
 }
