@@ -89,7 +89,12 @@ class Node:
         path.mkdir(exist_ok=True)
         os.chown(path, 0, group)
         path.chmod(0o2775)
-        for file, content in self._secret(secret["secretName"]).items() if secret else []:
+        if not secret:
+            return path
+        files = self._secret(secret["secretName"])
+        for removed in set(os.listdir(path)) - set(files):
+            (path / removed).unlink()
+        for file, content in files.items():
             (path / ".new").write_bytes(content)
             (path / ".new").chmod(secret["defaultMode"] | 0o440)
             (path / ".new").rename(path / file)

@@ -1,4 +1,5 @@
 {{- if .Values.monitoring.enabled }}
+{{- $job := printf "pbft-%s-%s" .Release.Namespace .Release.Name }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -11,7 +12,7 @@ spec:
     - port: http
       relabelings:
         # The rules and the dashboard expect one job for each cluster, whose name begins with pbft.
-        - { targetLabel: job, replacement: pbft-{{ .Release.Namespace }}-{{ .Release.Name }} }
+        - { targetLabel: job, replacement: {{ $job }} }
         - { targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_label_pbft_organisation] }
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -29,6 +30,18 @@ spec:
     {{- end }}
     - {{ toJson (dict "name" .name "rules" $rules) }}
     {{- end }}
+    # A pod that is missing or unscheduled is no target, so it has no `up` series that could be 0.
+    - name: pbft-pods
+      rules:
+        {{- range .Values.organisations }}
+        - alert: PbftReplicaDown
+          expr: {{ printf "absent(up{job=%q, instance=%q})" $job (toString .) | quote }}
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ . }} has no running pod"
+            action: "Run kubectl describe pod {{ $.Release.Name }}-{{ . }}-0, and check its node and its volume."
+        {{- end }}
     {{- if .Values.backup.repository }}
     {{- $jobs := printf "{namespace=%q, cronjob=~\"%s-.*-backup\"}" .Release.Namespace .Release.Name }}
     {{- $success := printf "(kube_cronjob_status_last_successful_time%s or kube_cronjob_created%s)" $jobs $jobs }}
