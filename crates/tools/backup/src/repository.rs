@@ -40,7 +40,7 @@ impl Repository {
         Storage::open(location).map(Self)
     }
 
-    /// Opens a repository, and creates its directory if necessary. The parent must exist, so that a disk that is not mounted is noticed.
+    /// Opens a repository, and creates its directory if necessary. The parent must exist: it may be on a disk that is not mounted.
     pub fn create(location: &Path) -> Result<Self, Failure> {
         let directories = [location.to_owned(), location.join(MANIFESTS), location.join(OBJECTS)];
         for path in directories.iter().filter(|path| as_url(location).is_none() && !path.exists()) {
