@@ -1,7 +1,7 @@
 //! Tests a store whose state is in chunk files: damage, catching up, backups, recovery and the migration to it.
 
 use crate::background::Background;
-use crate::harness::{Network, assert_contains, eventually};
+use crate::harness::{Network, eventually};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::fs;
@@ -140,33 +140,28 @@ fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_file
 }
 
 #[test]
-fn r09_a_larger_older_snapshot_is_removed_at_startup_only_if_the_newest_has_its_chunk_files() {
-    let mut network = filled(18);
+fn r09_a_replica_that_starts_from_its_older_snapshot_does_not_remove_it_as_the_larger_one() {
+    // The last two values are in an open segment, whose file only this snapshot uses. It exceeds the margin of 512 KiB.
+    let mut network = filled(8);
     let (data, shell) = (network.home(1).join("data"), network.shell());
     network.kill(1);
-    let (older, old_segments) = (snapshots(&data).pop().unwrap(), segments(&data));
+    let older = snapshots(&data).pop().unwrap();
     shell.script("cp -r net/replica-1/data before");
     network.restart(1);
-    let revision = network.succeed("del large/ --prefix")["revision"].clone();
-    network.succeed(&format!("compact {revision}"));
-    write(&network, 18..24);
-    eventually("the deleted values to leave the disk", || old_segments.keys().all(|file| !file.exists()).then_some(()));
-    wait_until_saved(&network, 1..2, 6);
+    write(&network, 8..15);
+    wait_until_saved(&network, 1..2, 15);
     network.kill_all();
 
-    // A crash has undone the removal of the older snapshot, and the newest has lost its chunk files.
+    // The newest snapshot loses its own chunk files, which makes it the smaller one.
     let newest = snapshots(&data).pop().unwrap();
-    shell.script("cp -r net/replica-1/data after && rm -r net/replica-1/data/chunks net/replica-1/data/snapshot-*");
-    shell.script(&format!("cp -r before/chunks before/{older} after/{newest} net/replica-1/data"));
+    shell.script(&format!("cd net/replica-1; mv data/{newest} .; rm -r data/chunks data/snapshot-*; mv {newest} data"));
+    shell.script(&format!("cp -r before/chunks before/{older} net/replica-1/data"));
     network.restart(1);
-    eventually("the replica to start", || metric(&network, 1, "pbft_journal_bytes"));
+    let has_started = || shell.read("net/replica-1/replica.log").split_once("damaged_snapshot")?.1.find("replica ready");
+    eventually("the replica to start", has_started);
     network.succeed("drain --home net/replica-1");
-    assert_contains(network.wait_for_exit(1).1, "damaged_snapshot");
-    assert_eq!(snapshots(&data), [older, newest.clone()]);
-
-    shell.script("cp -r after/chunks net/replica-1/data");
-    network.restart(1);
-    eventually("the older snapshot to be removed", || (snapshots(&data) == [newest.clone()]).then_some(()));
+    assert_eq!(network.wait_for_exit(1).0, Some(0));
+    assert_eq!(snapshots(&data), [older, newest]);
 }
 
 #[test]
