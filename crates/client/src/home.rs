@@ -21,6 +21,7 @@ pub struct ClientHome {
     pub network: NetworkConfig,
     chain: Chain,
     signer: Option<ExternalSigner>,
+    genesis_file: PathBuf,
     /// The directory of the files that the client writes.
     state_directory: PathBuf,
 }
@@ -86,7 +87,8 @@ impl ClientHome {
                 format!("this folder holds a whole network: pass a client's home, such as {}", path.join("client-0").display());
             return Err(invalid(path, problem));
         }
-        let genesis = read_genesis(&path.join("genesis.toml"))?;
+        let genesis_file = path.join("genesis.toml");
+        let genesis = read_genesis(&genesis_file)?;
         let ConfigFile { replicas, state_directory, network } = read_config(path, &genesis)?;
         let signing_key = match signer {
             Some(_) => SecretKey::generate().map_err(|error| invalid(path, error))?,
@@ -102,6 +104,7 @@ impl ClientHome {
         Ok(Self {
             chain,
             signer,
+            genesis_file,
             config: ClientConfig::new(genesis, signing_key, transport_key, replicas),
             network,
             state_directory: state_directory.unwrap_or_else(|| path.to_owned()),
@@ -130,11 +133,13 @@ impl ClientHome {
     }
 
     /// Saves the hand-offs that `client` has followed since the home was loaded. A client tries that by itself, once for each
-    /// change. Call this to try again, or to learn whether it failed.
+    /// change. Call this to try again, or to learn whether it failed. Nothing is saved in a home that has adopted another
+    /// cluster meanwhile, because it could not be loaded again.
     pub fn save_hand_offs(&self, client: &Client) -> Result<(), SaveError> {
         let chain = client.chain();
         let is_new = chain.cluster_id() == self.chain.cluster_id() && chain.epoch() > self.chain.epoch();
-        if is_new { hand_offs_file::save(&self.hand_offs_file(), &chain) } else { Ok(()) }
+        let has_moved = || read_genesis(&self.genesis_file).is_ok_and(|genesis| genesis.cluster_id() != chain.cluster_id());
+        if is_new && !has_moved() { hand_offs_file::save(&self.hand_offs_file(), &chain) } else { Ok(()) }
     }
 
     fn hand_offs_file(&self) -> PathBuf {

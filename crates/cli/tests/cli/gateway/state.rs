@@ -3,6 +3,7 @@
 use super::http::Gateway;
 use crate::harness::{Network, eventually};
 use pbft_client::ClientHome;
+use pbft_localnet::Signal;
 use std::fs;
 use std::os::unix::fs::symlink;
 
@@ -33,4 +34,18 @@ fn r22_a_gateway_warns_of_unsaved_hand_offs_and_can_keep_them_outside_its_home()
     wait_for_event(&gateway, "hand_offs_saved");
     assert_eq!(ClientHome::load(&home).unwrap().chain().epoch().0, 1);
     assert_eq!([state, home].map(|directory| directory.join("hand-offs").exists()), [true, false]);
+}
+
+#[test]
+fn r22_a_gateway_that_stops_after_its_home_has_adopted_another_cluster_saves_no_hand_offs_there() {
+    let network = Network::start(None);
+    let mut gateway = Gateway::start(&network, "net/client-1", &[]);
+    network.succeed("change parameters max_clients=50 --home net/operator");
+    wait_for_event(&gateway, "hand_offs_saved");
+    network.succeed("testnet --replicas 4 --output other");
+    network.shell().script("cp other/genesis.toml net/client-1; rm net/client-1/hand-offs");
+
+    gateway.process.signal(Signal::TERM).unwrap();
+    assert_eq!(eventually("the gateway to exit", || gateway.process.exit_status()).code(), Some(0));
+    assert!(!network.folder().join("net/client-1/hand-offs").exists());
 }
