@@ -34,7 +34,8 @@ fn cause(problem: DialProblem, chain: &Chain) -> String {
         }
         DialProblem::WrongKey => {
             "the server's key is not the one in this client's genesis, so the genesis is for another cluster or the address is wrong; \
-             if the replicas have all been replaced, put a hand-offs file into this home with pbft member export"
+             if the replicas have all been replaced, put a hand-offs file into this home with pbft member export; \
+             if the cluster has a successor, adopt that with pbft ceremony adopt"
         }
         DialProblem::Refused => "this client's transport key is unknown or revoked, or the port is not for clients",
         DialProblem::NoRoom => {

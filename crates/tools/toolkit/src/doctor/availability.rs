@@ -111,7 +111,7 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         observed.genesis.replica_ids().filter(away).filter(|id| !observed.never_votes_again(*id)).collect();
     let named: Vec<String> = candidates.iter().map(|id| format!("{id}{}", observed.status_suffix(*id))).collect();
     let message = format!(
-        "no quorum: {} of {} replicas vote, {quorum} are required; ordering has stopped, but no data is lost",
+        "no quorum: {} of {} replicas vote, {quorum} are required; ordering has stopped",
         voters.len(),
         observed.genesis.replica_count()
     );
