@@ -90,11 +90,13 @@ fn outbound(home: &Home, lie: Option<Lie>, tap_socket: Option<&Path>) -> Result<
         return Err(Failure::new(ExitCode::Configuration, "NotATestNetwork", message));
     }
     let (chain, key, configured) = (home.chain().map_err(home_failure)?, home.signing_key.clone(), home.config.replica);
+    let base_timeout: Duration = home.config.timing.base_timeout;
     let build = move |chain: Chain, lie: Lie| {
         let replica = chain.head().replica_with(key.public()).unwrap_or(configured);
         let signer = Signer::new(replica, *chain.head().domain(), key.clone());
         tracing::warn!(event = "lying", strategy = %lie, "this replica lies");
-        lie.outbound(&Context { authenticator: Authenticator::for_chain(chain), signer, seed: u64::from(replica.0) })
+        let context = Context { authenticator: Authenticator::for_chain(chain), signer, seed: u64::from(replica.0) };
+        lie.outbound_with_timeout(&context, base_timeout)
     };
     let Some(socket) = tap_socket else { return Ok(lie.map(|lie| build(chain, lie))) };
     let tap = tap::connect(socket, home.signing_key.public(), chain, lie, build);

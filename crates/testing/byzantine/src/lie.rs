@@ -4,8 +4,10 @@ use crate::intermittent::intermittent;
 use crate::strategy::{Strategy, UnknownStrategy};
 use crate::support::Context;
 use pbft_protocol::Outbound;
+use pbft_protocol::agreement::Timing;
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// The name prefix that selects [`intermittent`].
 const PREFIX: &str = "intermittent:";
@@ -20,9 +22,14 @@ pub struct Lie {
 }
 
 impl Lie {
-    /// Builds the hook to install between the replica and the network.
+    /// Builds the hook to install between the replica and the network, for a cluster with the default timeout.
     pub fn outbound(self, context: &Context) -> Outbound {
-        let outbound = self.strategy.outbound(context);
+        self.outbound_with_timeout(context, Timing::default().base_timeout)
+    }
+
+    /// Builds the hook for a cluster with this base timeout, which determines the delay of `slow-primary`.
+    pub fn outbound_with_timeout(self, context: &Context, base_timeout: Duration) -> Outbound {
+        let outbound = self.strategy.outbound_with_timeout(context, base_timeout);
         if self.intermittent { intermittent(outbound) } else { outbound }
     }
 }

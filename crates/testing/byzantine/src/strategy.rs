@@ -4,7 +4,9 @@ use crate::self_harm::without_self_harm;
 use crate::support::Context;
 use crate::{primary, splicer, sync, traffic, view_change, votes};
 use pbft_protocol::Outbound;
+use pbft_protocol::agreement::Timing;
 use std::str::FromStr;
+use std::time::Duration;
 
 /// Defines [`Strategy`] from rows of variant, command-line name and summary.
 macro_rules! strategies {
@@ -38,7 +40,7 @@ strategies! {
     DoubleVote, "double-vote", "prepares and commits two digests for one sequence number";
     Mute, "mute", "sends no messages";
     MutePrimary, "mute-primary", "sends no messages while it is the primary";
-    SlowPrimary, "slow-primary", "as primary, delays proposals until just before the timeout";
+    SlowPrimary, "slow-primary", "as primary, delays proposals by half of the timeout";
     Censor, "censor", "drops one client's requests";
     HoleMaker, "hole-maker", "as primary, skips sequence numbers";
     WindowRacer, "window-racer", "as primary, proposes at the high watermark, beyond it, and at the maximum sequence number";
@@ -111,15 +113,20 @@ impl Strategy {
         }
     }
 
-    /// Builds the hook to install between the replica and the network.
+    /// Builds the hook to install between the replica and the network, for a cluster with the default timeout.
     pub fn outbound(self, context: &Context) -> Outbound {
+        self.outbound_with_timeout(context, Timing::default().base_timeout)
+    }
+
+    /// Builds the hook for a cluster with this base timeout, which determines the delay of `slow-primary`.
+    pub(crate) fn outbound_with_timeout(self, context: &Context, base_timeout: Duration) -> Outbound {
         let lie = match self {
             Self::Equivocate => primary::equivocator::outbound(context),
             Self::Belated => primary::belated::outbound(context),
             Self::DoubleVote => votes::double_voter::outbound(context),
             Self::Mute => traffic::mute::outbound(),
             Self::MutePrimary => primary::mute_primary::outbound(context),
-            Self::SlowPrimary => primary::slow_primary::outbound(context),
+            Self::SlowPrimary => primary::slow_primary::outbound(context, base_timeout),
             Self::Censor => primary::censor::outbound(context),
             Self::HoleMaker => primary::hole_maker::outbound(context),
             Self::WindowRacer => primary::window_racer::outbound(context),

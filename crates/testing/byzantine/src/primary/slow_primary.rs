@@ -1,4 +1,4 @@
-//! The `slow-primary` strategy: delays every pre-prepare and new-view until just before the backups time out.
+//! The `slow-primary` strategy: delays every pre-prepare and new-view by half of the timeout.
 //!
 //! Heartbeats are not delayed.
 
@@ -8,11 +8,9 @@ use pbft_protocol::{Outbound, Outgoing, Traffic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The delay of each proposal. It is released with the next traffic, at most one 100 ms heartbeat later, so the total stays below
-/// the default 500 ms timeout even on a busy machine.
-const HOLD: Duration = Duration::from_millis(250);
-
-pub fn outbound(context: &Context) -> Outbound {
+pub fn outbound(context: &Context, base_timeout: Duration) -> Outbound {
+    // A proposal is released with the next traffic, at most one heartbeat later, so the total delay stays below the timeout.
+    let delay: Duration = base_timeout.checked_div(2).unwrap_or_default();
     let own = context.signer.replica();
     // One entry per receiver and proposal, so that retransmissions during the delay are merged.
     let mut held: BTreeMap<(ReplicaId, View, SequenceNumber), (Duration, Message)> = BTreeMap::new();
@@ -21,7 +19,7 @@ pub fn outbound(context: &Context) -> Outbound {
         match traffic {
             Traffic::Leaving { to, message } => match proposed(own, &message) {
                 Some((view, sequence)) => {
-                    let due = now.monotonic.saturating_add(HOLD);
+                    let due = now.monotonic.saturating_add(delay);
                     held.entry((to, view, sequence)).or_insert((due, *message));
                 }
                 None => leaving.push(Outgoing::Replica(to, *message)),

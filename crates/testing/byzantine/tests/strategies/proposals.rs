@@ -1,7 +1,7 @@
 //! Tests of strategies that alter a primary's proposals.
 
 use crate::world::{Liar, World, digest, id, setup, status};
-use pbft_byzantine::Strategy;
+use pbft_byzantine::{Context, Lie, Strategy};
 use pbft_crypto::Digest;
 use pbft_message::*;
 use std::collections::BTreeSet;
@@ -90,6 +90,19 @@ fn a_slow_primary_delays_proposals_but_not_heartbeats() {
     liar.now = Duration::from_millis(290);
     assert_eq!(liar.sends(id(2), &HEARTBEAT), [(id(2), HEARTBEAT), (id(1), proposal)]);
     assert_eq!(liar.sends_to(id(2), &HEARTBEAT), [HEARTBEAT]);
+}
+
+#[test]
+fn a_slow_primary_delays_proposals_by_half_of_a_configured_timeout() {
+    let world = World::of(4);
+    let context = Context { authenticator: world.authenticator.clone(), signer: world.signer(PRIMARY), seed: 7 };
+    let mut liar = Liar::from_hook(Lie::from(Strategy::SlowPrimary).outbound_with_timeout(&context, Duration::from_secs(4)));
+    let proposal = world.pre_prepare(0, 1, &world.batch(&[0]));
+    assert_eq!(liar.sends_to(id(1), &proposal), []);
+    liar.now = Duration::from_millis(1999);
+    assert_eq!(liar.sends_to(id(1), &HEARTBEAT), [HEARTBEAT]);
+    liar.now = Duration::from_secs(2);
+    assert_eq!(liar.sends_to(id(1), &HEARTBEAT), [HEARTBEAT, proposal]);
 }
 
 #[test]
