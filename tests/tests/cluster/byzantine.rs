@@ -3,16 +3,18 @@
 use crate::amnesia::copy_folder;
 use crate::requests::signed;
 use crate::{
-    OBSERVER, assert_healthy_among, highest_view, replica, report_of, start_under_load, wait_for_event, wait_for_view_above,
+    OBSERVER, assert_healthy_among, highest_view, plan_with_timeout, replica, report_of, start_under_load, wait_for_event,
+    wait_for_view_above,
 };
 use pbft_client::Client;
 use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
 use pbft_services::kv::Operation;
 use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within};
+use std::time::Duration;
 
-/// Starts a network in which one replica follows a Byzantine strategy, an observer, and a load with this seed.
-async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str, seed: u64) -> (Network, Client, Load) {
-    let mut network = Network::new(&Plan::of(replicas)).await;
+/// Starts a network in which one replica follows a Byzantine strategy.
+async fn network_with_faulty(plan: &Plan, faulty: ReplicaId, strategy: &str) -> Network {
+    let mut network = Network::new(plan).await;
     for id in network.ids() {
         if id == faulty {
             network.start_byzantine(id, strategy);
@@ -20,6 +22,12 @@ async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str, see
             network.start(id);
         }
     }
+    network
+}
+
+/// Starts a network with one Byzantine replica, an observer, and a load with this seed.
+async fn start_with_faulty(replicas: u32, faulty: ReplicaId, strategy: &str, seed: u64) -> (Network, Client, Load) {
+    let network = network_with_faulty(&Plan::of(replicas), faulty, strategy).await;
     let observer = network.client(OBSERVER);
     let load = Load::start(&network, seed);
     (network, observer, load)
@@ -187,22 +195,21 @@ async fn broadcast_requests(client: Client, requests: Vec<Signed<Request>>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r18_a_primary_that_delays_proposals_just_below_the_timeout_is_replaced_as_slow() {
+async fn r18_a_primary_that_delays_proposals_by_half_of_the_timeout_is_replaced_as_slow() {
     let faulty = replica(0);
-    let (mut network, observer, mut load) = start_with_faulty(4, faulty, "slow-primary", 38).await;
-    let honest = network.others(faulty);
+    // Backups tolerate a delay of four commit latencies. On a busy machine, that reaches half of the default timeout.
+    let mut network = network_with_faulty(&plan_with_timeout(Duration::from_secs(4)), faulty, "slow-primary").await;
+    let (observer, honest) = (network.client(OBSERVER), network.others(faulty));
     for id in &honest {
         wait_until_connected(&network, &observer, *id).await;
     }
+    // Send one request at a time. Under load, a request waits for two delays in a row, and its ordinary timeout expires first.
     let sending = tokio::spawn(broadcast_requests(network.client(EXTRA_CLIENT), requests_of(&network, EXTRA_CLIENT)));
     // On a slow machine it may lose its view to an ordinary timeout instead. Then make it primary again.
     let left_for_slowness = async || {
-        let (mut slow, mut view) = (0.0, View(0));
+        let (view, mut slow) = (highest_view(&network, &observer).await, 0.0);
         for id in &honest {
             slow += network.metrics(*id).await.of("pbft_view_changes_total{reason=\"slow_primary\"}");
-        }
-        for report in network.reports(&observer).await.values() {
-            view = view.max(report.view);
         }
         if slow == 0.0 {
             rotate_primary(&mut network, &observer, faulty, view).await;
@@ -211,6 +218,7 @@ async fn r18_a_primary_that_delays_proposals_just_below_the_timeout_is_replaced_
     };
     eventually_within(4 * MAX_WAIT, "a view change with the reason slow_primary", left_for_slowness).await;
     sending.abort();
+    let mut load = Load::start(&network, 38);
     load.wait_for_answers(200).await;
     assert_healthy_among(&network, &observer, load.finish().await, &honest).await;
     for id in honest {
