@@ -96,6 +96,9 @@ struct Shown {
     approved: bool,
     #[serde(skip)]
     names: Names,
+    /// The step that follows once enough operators have signed.
+    #[serde(skip)]
+    next_step: &'static str,
 }
 
 #[derive(Serialize)]
@@ -200,12 +203,14 @@ impl Submit {
 impl Shown {
     fn new(proposal: &Proposal, file: &Path, chain: &Chain, names: Names) -> Result<Self, Failure> {
         let mut description = Description::of(&proposal.subject, chain)?.named(&names);
+        let mut next_step: &str = "it can be submitted";
         // A successor's replicas have no confirmed names yet, so the operators compare the words of their cards instead.
         if let Subject::Succession(succession) = &proposal.subject
             && let Ok(cards) = ClusterFile::read(&file.with_file_name(ClusterFile::FILE))
             && *cards.genesis() == succession.successor
         {
             description.effects.push(format!("Its cluster file has the words: {}", cards.words().join(" ")));
+            next_step = "each organisation can run pbft ceremony adopt";
         }
         Ok(Self {
             ok: true,
@@ -217,13 +222,14 @@ impl Shown {
             signatures_required: chain.head().threshold(),
             approved: proposal.is_approved(chain.head())?,
             names,
+            next_step,
         })
     }
 
     fn print(&self) {
         print_text(&format!("Proposal {}\nfor cluster {} in epoch {}:\n", self.digest, self.cluster_id, self.epoch));
         self.description.print();
-        let state = if self.approved { "it can be submitted" } else { "it needs more" };
+        let state = if self.approved { self.next_step } else { "it needs more" };
         print_text(&format!(
             "\nSigned by {} of the {} required operators: {state}.",
             self.signed_by.len(),

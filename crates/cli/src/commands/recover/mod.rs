@@ -184,10 +184,7 @@ impl Recover {
 
     fn write<S: Service>(&self, (salvaged, sources): (Salvaged<S>, Vec<Source>), replicas: &[KeysFile]) -> Result<Output, Failure> {
         let (chain, loss) = (&salvaged.chain, salvaged.loss);
-        let mut keys = replicas.iter().flat_map(|file| [file.keys.signing_key, file.keys.transport_key]);
-        if let Some(key) = keys.find(|key| chain.head().has_listed(*key)) {
-            return Err(refusal(&ChangeError::KeyInUse(key)));
-        }
+        replicas.iter().try_for_each(|replica| check_keys_are_new(replica, chain))?;
         let succession = salvaged.successor(replicas.iter().map(|file| file.keys.into()).collect());
         succession.successor.check().map_err(Failure::configuration)?;
         reset_settings(&succession.successor, chain.head()).iter().for_each(|warning| print_warning(warning));
@@ -263,6 +260,21 @@ impl Recover {
              Before that, pbft proposal show {proposal} --home HOME proves to its owner that the operators chose this successor."
         ));
     }
+}
+
+/// Refuses a replica whose keys the lost cluster has used, such as one that is given by its card from the first ceremony.
+fn check_keys_are_new(replica: &KeysFile, chain: &Chain) -> Result<(), Failure> {
+    let mut keys = [replica.keys.signing_key, replica.keys.transport_key].into_iter();
+    let Some(key) = keys.find(|key| chain.head().has_listed(*key)) else { return Ok(()) };
+    let mut failure: Failure = refusal(&ChangeError::KeyInUse(key));
+    if let Some(card) = &replica.card {
+        failure.message = format!(
+            "the card of {} lists a key of the lost cluster, and keys are never reused: ask for the card that \
+             pbft ceremony card --new-replica writes. Nothing was changed",
+            card.name
+        );
+    }
+    Err(failure)
 }
 
 /// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.

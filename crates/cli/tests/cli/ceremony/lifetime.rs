@@ -63,13 +63,16 @@ fn r22_after_the_loss_of_every_disk_a_successor_is_adopted_once_the_operators_ha
     eventually("a current backup", || (shell.line("backup run vault --home alpha/replica").code == 0).then_some(()));
     shell.fail("ceremony card alpha --address 127.0.0.1:1 --new-replica", 6, "Locked");
     network.kill_all();
-    shell.script("rm -r */replica/data alpha/replica");
+    shell.script("rm -r */replica/data alpha/replica; cp beta/beta.card old.card");
 
     for (name, address) in NAMES.iter().zip(free_ports(4).unwrap()) {
         let made = shell.succeed(&format!("ceremony card {name} --address {address} --new-replica"));
         assert_eq!(made["created"], json!([format!("{name}/replica")]));
     }
-    shell.succeed(&format!("recover vault --home alpha/operator --output next --replica {}", CARDS.replace(' ', " --replica ")));
+    let recover = format!("recover vault --home alpha/operator --output next --replica {}", CARDS.replace(' ', " --replica "));
+    let with_old_card = recover.replace("beta/beta.card", "old.card");
+    assert_contains(shell.fail(&with_old_card, 4, "KeyInUse"), "the card of beta lists a key of the lost cluster");
+    shell.succeed(&recover);
     let shown = shell.succeed("ceremony show next/cluster.toml");
     assert_eq!((shown["members"].as_array().unwrap().len(), &shown["warnings"]), (12, &json!([])));
     assert_contains(shell.line("proposal show next/proposal.toml --home beta/operator").text(), shown["words"].as_str().unwrap());
@@ -77,6 +80,7 @@ fn r22_after_the_loss_of_every_disk_a_successor_is_adopted_once_the_operators_ha
         shell.fail(&adopt(&shell, "next/cluster.toml", "delta"), 4, "TooFewSignatures");
         shell.succeed(&format!("proposal sign next/proposal.toml --home {name}/operator"));
     }
+    assert_contains(shell.line("proposal show next/proposal.toml --home beta/operator").text(), "can run pbft ceremony adopt");
     assert_eq!(shell.script("ls delta/replica"), "data\nkeys");
     shell.write("next/forged.toml", shell.read("next/cluster.toml").replace("max_clients = 10000", "max_clients = 99"));
     assert_contains(shell.fail(&adopt(&shell, "next/forged.toml", "delta"), 3, "Configuration"), "names another successor");
