@@ -40,7 +40,9 @@ impl Repository {
         Storage::open(location).map(Self)
     }
 
-    /// Opens a repository, and creates its directory if necessary. The parent must exist: it may be on a disk that is not mounted.
+    /// Opens a repository, and creates its directory if necessary.
+    ///
+    /// A missing parent directory is an error, because it can mean that the backup disk is not mounted.
     pub fn create(location: &Path) -> Result<Self, Failure> {
         let directories = [location.to_owned(), location.join(MANIFESTS), location.join(OBJECTS)];
         for path in directories.iter().filter(|path| as_url(location).is_none() && !path.exists()) {
