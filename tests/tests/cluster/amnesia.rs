@@ -95,7 +95,10 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
     network.rejoin(id);
     let is_learner = |report: &ReplicaReport| (report.learner && report.alarm.is_none()).then_some(());
     network.wait_for_report(&observer, id, "is a learner", is_learner).await;
+    // With so short a log, a slow replica may catch up only when the load falls (R14).
+    let pause = load.pause().await;
     wait_until_caught_up(&network, &observer, id, replica(0)).await;
+    drop(pause);
     load.wait_for_answers(60).await;
 
     // It stays a learner after a restart without `--rejoin`.
@@ -165,8 +168,10 @@ async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     let service = diverging_store(&network, is_armed.clone());
     let running = tokio::spawn(run(Home::load(&home).unwrap(), service, None, stop.clone()));
     // Diverging in the replay of a checkpoint that it had signed would raise another alarm.
+    let pause = load.pause().await;
     wait_until_caught_up(&network, &observer, id, replica(0)).await;
     is_armed.store(true, Ordering::Relaxed);
+    drop(pause);
     let halted = |report: &ReplicaReport| report.alarm.clone();
     let alarm_text = network.wait_for_report(&observer, id, "is halted", halted).await;
     assert!(alarm_text.contains("differs from the certified one"), "{alarm_text}");

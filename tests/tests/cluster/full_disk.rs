@@ -1,13 +1,14 @@
 //! Full disks: the replica reports the condition, waits, and resumes once there is free space. Each test mounts a small tmpfs,
 //! which needs root. Without root the tests print SKIPPED and pass.
 
-use crate::{OBSERVER, replica};
+use crate::{OBSERVER, replica, report_of};
 use pbft_client::Client;
 use pbft_message::{ReplicaId, ReplicaReport};
 use pbft_services::kv::{Operation, Step};
-use pbft_tests::{Load, Network, Plan, eventually};
+use pbft_tests::{Load, Network, Plan};
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -43,6 +44,11 @@ impl SmallDisk {
         while filler.write_all(&[1; 4096]).is_ok() {}
         let length = filler.metadata().unwrap().len();
         filler.set_len(length.saturating_sub(left)).unwrap();
+    }
+
+    /// The allocated bytes of the files, which include preallocated journal segments.
+    fn used(&self) -> u64 {
+        fs::read_dir(&self.0).unwrap().map(|file| file.unwrap().metadata().unwrap().blocks() * 512).sum()
     }
 
     pub fn free(&self) {
@@ -123,10 +129,14 @@ async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
     let mut load = Load::start(&network, 72);
     load.wait_for_answers(50).await;
     network.kill(lagging);
-    write(&observer, 40 * MIB, 1000).await;
+    // With so short a log, peers under load can drop each stable state before a slow replica has asked for it (R14).
+    let pause = load.pause().await;
+    // The restarted replica may compact its journal, so the state must not fit even if all of its present files are removed.
+    write(&observer, disk.used() + 32 * MIB, 1000).await;
     disk.fill(30 * MIB);
     network.start(lagging);
     wait_for_disk_full(&network, &observer, lagging, true).await;
+    drop(pause);
     load.wait_for_answers(50).await;
     assert!(network.is_running(lagging), "a full disk must not stop the process");
     disk.free();
@@ -145,15 +155,16 @@ async fn a_snapshot_that_did_not_fit_is_retried_in_an_idle_cluster() {
     network.start_all();
     let observer = network.client(OBSERVER);
     write(&observer, 25 * MIB, 1000).await;
-    let mut load = Load::start(&network, 73);
-    // Leave space for the journal, but not for another snapshot. Repeat, because a snapshot in progress may still complete.
-    eventually("a snapshot does not fit", async || {
+    // The next snapshot is due once the journal has grown by the size of the last one, so limit the bytes and not the time.
+    let mut written = 0;
+    while !report_of(&network, &observer, full).await.disk_full {
+        assert!(written < 128 * MIB, "no snapshot has failed after {written} more bytes");
+        // Leave space for the journal, but not for another snapshot. Repeat, because a snapshot in progress may still complete.
         disk.fill(20 * MIB);
-        // The next snapshot is due once the journal has grown by the size of the last one.
         write(&observer, 2 * MIB, 1000).await;
-        network.reports(&observer).await.get(&full).filter(|report| report.disk_full).map(|_| ())
-    })
-    .await;
+        written += 2 * MIB;
+    }
+    let mut load = Load::start(&network, 73);
     load.wait_for_answers(100).await;
     finish_and_check(&network, &observer, load).await;
     wait_for_disk_full(&network, &observer, full, true).await;

@@ -130,7 +130,8 @@ async fn the_error_of_an_operation_that_shared_a_request_advises_no_retry() {
 
 #[tokio::test]
 async fn an_operation_cancelled_before_it_is_sent_is_omitted() {
-    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    // Allow one request in flight. A busy machine looks like a slow link, on which operations do not wait for the first answer.
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
     let first = submit(&client, b"a");
     let (_, alone) = cluster.request().await;
     let (cancelled, third) = (submit(&client, b"b"), submit(&client, b"c"));

@@ -28,7 +28,10 @@ async fn r24_repeated_and_cancelled_transfers_do_not_arrive_and_lanes_go_first()
     let (mut a, mut b) = (Peer::new(1), Peer::new(2));
     let _dial = a.dial(&b);
     let _ = (a.up().await, b.up().await);
-    [1, 1, 2, 1, 3].map(frame).into_iter().for_each(|(digest, bytes)| a.endpoint.transfer(&b.key(), digest, bytes).unwrap());
+    // Streams that arrive together are read in any order, so each transfer must exceed the initial congestion window.
+    for fill in [1, 1, 2, 1, 3] {
+        a.endpoint.transfer(&b.key(), frame(fill).0, Bytes::from(vec![fill; 1 << 20])).unwrap();
+    }
     a.endpoint.cancel_transfer(&b.key(), &frame(2).0);
     a.endpoint.send(&b.key(), Lane::Bodies, Bytes::from_static(&[4])).unwrap();
     for fill in [4, 1, 3] {
