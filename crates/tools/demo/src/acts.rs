@@ -8,8 +8,8 @@ use pbft_toolkit::failure::Failure;
 use std::path::Path;
 use std::time::Duration;
 
-/// The time limit for all acts together, so that the demo ends within a minute.
-const TIME_LIMIT: Duration = Duration::from_secs(55);
+/// The time limit for all acts together. It ends a demo that hangs, and leaves time for a slow or emulated machine.
+const TIME_LIMIT: Duration = Duration::from_secs(180);
 
 /// Runs all acts on a new network in `home`. Returns an error only if the cluster does not start; later problems are reported
 /// as failed checks.
