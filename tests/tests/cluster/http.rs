@@ -1,7 +1,7 @@
 //! The HTTP monitoring endpoints: their content, their documentation, and their limits on misbehaving connections.
 
 use crate::start::{IO, assert_exits, run_pbftd};
-use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
+use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica, start_under_load};
 use pbft_message::{EvidenceKind, ReplicaId};
 use pbft_node::{ReplicaConfig, StatusPage};
 use pbft_services::kv::Operation;
@@ -78,8 +78,8 @@ const ACTIVITY_METRICS: [&str; 18] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn metrics_move_with_requests_and_with_a_view_change() {
-    let mut network = Network::started(&Plan::of(4)).await;
+async fn metrics_move_with_requests() {
+    let network = Network::started(&plan_with_timeout(NEVER)).await;
     wait_until_ready(&network).await;
     let observer = network.client(OBSERVER);
     let mut before = Vec::new();
@@ -107,7 +107,14 @@ async fn metrics_move_with_requests_and_with_a_view_change() {
     let timed = network.metrics(replica(0)).await.of("pbft_commit_delay_seconds_count");
     assert!(timed > 0.0 && timed <= requests, "{timed} of {requests}");
     assert!(network.metrics(replica(1)).await.of("pbft_messages_received_total{type=\"pre-prepare\"}") >= 1.0);
+    assert_healthy(&network, &observer, history).await;
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn metrics_move_with_a_view_change() {
+    let (mut network, observer, load) = start_under_load(&Plan::of(4), 82, 50).await;
+    let history = load.finish().await;
+    wait_until_ready(&network).await;
     network.kill(replica(0));
     for id in [replica(1), replica(2), replica(3)] {
         let entered = |metrics: &Samples| metrics.of("pbft_view") >= 1.0 && metrics.of("pbft_view_active") == 1.0;
