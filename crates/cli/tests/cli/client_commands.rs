@@ -205,7 +205,12 @@ fn a_replicas_home_shows_its_view(network: &Network) {
 }
 
 fn status(network: &Network) {
-    let (code, found) = network.json(&["status", "--wait-stable", "--timeout", "30s"]);
+    // On a busy machine, a view change may be in progress.
+    let (code, found) = eventually("all replicas to be active in one view", || {
+        let (code, found) = network.json(&["status", "--wait-stable", "--timeout", "30s"]);
+        let is_settled = |replica: &Value| replica["active"] == true && replica["view"] == found["replicas"][0]["view"];
+        found["replicas"].as_array().unwrap().iter().all(is_settled).then_some((code, found))
+    });
     assert_eq!((code, &found["n"], &found["f"], &found["quorum"]), (0, &json!(4), &json!(1), &json!(3)));
     let replicas = found["replicas"].as_array().unwrap();
     assert_eq!(replicas.len(), 4);
@@ -216,7 +221,7 @@ fn status(network: &Network) {
         assert_eq!((&replica["state_root"], &replica["executed"]), (&json!(root), &replica["stable_checkpoint"]));
         assert!(replica["executed"].as_u64() > Some(0) && replica["peers_up"] == 3, "{replica}");
         assert!(replica["refused"].is_object() && replica["pid"].is_u64() && replica["version"].is_string(), "{replica}");
-        assert!(replica["view_changes"].is_u64() && replica["evidence"] == 0 && replica["active"] == true, "{replica}");
+        assert!(replica["view_changes"].is_u64() && replica["evidence"] == 0, "{replica}");
     }
     let primaries = replicas.iter().filter(|replica| replica["role"] == "primary").count();
     assert_eq!(primaries, 1);
