@@ -56,7 +56,7 @@ backup:
   env: {}
 
 monitoring:
-  # Create a PodMonitor and a PrometheusRule. This needs the Prometheus operator, and for the backup alerts kube-state-metrics.
+  # Create a PodMonitor and a PrometheusRule. This needs the Prometheus operator, and kube-state-metrics to monitor backups.
   enabled: false
   # The labels by which your Prometheus selects them.
   labels: {}

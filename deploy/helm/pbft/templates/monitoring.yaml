@@ -43,10 +43,13 @@ spec:
             action: "Run kubectl describe pod {{ $.Release.Name }}-{{ . }}-0, and check its node and its volume."
         {{- end }}
     {{- if .Values.backup.repository }}
-    {{- $jobs := printf "{namespace=%q, cronjob=~\"%s-.*-backup\"}" .Release.Namespace .Release.Name }}
+    {{- $jobs := printf "{namespace=%q, cronjob=~\"%s-(%s)-backup\"}" .Release.Namespace .Release.Name (join "|" .Values.organisations) }}
     {{- $success := printf "(kube_cronjob_status_last_successful_time%s or kube_cronjob_created%s)" $jobs $jobs }}
     - name: pbft-backup-jobs
       rules:
+        # For the dashboard. Like the metric of `pbft backup run`, it is 0 until the first success.
+        - record: cronjob:pbft_backup_last_success_timestamp_seconds
+          expr: {{ printf "kube_cronjob_status_last_successful_time%s or 0 * kube_cronjob_created%s" $jobs $jobs | quote }}
         - alert: PbftBackupFailed
           expr: {{ printf "kube_cronjob_status_last_schedule_time > %s and kube_cronjob_status_active == 0" $success | quote }}
           for: 5m
