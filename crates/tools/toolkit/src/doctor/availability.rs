@@ -79,6 +79,10 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
                 "Check that it is running. Its host name does not resolve: either its container is stopped, or the `replicas` list \
                  in this client's config.toml is wrong"
             }
+            // A replacement needs a quorum. The finding NoQuorum says what to do about lost disks.
+            _ if observed.has_lost_quorum() => {
+                "Check that it is running. If it is not, look in its log for the cause and start it again"
+            }
             _ => {
                 "Check that it is running. If it is not, look in its log for the cause and start it again; if its disk is lost, \
                   run pbft member replace"
@@ -99,7 +103,7 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     if present.len() >= quorum {
         return None;
     }
-    if present.len().saturating_add(undetermined.len()) >= quorum {
+    if !observed.has_lost_quorum() {
         let observer = observed.seen_by.map_or_else(|| "this client".to_owned(), |id| format!("replica {id}"));
         let message = format!("{observer} cannot tell whether the cluster works: no report from {}", name_replicas(undetermined));
         let action = format!("Fix {observer}'s connections to those replicas first, or run pbft doctor with another home");

@@ -14,8 +14,9 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
             proofs.len(),
             proofs.first().map_or("", String::as_str)
         );
-        let action = "Contact its operator: the replica is Byzantine, or its disk was rolled back. Save the proofs with pbft evidence list, and evict it with pbft member replace";
-        Finding::critical("Evidence", Some(id.0), message, action)
+        let action = "Contact its operator: the replica is Byzantine, or its disk was rolled back. Save the proofs with \
+                      pbft evidence list, and evict it with pbft member replace";
+        Finding::critical("Evidence", Some(id.0), message, observed.advise_change(action))
     };
     observed.proven_faulty().into_iter().map(finding).collect()
 }

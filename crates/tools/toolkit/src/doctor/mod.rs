@@ -83,7 +83,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
 mod tests {
     use super::*;
     use fixture::{codes, without};
-    use pbft_message::ReplicaId;
+    use pbft_message::{EvidenceKind, ReplicaId, View};
 
     #[test]
     fn a_replica_that_is_cut_off_does_not_blame_its_peers() {
@@ -94,6 +94,26 @@ mod tests {
         assert_eq!((codes(&found), found[0].severity), (vec![("CannotJudge", Some(3))], Severity::Warning));
         let expected = "replica 3 hears from too few peers to tell whether the cluster works: nothing from replicas 0, 1 and 2";
         assert_eq!(found[0].message, expected);
+    }
+
+    #[test]
+    fn advice_to_change_the_membership_depends_on_a_quorum() {
+        let advised_changes = |observed: &Observation| -> Vec<String> {
+            findings(observed).iter().filter_map(|finding| Some(finding.action.split_once("pbft member ")?.1.to_owned())).collect()
+        };
+        let with_learner_and_liar = |mut observed: Observation| {
+            observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.silence = Some("learner".to_owned());
+            observed.lies.insert((ReplicaId(1), EvidenceKind::TwoPrepares, View(0)));
+            observed
+        };
+        assert_eq!(advised_changes(&without(&[3])), ["replace"]);
+        assert_eq!(advised_changes(&without(&[2, 3])), [""; 0]);
+        assert_eq!(advised_changes(&without(&[0, 1, 2, 3])), [""; 0]);
+        assert_eq!(advised_changes(&with_learner_and_liar(without(&[]))), ["replace", "rotate"]);
+        assert_eq!(
+            advised_changes(&with_learner_and_liar(without(&[3]))),
+            ["replace once the quorum is restored", "rotate once the quorum is restored"]
+        );
     }
 
     #[test]

@@ -70,6 +70,17 @@ impl Observation {
             .collect()
     }
 
+    /// Whether too few replicas vote even if the recovering and undetermined ones are counted.
+    pub(super) fn has_lost_quorum(&self) -> bool {
+        let possible: BTreeSet<ReplicaId> = [self.voters(), self.recovering(), self.undetermined()].into_iter().flatten().collect();
+        possible.len() < self.genesis.quorum()
+    }
+
+    /// Completes advice that ends in a membership change, which only a quorum can order.
+    pub(super) fn advise_change(&self, advice: &str) -> String {
+        if self.has_lost_quorum() { format!("{advice} once the quorum is restored") } else { advice.to_owned() }
+    }
+
     /// The observing replica, if it hears from too few peers to form a quorum with them.
     pub fn cut_off_observer(&self) -> Option<ReplicaId> {
         self.seen_by.filter(|_| self.reports.len() < self.genesis.quorum())

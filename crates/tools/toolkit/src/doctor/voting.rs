@@ -6,7 +6,7 @@ use crate::observer::NOT_VOTING;
 use pbft_message::ReplicaReport;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    observed.reports.values().flat_map(|report| stalled(report).into_iter().chain(finding(report))).collect()
+    observed.reports.values().flat_map(|report| stalled(report).into_iter().chain(finding(observed, report))).collect()
 }
 
 fn stalled(report: &ReplicaReport) -> Option<Finding> {
@@ -15,7 +15,7 @@ fn stalled(report: &ReplicaReport) -> Option<Finding> {
     is_stalled.then(|| Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
 }
 
-fn finding(report: &ReplicaReport) -> Option<Finding> {
+fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
     let id = report.replica;
     let warning =
         |code, message: &str, action: &str| Some(Finding::warning(code, Some(id.0), format!("replica {id} {message}"), action));
@@ -23,7 +23,9 @@ fn finding(report: &ReplicaReport) -> Option<Finding> {
         "learner" => warning(
             "Learner",
             "lost its journal: it follows the cluster as a learner and never votes under this key again",
-            "The cluster now tolerates one fault fewer. Give it new keys: pbft key rotate, then pbft member rotate",
+            &observed.advise_change(
+                "The cluster now tolerates one fault fewer. Give it new keys: pbft key rotate, then pbft member rotate",
+            ),
         ),
         NOT_VOTING => warning("NotVoting", "does not vote", "Run pbft doctor with its home or a client's home to learn why"),
         "repairing" => warning(
