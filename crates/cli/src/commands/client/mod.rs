@@ -12,7 +12,7 @@ use operator::check_operator;
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 use pbft_node::{ExitCode, escape};
-use pbft_toolkit::ceremony;
+use pbft_toolkit::ceremony::{self, Names, with_name};
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_table, print_text};
@@ -136,6 +136,9 @@ struct Row {
     transport_key: Option<PublicKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
+    /// The organisation whose card lists the signing key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    organisation: Option<String>,
 }
 
 impl ClientCommand {
@@ -241,7 +244,9 @@ impl Rotate {
 
 impl List {
     fn list(&self) -> Result<(Listed, ExitCode), Failure> {
-        Ok((Listed { ok: true, clients: list_clients(&self.client)? }, ExitCode::Yes))
+        let names = Names::of_home(&self.client.home);
+        let rows = list_clients(&self.client)?.into_iter().map(|row| Row { organisation: names.of_key(row.client.0), ..row });
+        Ok((Listed { ok: true, clients: rows.collect() }, ExitCode::Yes))
     }
 }
 
@@ -298,7 +303,7 @@ impl Row {
             ClientStatus::Operator { .. } => "operator",
             ClientStatus::Revoked => "revoked",
         };
-        Self { client, role, transport_key: status.transport_key(), name: None }
+        Self { client, role, transport_key: status.transport_key(), name: None, organisation: None }
     }
 }
 
@@ -357,7 +362,8 @@ fn unexpected() -> Failure {
 fn show(listed: &Listed) {
     let key = |key: Option<PublicKey>| key.map_or_else(String::new, |key| key.to_string());
     let rows = listed.clients.iter().map(|row| {
-        [row.client.to_string(), escape(row.name.as_deref().unwrap_or_default()), row.role.to_owned(), key(row.transport_key)]
+        let client = with_name(row.client, row.organisation.as_deref());
+        [client, escape(row.name.as_deref().unwrap_or_default()), row.role.to_owned(), key(row.transport_key)]
     });
     print_table(&["client", "name", "role", "transport key"], rows);
 }

@@ -109,6 +109,25 @@ fn a_cluster_that_was_founded_without_cards_gains_names_and_a_client() {
 }
 
 #[test]
+fn the_list_of_clients_names_the_organisation_of_each_key_on_a_card() {
+    let (founders, shell) = Founders::new("replica,operator,client");
+    shell.succeed(&format!("ceremony combine {CARDS}"));
+    let _network = founders.start(&shell);
+    let shell = shell.with("PBFT_HOME", "beta/operator");
+    shell.write("other.toml", shell.line("keygen --output other").text());
+    shell.succeed("client add other.toml");
+
+    let (listed, table) = (shell.succeed("client list"), shell.line("client list"));
+    let row = |key: &str| listed["clients"].as_array().unwrap().iter().find(|row| row["client"] == key).unwrap();
+    for (name, role) in [("alpha", "client"), ("gamma", "operator")] {
+        let key = signing_key(&shell, &format!("{name}/{role}"));
+        assert_eq!(row(&key)["organisation"], name);
+        assert_contains(table.text(), &format!("{key} ({name})"));
+    }
+    assert_eq!(row(&signing_key(&shell, "other")).get("organisation"), None);
+}
+
+#[test]
 fn r22_a_cluster_file_whose_changes_contradict_the_homes_is_refused() {
     let mut network = Network::start(None);
     let shell = network.shell();
