@@ -24,6 +24,8 @@ tests:
       - { series: 'kube_cronjob_status_active{namespace="pbft",cronjob="RELEASE-delta-backup"}', values: '0x200' }
       - { series: 'kube_cronjob_status_last_schedule_time{namespace="pbft",cronjob="RELEASE-delta-backup"}', values: '0+60x200' }
       - { series: 'kube_cronjob_status_last_successful_time{namespace="pbft",cronjob="RELEASE-delta-backup"}', values: '300x200' }
+      # Another organisation's recent backup must not hide it.
+      - { series: 'kube_cronjob_status_last_successful_time{namespace="pbft",cronjob="RELEASE-alpha-backup"}', values: '5+60x200' }
     promql_expr_test:
       - expr: 'count by (alertname, cronjob) (ALERTS{alertstate="firing",cronjob!=""})'
         eval_time: 190m

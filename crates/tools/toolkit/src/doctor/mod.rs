@@ -84,6 +84,7 @@ mod tests {
     use super::*;
     use fixture::{codes, without};
     use pbft_message::{EvidenceKind, ReplicaId, View};
+    use pbft_network::DialProblem;
 
     #[test]
     fn a_replica_that_is_cut_off_does_not_blame_its_peers() {
@@ -109,10 +110,14 @@ mod tests {
         assert_eq!(advised_changes(&without(&[3])), ["replace"]);
         assert_eq!(advised_changes(&without(&[2, 3])), [""; 0]);
         assert_eq!(advised_changes(&without(&[0, 1, 2, 3])), [""; 0]);
+        assert!(findings(&without(&[0, 1, 2, 3])).iter().any(|finding| finding.action.ends_with("run pbft recover")));
+        let mut undetermined = without(&[2, 3]);
+        undetermined.problems.insert(ReplicaId(2), DialProblem::Refused);
+        assert_eq!(advised_changes(&undetermined), ["replace"]);
         assert_eq!(advised_changes(&with_learner_and_liar(without(&[]))), ["replace", "rotate"]);
         assert_eq!(
             advised_changes(&with_learner_and_liar(without(&[3]))),
-            ["replace once the quorum is restored", "rotate once the quorum is restored"]
+            ["replace, which needs a quorum first", "rotate, which needs a quorum first"]
         );
     }
 

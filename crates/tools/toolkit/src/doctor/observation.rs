@@ -78,7 +78,7 @@ impl Observation {
 
     /// Completes advice that ends in a membership change, which only a quorum can order.
     pub(super) fn advise_change(&self, advice: &str) -> String {
-        if self.has_lost_quorum() { format!("{advice} once the quorum is restored") } else { advice.to_owned() }
+        if self.has_lost_quorum() { format!("{advice}, which needs a quorum first") } else { advice.to_owned() }
     }
 
     /// The observing replica, if it hears from too few peers to form a quorum with them.

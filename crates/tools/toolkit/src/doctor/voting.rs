@@ -23,9 +23,7 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         "learner" => warning(
             "Learner",
             "lost its journal: it follows the cluster as a learner and never votes under this key again",
-            &observed.advise_change(
-                "The cluster now tolerates one fault fewer. Give it new keys: pbft key rotate, then pbft member rotate",
-            ),
+            &observed.advise_change("It counts as one of the f faults. Give it new keys: pbft key rotate, then pbft member rotate"),
         ),
         NOT_VOTING => warning("NotVoting", "does not vote", "Run pbft doctor with its home or a client's home to learn why"),
         "repairing" => warning(
@@ -35,7 +33,7 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         ),
         "recovering" => warning(
             "Recovering",
-            "has restarted and has not heard from a quorum about its earlier votes",
+            "has restarted or entered a new epoch, and has not heard from a quorum about its earlier votes",
             "Wait for a quorum of replicas to reach it; if this persists, check their connections",
         ),
         "halted" => {
