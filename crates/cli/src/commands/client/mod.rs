@@ -244,9 +244,7 @@ impl Rotate {
 
 impl List {
     fn list(&self) -> Result<(Listed, ExitCode), Failure> {
-        let names = Names::of_home(&self.client.home);
-        let rows = list_clients(&self.client)?.into_iter().map(|row| Row { organisation: names.of_key(row.client.0), ..row });
-        Ok((Listed { ok: true, clients: rows.collect() }, ExitCode::Yes))
+        Ok((Listed { ok: true, clients: list_clients(&self.client)? }, ExitCode::Yes))
     }
 }
 
@@ -258,7 +256,10 @@ fn find(selector: &Selector, options: &ClientOptions) -> Result<ClientId, Failur
             format!("no client's signing key begins with {prefix}"),
         ),
         Selector::Name(name) => {
-            (list_clients(options)?.into_iter().find(|row| row.name.as_ref() == Some(name)), format!("no client is named {name}"))
+            let rows = list_clients(options)?;
+            let is_organisation = rows.iter().any(|row| row.organisation.as_ref() == Some(name));
+            let hint = if is_organisation { ", which is an organisation; give one of its signing keys" } else { "" };
+            (rows.into_iter().find(|row| row.name.as_ref() == Some(name)), format!("no client is named {name}{hint}"))
         }
     };
     let unknown = || Failure::new(ExitCode::Refused, "UnknownClient", format!("{message}: see pbft client list"));
@@ -280,6 +281,7 @@ fn row_of(client: ClientId, options: &ClientOptions) -> Option<Row> {
 }
 
 fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
+    let organisations = Names::of_home(&options.home);
     let mut rows = Vec::new();
     let mut after = None;
     loop {
@@ -288,7 +290,11 @@ fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
         };
         after = clients.last().map(|(client, _)| *client);
         let mut names = look_up_names(options, clients.iter().map(|(client, _)| *client).collect())?.into_iter();
-        rows.extend(clients.into_iter().map(|(client, status)| Row { name: names.next().flatten(), ..Row::new(client, status) }));
+        rows.extend(clients.into_iter().map(|(client, status)| Row {
+            name: names.next().flatten(),
+            organisation: organisations.of_key(client.0),
+            ..Row::new(client, status)
+        }));
         if !more || after.is_none() {
             return Ok(rows);
         }
