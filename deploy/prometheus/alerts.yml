@@ -72,7 +72,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} lost its journal and runs as a non-voting learner"
-          action: "Leave it running. The cluster tolerates one fault fewer, and a replica's keys cannot be replaced yet."
+          action: "The cluster tolerates one fault fewer. Give the replica new keys: pbft key rotate, then pbft member rotate."
       - alert: PbftReplicaRestarts
         expr: changes(process_start_time_seconds{job=~"pbft.*"}[15m]) > 2
         labels: { severity: warning }

@@ -138,7 +138,7 @@ async fn r16_an_empty_data_directory_is_refused() {
     let (_network, home) = home().await;
     fs::remove_dir_all(home.join("data")).unwrap();
     fs::create_dir(home.join("data")).unwrap();
-    assert_exits(&home, &["start"], CONFIGURATION, &["holds no journal", "must not vote", "--rejoin"]).await;
+    assert_exits(&home, &["start"], CONFIGURATION, &["holds no journal", "must not vote", "--rejoin", "pbft recover"]).await;
 }
 
 #[tokio::test]

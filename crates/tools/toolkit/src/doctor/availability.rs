@@ -128,7 +128,7 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         )
     } else {
         format!(
-            "Bring back {lacking} of these: {}. No other step is needed. If their disks are lost, run pbft recover",
+            "Bring back {lacking} of these: {}. Ordering then resumes. If too few of them still have their disks, run pbft recover",
             named.join(", ")
         )
     };
