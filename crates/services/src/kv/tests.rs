@@ -13,7 +13,7 @@ mod on_disk;
 mod properties;
 mod quota;
 mod reads;
-mod released_results;
+mod released;
 mod version_2;
 mod work;
 

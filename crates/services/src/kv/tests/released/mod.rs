@@ -1,0 +1,11 @@
+//! Each released version of the store still gives the results and states that its release recorded.
+//!
+//! Replicas of different builds run side by side during an upgrade, so any difference would split a cluster. If one of these tests
+//! fails, put the change behind a new store version. Never change a workload or its recording.
+
+mod accounts;
+mod data;
+mod limits;
+mod recorder;
+mod version_2;
+mod version_3;
