@@ -3,7 +3,7 @@
 use pbft_client::ClientError;
 use pbft_kv::Error;
 use pbft_message::RequestRefusal;
-use pbft_services::kv::{AuthError, Denial, StoreError};
+use pbft_services::kv::{AuthError, Denial, Refusal, StoreError};
 use tonic::{Code, Status};
 
 /// An error that etcd defines.
@@ -118,7 +118,7 @@ fn store_status(error: &StoreError) -> Status {
         StoreError::Denied(denial) => (*denial).into(),
         StoreError::Auth(error) => return auth_status(*error),
         // Kubernetes recognises an oversized object by this error.
-        StoreError::TooLarge { limit, .. } if limit.contains("value") => EtcdError::RequestTooLarge,
+        StoreError::TooLarge { .. } if error.refusal() == Some(Refusal::ValueLength) => EtcdError::RequestTooLarge,
         StoreError::TooLarge { .. } => return gateway_error(Code::InvalidArgument, error),
         StoreError::ResultTooLarge => return gateway_error(Code::ResourceExhausted, error),
         _ => return gateway_error(Code::FailedPrecondition, error),
@@ -159,6 +159,14 @@ fn client_status(error: &ClientError) -> Status {
 mod tests {
     use super::*;
     use pbft_message::{SequenceNumber, Timestamp};
+
+    #[test]
+    fn only_an_oversized_value_is_reported_as_a_large_request() {
+        let message =
+            |limit: &str| store_status(&StoreError::TooLarge { limit: limit.to_owned(), maximum: 5 }).message().to_owned();
+        assert_eq!(message("the value's length in bytes"), "etcdserver: request is too large");
+        assert_eq!(message("the number of values"), "pbft: the number of values may be at most 5");
+    }
 
     #[test]
     fn a_request_without_a_result_is_reported_as_timed_out() {

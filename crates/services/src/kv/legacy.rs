@@ -10,8 +10,6 @@ use pbft_protocol::execution::MAX_CHUNK_BYTES;
 const MIN_BUCKET_LIMIT: u64 = 16 << 20;
 /// The bytes that are divided among the buckets to give each its size limit, before clamping.
 const TOTAL_BUCKET_BYTES: u64 = 4 << 30;
-/// The description of the size limit of a bucket.
-pub(super) const BUCKET_LIMIT: &str = "the size in bytes of all entries in one bucket";
 
 /// The number of the bucket that holds `key` in version 1, in `0..count`.
 pub(super) fn bucket_of(key: &[u8], count: u32) -> u32 {

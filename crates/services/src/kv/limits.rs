@@ -1,7 +1,6 @@
 //! The store's size limits, and the checks of an operation that do not depend on the store's contents.
-//!
-//! The texts passed to `too_large` are part of the replicated results and must not change.
 
+use super::refusal::Refusal;
 use super::{Compare, Expected, KvError, Operation, RangeEnd, Step, Target};
 use pbft_message::ServiceParameters;
 use std::collections::BTreeSet;
@@ -23,13 +22,9 @@ pub(super) struct Limits {
     pub(super) result_bytes: usize,
 }
 
-pub(super) fn too_large(limit: &str, maximum: usize) -> KvError {
-    KvError::TooLarge { limit: limit.to_owned(), maximum: maximum as u64 }
-}
-
 /// The error for a result larger than `maximum` bytes.
 pub(super) fn result_too_large(maximum: usize) -> KvError {
-    too_large("the result's size in bytes", maximum)
+    Refusal::ResultSize.above(maximum as u64).into()
 }
 
 impl Limits {
@@ -70,9 +65,7 @@ impl Limits {
                 self.check_value(value)
             }
             Operation::Transaction { compare, success, failure } => {
-                if compare.len() > MAX_TRANSACTION_STEPS {
-                    return Err(too_large("the number of comparisons in a transaction", MAX_TRANSACTION_STEPS));
-                }
+                Refusal::Comparisons.check(compare.len(), MAX_TRANSACTION_STEPS)?;
                 compare.iter().try_for_each(|compare| self.check_compare(compare))?;
                 self.check_branch(success)?;
                 self.check_branch(failure)
@@ -83,9 +76,7 @@ impl Limits {
     /// Checks one branch of a transaction. Both branches are always checked, so that a refusal does not depend on the store's
     /// contents.
     fn check_branch(&self, steps: &[Step]) -> Result<(), KvError> {
-        if steps.len() > MAX_TRANSACTION_STEPS {
-            return Err(too_large("the number of steps in a branch of a transaction", MAX_TRANSACTION_STEPS));
-        }
+        Refusal::BranchSteps.check(steps.len(), MAX_TRANSACTION_STEPS)?;
         steps.iter().try_for_each(|step| self.check_step(step))?;
         let mut put = BTreeSet::new();
         for step in steps {
@@ -132,16 +123,12 @@ impl Limits {
     }
 
     fn check_key_size(&self, key: &[u8]) -> Result<(), KvError> {
-        if key.len() > self.key_bytes {
-            return Err(too_large("the key's length in bytes", self.key_bytes));
-        }
+        Refusal::KeyLength.check(key.len(), self.key_bytes)?;
         Ok(())
     }
 
     fn check_value(&self, value: &[u8]) -> Result<(), KvError> {
-        if value.len() > self.value_bytes {
-            return Err(too_large("the value's length in bytes", self.value_bytes));
-        }
+        Refusal::ValueLength.check(value.len(), self.value_bytes)?;
         Ok(())
     }
 }

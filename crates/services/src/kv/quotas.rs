@@ -4,11 +4,9 @@
 
 use super::access::{AccountId, DEFAULT_ID, MAX_LEASES};
 use super::changes::Change;
+use super::refusal::Refusal;
 use super::state::{LEASE_BYTES, State, quota_bytes, stored_quota_bytes};
 use super::{AccountUsage, StoreError};
-
-const LEASE_LIMIT: &str = "the account has too many leases and pending joint writes: end one, or have the operators run \
-    `pbft account quota --leases`. Their number";
 
 impl State {
     pub(super) fn account_usage(&self, id: AccountId) -> AccountUsage {
@@ -45,7 +43,7 @@ impl State {
     pub(super) fn check_account_leases(&self, id: AccountId) -> Result<(), StoreError> {
         let AccountUsage { leases, max_leases, .. } = self.account_usage(id);
         if leases >= max_leases {
-            return Err(StoreError::TooLarge { limit: LEASE_LIMIT.to_owned(), maximum: max_leases });
+            return Err(Refusal::AccountLeases.above(max_leases).into());
         }
         self.check_account_quota(id, LEASE_BYTES)
     }

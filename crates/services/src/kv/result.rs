@@ -1,6 +1,7 @@
 //! The results and errors that the key-value store returns, and their encoded sizes.
 
 use super::Denial;
+use super::refusal::{Exceeded, Refusal};
 use super::work::{ALLOWANCE, Work};
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
@@ -108,32 +109,35 @@ pub enum KvError {
     },
 }
 
-/// The description in [`KvError::busy`]. It is part of the replicated result and must not change.
-const BUSY_LIMIT: &str = "other large operations keep the store busy: try again. Until then, the work of an operation";
-
 impl KvError {
-    /// The equivalent of [`StoreError::Busy`](super::StoreError::Busy), for which this released type has no variant.
-    pub(super) fn busy() -> Self {
-        Self::TooLarge { limit: BUSY_LIMIT.to_owned(), maximum: ALLOWANCE }
-    }
-
     /// The error of an operation that has exceeded its work.
     pub(super) fn out_of(work: &Work) -> Self {
-        work.whole_limit().map_or_else(Self::busy, |(limit, maximum)| Self::TooLarge { limit: limit.to_owned(), maximum })
+        work.whole_limit().unwrap_or(Refusal::Busy.above(ALLOWANCE)).into()
     }
 
     pub(super) fn denied(denial: Denial) -> Self {
-        Self::TooLarge { limit: denial.as_limit(), maximum: 0 }
+        Refusal::Denied(denial).above(0).into()
+    }
+
+    /// The cause of a [`TooLarge`](Self::TooLarge). Match on this instead of on the description.
+    pub fn refusal(&self) -> Option<Refusal> {
+        if let Self::TooLarge { limit, .. } = self { Refusal::from_text(limit) } else { None }
     }
 
     /// The reason, if the client lacks a right for the operation. This released type has no variant for that.
     pub fn denial(&self) -> Option<Denial> {
-        if let Self::TooLarge { limit, .. } = self { Denial::from_limit(limit) } else { None }
+        if let Some(Refusal::Denied(denial)) = self.refusal() { Some(denial) } else { None }
     }
 
     /// Whether the operation was refused only because other costly ones have just run. It may then be sent again.
     pub fn is_busy(&self) -> bool {
-        matches!(self, Self::TooLarge { limit, .. } if limit == BUSY_LIMIT)
+        self.refusal() == Some(Refusal::Busy)
+    }
+}
+
+impl From<Exceeded> for KvError {
+    fn from(Exceeded { refusal, maximum }: Exceeded) -> Self {
+        Self::TooLarge { limit: refusal.text().to_owned(), maximum }
     }
 }
 

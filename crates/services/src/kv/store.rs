@@ -15,6 +15,7 @@ mod reads;
 
 use super::changes::Change;
 use super::limits::Limits;
+use super::refusal::{Exceeded, Refusal};
 use super::snapshot::{self, FrozenStore};
 use super::state::{FIRST_REVISION, State, Version3};
 use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, MapTable, Storage, framed_size};
@@ -83,15 +84,15 @@ impl KeyValueStore {
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
     }
 
-    /// The description and value of the limit on buckets, if the puts could exceed it.
-    fn exceeded_bucket_limit(&self, changes: &[Change]) -> Option<(&'static str, u64)> {
+    /// Refuses puts that could exceed the limit on buckets.
+    fn check_buckets(&self, changes: &[Change]) -> Result<(), Exceeded> {
         if !self.state.has_commands() {
-            return self.exceeded_hashed_bucket_limit(changes);
+            return self.check_hashed_buckets(changes);
         }
         let added = changes.iter().filter_map(|change| change.entry.as_ref()).map(framed_size).sum();
         let fits =
             added == 0 || self.state.entries.map.is_some() || self.state.entries.buckets.average_bytes(added) < MAX_FILL_BYTES;
-        (!fits).then_some(("the average size in bytes of a bucket", MAX_FILL_BYTES))
+        if fits { Ok(()) } else { Err(Refusal::AverageBucketSize.above(MAX_FILL_BYTES)) }
     }
 
     /// Decodes a command, if the store's version has it.

@@ -2,6 +2,7 @@
 
 use super::key_set::{Interval, KeySet};
 use super::policy::{AccountId, MAX_USER_NAME_BYTES, Right};
+use crate::kv::refusal::Refusal;
 use crate::kv::{AuthCommand, AuthError, AuthResult, Permission, ROOT, RangeEnd, RoleCommand, StoreError, UserCommand};
 use pbft_message::{Blob, codec};
 use serde::{Deserialize, Serialize};
@@ -67,10 +68,6 @@ fn require(condition: bool, error: AuthError) -> Result<(), AuthError> {
     if condition { Ok(()) } else { Err(error) }
 }
 
-fn check_limit(value: usize, limit: &str, maximum: usize) -> Result<(), StoreError> {
-    if value <= maximum { Ok(()) } else { Err(StoreError::too_large(limit, maximum)) }
-}
-
 impl Users {
     pub(super) fn user(&self, name: &str) -> Option<&User> {
         self.users.get(name)
@@ -116,22 +113,19 @@ impl Users {
                 next.users.values_mut().for_each(|user| user.generation = generation);
             }
             AuthCommand::User(name, command) => {
-                check_limit(name.len(), "the length in bytes of a user's name", MAX_USER_NAME_BYTES)?;
+                Refusal::UserNameLength.check(name.len(), MAX_USER_NAME_BYTES)?;
                 next.change_user(name, command, generation)?;
-                check_limit(
-                    next.user(name).map_or(0, |user| user.roles.len()),
-                    "the number of a user's roles",
-                    MAX_ROLES_PER_USER,
-                )?;
+                Refusal::UserRoles.check(next.user(name).map_or(0, |user| user.roles.len()), MAX_ROLES_PER_USER)?;
             }
             AuthCommand::Role(name, command) => {
-                check_limit(name.len(), "the length in bytes of a role's name", MAX_USER_NAME_BYTES)?;
+                Refusal::RoleNameLength.check(name.len(), MAX_USER_NAME_BYTES)?;
                 next.change_role(name, command)?;
             }
             _ => {}
         }
         next.bytes = codec::encoded_size(&next);
-        check_limit(next.bytes, "the size in bytes of an account's users and roles", MAX_BYTES).map(|()| next)
+        Refusal::UsersSize.check(next.bytes, MAX_BYTES)?;
+        Ok(next)
     }
 
     fn change_user(&mut self, name: &str, command: &UserCommand, generation: u64) -> Result<(), AuthError> {

@@ -2,6 +2,7 @@
 
 use super::{Action, Command, ImportPage, KeyRange, MAX_IMPORTED_REVISION, Operand, StoreError, Transaction};
 use crate::kv::limits::Limits;
+use crate::kv::refusal::Refusal;
 use crate::kv::{Entry, RangeEnd};
 use std::collections::BTreeSet;
 
@@ -21,9 +22,7 @@ impl Command {
 }
 
 fn check_import(page: &ImportPage, limits: &Limits) -> Result<(), StoreError> {
-    if page.keys().count() > MAX_TRANSACTION_PARTS {
-        return Err(StoreError::too_large("the number of keys in a page of an import", MAX_TRANSACTION_PARTS));
-    }
+    Refusal::ImportKeys.check(page.keys().count(), MAX_TRANSACTION_PARTS)?;
     page.keys().try_for_each(|key| check_key(key, limits))?;
     page.entries.iter().try_for_each(|entry| check_value(&entry.value, limits))?;
     let is_possible = |entry: &Entry| {
@@ -34,9 +33,8 @@ fn check_import(page: &ImportPage, limits: &Limits) -> Result<(), StoreError> {
 }
 
 fn check_transactions(all: &[Transaction], limits: &Limits) -> Result<(), StoreError> {
-    if all.iter().map(|one| one.conditions.len().saturating_add(one.actions().count())).sum::<usize>() > MAX_TRANSACTION_PARTS {
-        return Err(StoreError::too_large("the number of conditions and actions in a transaction", MAX_TRANSACTION_PARTS));
-    }
+    let parts = all.iter().map(|one| one.conditions.len().saturating_add(one.actions().count())).sum();
+    Refusal::TransactionParts.check(parts, MAX_TRANSACTION_PARTS)?;
     let mut used = BTreeSet::new();
     for (index, transaction) in all.iter().enumerate() {
         for condition in &transaction.conditions {
@@ -83,10 +81,9 @@ fn check_key(key: &[u8], limits: &Limits) -> Result<(), StoreError> {
 }
 
 fn check_key_size(bytes: usize, limits: &Limits) -> Result<(), StoreError> {
-    if bytes > limits.key_bytes { Err(StoreError::too_large("the key's length in bytes", limits.key_bytes)) } else { Ok(()) }
+    Ok(Refusal::KeyLength.check(bytes, limits.key_bytes)?)
 }
 
 fn check_value(value: &[u8], limits: &Limits) -> Result<(), StoreError> {
-    let maximum = limits.command_value_bytes;
-    if value.len() > maximum { Err(StoreError::too_large("the value's length in bytes", maximum)) } else { Ok(()) }
+    Ok(Refusal::ValueLength.check(value.len(), limits.command_value_bytes)?)
 }

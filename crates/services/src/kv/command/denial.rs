@@ -1,7 +1,4 @@
 //! The reasons for which access control refuses a request.
-//!
-//! Released programs cannot decode new errors, so a denial travels as the description of an exceeded limit. These texts are
-//! therefore part of the replicated results, and must not change.
 
 use serde::{Deserialize, Serialize};
 
@@ -22,16 +19,4 @@ pub enum Denial {
     Guarded,
     #[error("permission denied: only its own account may use a lease or withdraw a joint write, which cannot be renewed")]
     Lease,
-}
-
-impl Denial {
-    /// The description of a limit of 0 that stands for this denial.
-    pub(in crate::kv) fn as_limit(self) -> String {
-        format!("{self}. The number of such requests")
-    }
-
-    pub(in crate::kv) fn from_limit(limit: &str) -> Option<Self> {
-        let all = [Self::Account, Self::User, Self::NoLogin, Self::StaleLogin, Self::Guarded, Self::Lease];
-        all.into_iter().find(|denial| denial.as_limit() == limit)
-    }
 }

@@ -1,6 +1,7 @@
 //! The reasons for refusing a command.
 
 use super::{AuthError, Denial};
+use crate::kv::refusal::{Exceeded, Refusal};
 use serde::{Deserialize, Serialize};
 
 /// The reason that a command was refused. A refused command changes no key and no lease.
@@ -130,19 +131,23 @@ impl StoreError {
         }
     }
 
+    /// The cause of a [`TooLarge`](Self::TooLarge). Match on this instead of on the description.
+    pub fn refusal(&self) -> Option<Refusal> {
+        if let Self::TooLarge { limit, .. } = self { Refusal::from_text(limit) } else { None }
+    }
+
     /// The form in which the error is sent, which for a [`Denial`] is one that released programs can decode.
     pub(in crate::kv) fn into_sent(self) -> Self {
-        if let Self::Denied(denial) = self { Self::too_large(&denial.as_limit(), 0) } else { self }
+        if let Self::Denied(denial) = self { Refusal::Denied(denial).above(0).into() } else { self }
     }
 
     pub(super) fn into_received(self) -> Self {
-        match &self {
-            Self::TooLarge { limit, .. } if let Some(denial) = Denial::from_limit(limit) => denial.into(),
-            _ => self,
-        }
+        if let Some(Refusal::Denied(denial)) = self.refusal() { denial.into() } else { self }
     }
+}
 
-    pub(in crate::kv) fn too_large(limit: &str, maximum: usize) -> Self {
-        Self::TooLarge { limit: limit.to_owned(), maximum: maximum as u64 }
+impl From<Exceeded> for StoreError {
+    fn from(Exceeded { refusal, maximum }: Exceeded) -> Self {
+        Self::TooLarge { limit: refusal.text().to_owned(), maximum }
     }
 }

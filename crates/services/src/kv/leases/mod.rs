@@ -13,6 +13,7 @@ pub(super) use table::{LEASE_CHUNKS, LeaseBuckets, Leases};
 
 use super::access::{AccountId, MAX_LEASES, Writer};
 use super::changes::Change;
+use super::refusal::Refusal;
 use super::state::{LEASE_BYTES, State};
 use super::table::LeaseSize;
 use super::work::{Debtor, MAX_EXPIRED_PER_REPORT, MAX_WORK, Work, price};
@@ -42,7 +43,7 @@ impl State {
             return Err(StoreError::LeaseExists);
         }
         if self.leases.len() as u64 >= MAX_LEASES {
-            return Err(StoreError::TooLarge { limit: "the number of leases".to_owned(), maximum: MAX_LEASES });
+            return Err(Refusal::Leases.above(MAX_LEASES).into());
         }
         self.check_account_leases(account)?;
         self.check_quota(LEASE_BYTES)?;
@@ -116,12 +117,9 @@ impl State {
 
     /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.
     pub(super) fn check_lease_size(&self, size: LeaseSize) -> Result<(), StoreError> {
-        if size.keys > MAX_LEASE_KEYS {
-            return Err(StoreError::too_large("the number of keys of one lease", MAX_LEASE_KEYS));
-        }
+        Refusal::LeaseKeys.check(size.keys, MAX_LEASE_KEYS)?;
         if self.version_3.is_some() && price(size.ending()) >= MAX_WORK {
-            let limit = "the lease has too many or too long keys: use more leases. The work of deleting them".to_owned();
-            return Err(StoreError::TooLarge { limit, maximum: MAX_WORK });
+            return Err(Refusal::LeaseWork.above(MAX_WORK).into());
         }
         Ok(())
     }

@@ -32,7 +32,7 @@ impl KeyValueStore {
         let body = call.and_then(|call| self.dispatch(command, &call));
         self.charge(context.client, debtor, &work);
         match (body, work.whole_limit()) {
-            (Err(StoreError::Busy), Some((limit, maximum))) => Err(StoreError::TooLarge { limit: limit.to_owned(), maximum }),
+            (Err(StoreError::Busy), Some(exceeded)) => Err(exceeded.into()),
             (body, _) => Ok(Response { revision: self.state.revision, body: body? }),
         }
     }
@@ -111,9 +111,7 @@ impl KeyValueStore {
     fn finish(&mut self, evaluated: Evaluated, writer: &Writer) -> Result<ResponseBody, StoreError> {
         let (outcomes, changes) = evaluated?;
         self.state.check_space(writer.account, &changes)?;
-        if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
-            return Err(StoreError::TooLarge { limit: limit.to_owned(), maximum });
-        }
+        self.check_buckets(&changes)?;
         self.state.commit(changes, Some(writer));
         Ok(ResponseBody::Actions(outcomes.into_iter().map(Outcome::into_result).collect()))
     }

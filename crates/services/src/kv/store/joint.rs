@@ -5,6 +5,7 @@
 use super::call::Call;
 use crate::kv::access::{Caller, DEFAULT_ID, Proposal, Writer};
 use crate::kv::evaluate::{Evaluation, Outcome};
+use crate::kv::refusal::Refusal;
 use crate::kv::state::State;
 use crate::kv::work::{Task, Work};
 use crate::kv::{ActionResult, Denial, JointError, JointState, JointWrite, KeySet, LeaseId, Login, StoreError, Transaction};
@@ -20,12 +21,8 @@ impl State {
         let Writer { account, client, .. } = call.writer;
         let data = self.access.data(account).filter(|_| account != DEFAULT_ID).ok_or(Denial::Account)?;
         let bytes = codec::encoded_size(&all);
-        if data.proposals.len() >= MAX_PROPOSALS {
-            return Err(StoreError::too_large("the number of an account's pending joint writes", MAX_PROPOSALS));
-        }
-        if data.proposed_bytes().saturating_add(bytes) > MAX_PROPOSED_BYTES {
-            return Err(StoreError::too_large("the size in bytes of an account's pending joint writes", MAX_PROPOSED_BYTES));
-        }
+        Refusal::JointWrites.check(data.proposals.len().saturating_add(1), MAX_PROPOSALS)?;
+        Refusal::JointWritesSize.check(data.proposed_bytes().saturating_add(bytes), MAX_PROPOSED_BYTES)?;
         call.work.pay(Task::ChangeAccount(data.bytes().saturating_add(bytes)))?;
         let mut proposal = Proposal::new(all, call.writer.clone(), [self.clock.chosen_ids, self.revision])?;
         self.check_proposer(&proposal.proposer, all, call.work)?;

@@ -3,6 +3,7 @@
 use super::KeyValueStore;
 use crate::kv::access::Writer;
 use crate::kv::draft::Draft;
+use crate::kv::refusal::Refusal;
 use crate::kv::work::Work;
 use crate::kv::{KvError, KvResult, Operation, StoreError};
 use pbft_message::ClientId;
@@ -59,17 +60,12 @@ impl KeyValueStore {
         if let Some(writer) = &writer
             && let Err(StoreError::NoSpace { quota }) = self.state.check_account_space(writer.account, &changes)
         {
-            let limit = "the account is full; delete keys, or have the operators run `pbft account quota`. Its size in bytes";
-            return Err(KvError::TooLarge { limit: limit.to_owned(), maximum: quota });
+            return Err(Refusal::AccountFull.above(quota).into());
         }
         if self.state.check_quota(self.state.growth(&changes)).is_err() {
-            let limit = "the store is full; delete keys, or have the operators run `pbft change quota`. The store's size in bytes"
-                .to_owned();
-            return Err(KvError::TooLarge { limit, maximum: self.state.quota });
+            return Err(Refusal::StoreFull.above(self.state.quota).into());
         }
-        if let Some((limit, maximum)) = self.exceeded_bucket_limit(&changes) {
-            return Err(KvError::TooLarge { limit: limit.to_owned(), maximum });
-        }
+        self.check_buckets(&changes)?;
         self.state.commit(changes, writer.as_ref());
         // The operation succeeded, so its work was not wasted.
         self.wasted = wasted;

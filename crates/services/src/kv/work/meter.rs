@@ -3,6 +3,7 @@
 use super::legacy;
 use super::prices::{MAX_WORK, Task, price};
 use crate::kv::StoreError;
+use crate::kv::refusal::{Exceeded, Refusal};
 use std::cell::Cell;
 
 /// The work that a command has done, and its limit. Scans end early once it is exceeded, so check it after each.
@@ -55,12 +56,13 @@ impl Work {
         self.done.get() > self.limit
     }
 
-    /// The description and value of the limit, unless earlier commands have lowered it. A refusal is then final.
-    pub fn whole_limit(&self) -> Option<(&'static str, u64)> {
-        if self.has_version_2_prices {
-            return legacy::prices::whole_limit(self.limit);
-        }
-        (self.limit == MAX_WORK)
-            .then_some(("the command reads or changes too much: split it, or narrow its ranges. Its work", MAX_WORK))
+    /// The final refusal of a command that exceeds the limit, or `None` if earlier commands have lowered the limit.
+    pub fn whole_limit(&self) -> Option<Exceeded> {
+        let whole = if self.has_version_2_prices {
+            Refusal::Version2Work.above(legacy::prices::MAX_WORK)
+        } else {
+            Refusal::Work.above(MAX_WORK)
+        };
+        (self.limit == whole.maximum).then_some(whole)
     }
 }

@@ -151,3 +151,15 @@ fn version_3_gives_the_results_and_state_roots_of_its_release() {
     let missing: Vec<&str> = RELEASED.lines().filter(|line| !found.contains(line)).collect();
     assert!(found.lines().eq(RELEASED.lines()), "this build gives\n{found}\nand lacks {missing:#?}");
 }
+
+#[test]
+fn the_recording_has_every_refusal_but_those_of_earlier_versions() {
+    let is_recorded = |text: &&str| RELEASED.lines().any(|line| line.ends_with(&format!(": {text}")));
+    let others: Vec<&str> = Refusal::ALL.iter().map(|refusal| refusal.text()).filter(|text| !is_recorded(text)).collect();
+    let of_earlier_versions = [
+        "the size in bytes of all entries in one bucket",
+        "the average size in bytes of a bucket",
+        "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)",
+    ];
+    assert_eq!(others, of_earlier_versions);
+}

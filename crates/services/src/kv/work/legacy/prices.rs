@@ -21,9 +21,3 @@ pub const fn price(task: Task) -> Option<u64> {
         _ => return None,
     })
 }
-
-/// The description and value of the limit, if the command had all of it.
-pub fn whole_limit(limit: u64) -> Option<(&'static str, u64)> {
-    let description = "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)";
-    (limit == MAX_WORK).then_some((description, MAX_WORK))
-}
