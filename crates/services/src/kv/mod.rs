@@ -15,7 +15,8 @@
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
 //! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
 //!
-//! The `legacy` modules hold the rules that only versions 1 and 2 use, apart from version 1's hashed placement in `table`.
+//! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, apart
+//! from version 1's hashed placement in `table`.
 
 mod access;
 mod bounds;
@@ -25,6 +26,7 @@ mod draft;
 mod entries;
 mod evaluate;
 mod feed;
+mod header;
 mod history;
 mod leases;
 mod legacy;
@@ -41,6 +43,7 @@ mod table;
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;
+mod version;
 mod work;
 
 pub use access::{
@@ -59,4 +62,5 @@ pub use model::Model;
 pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 pub use refusal::Refusal;
 pub use result::{Entry, KvError, KvResult, StepResult};
-pub use store::{ACCESS_STORE_VERSION, KeyValueStore, NEWEST_STORE_VERSION};
+pub use store::KeyValueStore;
+pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION};

@@ -10,10 +10,9 @@ use super::{AccountUsage, StoreError};
 
 impl State {
     pub(super) fn account_usage(&self, id: AccountId) -> AccountUsage {
-        let charged = self.version_3.as_ref().map(|version_3| &version_3.account_bytes);
         let entry_bytes = match id {
-            DEFAULT_ID => self.entry_bytes.saturating_sub(charged.map_or(0, |charged| charged.values().sum())),
-            _ => charged.and_then(|charged| charged.get(&id)).copied().unwrap_or(0),
+            DEFAULT_ID => self.entry_bytes.saturating_sub(self.account_bytes.values().sum()),
+            _ => self.account_bytes.get(&id).copied().unwrap_or(0),
         };
         let (policy, leases) = (self.access.policy(), self.leases.count_of(id) as u64);
         AccountUsage {

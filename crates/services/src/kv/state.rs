@@ -5,12 +5,12 @@ use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{self, History, Previous, Record};
 use super::leases::{ClockCorrection, LeaseClock, Leases};
-use super::table::{BucketTable, EntryRef, Table};
+use super::table::{BucketTable, EntryRef, MapTable, Storage, Table};
+use super::version::{Rules, StoreVersion};
 use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,35 +26,29 @@ const EVENT_PAGE_BYTES: usize = 256 << 10;
 /// The size that a placeholder counts for, which also pays for the check of its key.
 const PLACEHOLDER_BYTES: usize = 64;
 
-/// The entries, and in version 2 also the history and the leases.
+/// The store's contents. A part that its version lacks keeps its initial value.
 #[derive(Debug)]
 pub(super) struct State {
+    pub version: StoreVersion,
     pub revision: u64,
     pub entries: Table,
     pub history: History,
     pub leases: Leases,
     pub clock: LeaseClock,
-    /// `None` before version 3.
-    pub version_3: Option<Version3>,
+    pub correction: ClockCorrection,
+    pub debts: Debts,
     /// Before version 3, it restricts nobody and has no chunks.
     pub access: Access,
     /// The epoch's quota, which the chunks do not hold.
     pub quota: u64,
     /// The bytes that the entries count towards the quota.
     pub entry_bytes: u64,
-    /// Whether the revision has changed since the last call of `changed_chunks`.
-    pub is_revised: bool,
-}
-
-/// The part of the state's header that version 3 adds.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Version3 {
-    pub debts: Debts,
-    pub correction: ClockCorrection,
     /// The bytes that the entries of each account count towards its quota. The rest are the default account's.
     pub account_bytes: BTreeMap<AccountId, u64>,
     /// Whether an unfinished import has written all entries.
     pub is_importing: bool,
+    /// Whether the revision has changed since the last call of `changed_chunks`.
+    pub is_revised: bool,
 }
 
 /// The bytes that an entry counts towards the quota.
@@ -70,22 +64,40 @@ impl State {
     /// A state of version 1.
     pub fn new(revision: u64, entries: BucketTable) -> Self {
         Self {
+            version: StoreVersion::V1,
             revision,
             entry_bytes: entries.iter().map(stored_quota_bytes).sum(),
             entries: Table { buckets: entries, map: None },
             history: History::default(),
             leases: Leases::default(),
             clock: LeaseClock::default(),
-            version_3: None,
+            correction: ClockCorrection::default(),
+            debts: Debts::default(),
             access: Access::default(),
             quota: DEFAULT_QUOTA_BYTES,
+            account_bytes: BTreeMap::new(),
+            is_importing: false,
             is_revised: false,
         }
     }
 
-    /// Whether the store has commands, history and leases, as every version after the first does.
-    pub const fn has_commands(&self) -> bool {
-        self.entries.buckets.open.is_some()
+    pub fn rules(&self) -> Rules {
+        self.version.rules()
+    }
+
+    /// Switches to `version` if it is a later one. The entries and revisions stay, and the history starts at the switch from version 1.
+    pub fn upgrade(&mut self, version: StoreVersion, storage: &Storage) {
+        let before = self.rules();
+        self.version = self.version.max(version);
+        if self.rules().is_on_disk && !before.is_on_disk {
+            self.entries.map = Some(MapTable::new(storage));
+        }
+        if self.rules().has_commands && !before.has_commands {
+            self.entries.buckets.stop_hashing_keys(0);
+            if self.revision > FIRST_REVISION {
+                self.history.discard_through(self.revision);
+            }
+        }
     }
 
     pub fn usage(&self) -> Usage {
@@ -95,7 +107,7 @@ impl State {
 
     /// Refuses growth beyond the quota. Anything that does not grow the store passes, even above the quota.
     pub fn check_quota(&self, growth: u64) -> Result<(), StoreError> {
-        let fits = growth == 0 || !self.has_commands() || self.usage().bytes.saturating_add(growth) <= self.quota;
+        let fits = growth == 0 || !self.rules().has_commands || self.usage().bytes.saturating_add(growth) <= self.quota;
         if fits { Ok(()) } else { Err(StoreError::NoSpace { quota: self.quota }) }
     }
 
@@ -117,24 +129,24 @@ impl State {
         self.revision = self.revision.saturating_add(1);
         self.is_revised = true;
         // A resumed import would remove this client's change.
-        if let (Some(version_3), Some(_)) = (&mut self.version_3, writer) {
-            version_3.is_importing = false;
+        if writer.is_some() {
+            self.is_importing = false;
         }
         let (budget, bytes_before) = (history::budget(self.quota), self.history.bytes());
-        let has_deleter = self.version_3.is_some() && changes.iter().any(|change| change.entry.is_none());
+        let has_deleter = self.rules().has_access_control && changes.iter().any(|change| change.entry.is_none());
         let deleter = writer.filter(|_| has_deleter).cloned().map(Arc::new);
         for Change { key, entry } in changes {
             let old = self.entries.get(&key);
             let (old_lease, removed) = (old.as_ref().map(|old| old.metadata().lease), old.as_ref().map_or(0, quota_bytes));
             // A revision that exceeds the history's budget loses the entries that it replaced, so they need not be read.
-            let is_kept = self.version_3.is_none() || self.history.bytes().saturating_sub(bytes_before) <= budget;
+            let is_kept = !self.rules().is_on_disk || self.history.bytes().saturating_sub(bytes_before) <= budget;
             let old_account = old.as_ref().map_or(DEFAULT_ID, EntryRef::account);
             let (previous, previous_writer) = old.filter(|_| is_kept).map(|old| old.load_with_writer()).unzip();
             self.entries.set(&key, entry.as_ref(), old_lease, writer);
             let added = entry.as_ref().map_or(0, stored_quota_bytes);
             self.count_bytes(old_account, |bytes| bytes.saturating_sub(removed));
             self.count_bytes(writer.map_or(DEFAULT_ID, |writer| writer.account), |bytes| bytes.saturating_add(added));
-            if self.has_commands() {
+            if self.rules().has_commands {
                 let (previous, previous_writer) = (previous.map(Previous::InMemory), previous_writer.flatten().map(Arc::new));
                 let deleter = deleter.clone().filter(|_| entry.is_none());
                 let record = Record { revision: self.revision, key, previous, previous_writer, deleter };
@@ -154,8 +166,8 @@ impl State {
     /// Changes the count of the entries' bytes, for the store and for an account.
     fn count_bytes(&mut self, account: AccountId, change: impl Fn(u64) -> u64) {
         self.entry_bytes = change(self.entry_bytes);
-        if let Some(version_3) = self.version_3.as_mut().filter(|_| account != DEFAULT_ID) {
-            let bytes = version_3.account_bytes.entry(account).or_default();
+        if account != DEFAULT_ID {
+            let bytes = self.account_bytes.entry(account).or_default();
             *bytes = change(*bytes);
         }
     }

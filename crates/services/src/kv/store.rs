@@ -17,8 +17,9 @@ use super::changes::Change;
 use super::limits::Limits;
 use super::refusal::{Exceeded, Refusal};
 use super::snapshot::{self, FrozenStore};
-use super::state::{FIRST_REVISION, State, Version3};
-use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, MapTable, Storage, framed_size};
+use super::state::{FIRST_REVISION, State};
+use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, Storage, framed_size};
+use super::version::{NEWEST_STORE_VERSION, StoreVersion};
 use super::work::{BatchBudget, Work};
 use super::{Command, KvResult, Login, Operation, Policy, Query, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
@@ -27,11 +28,6 @@ use pbft_protocol::service::{
     ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use std::sync::Arc;
-
-/// The store's newest version, which new clusters get.
-pub const NEWEST_STORE_VERSION: u32 = 3;
-/// The version that adds accounts, users, authors and joint writes.
-pub const ACCESS_STORE_VERSION: u32 = 3;
 
 /// The replicated key-value store.
 ///
@@ -86,19 +82,18 @@ impl KeyValueStore {
 
     /// Refuses puts that could exceed the limit on buckets.
     fn check_buckets(&self, changes: &[Change]) -> Result<(), Exceeded> {
-        if !self.state.has_commands() {
+        if !self.state.rules().has_commands {
             return self.check_hashed_buckets(changes);
         }
         let added = changes.iter().filter_map(|change| change.entry.as_ref()).map(framed_size).sum();
-        let fits =
-            added == 0 || self.state.entries.map.is_some() || self.state.entries.buckets.average_bytes(added) < MAX_FILL_BYTES;
+        let fits = added == 0 || self.state.rules().is_on_disk || self.state.entries.buckets.average_bytes(added) < MAX_FILL_BYTES;
         if fits { Ok(()) } else { Err(Refusal::AverageBucketSize.above(MAX_FILL_BYTES)) }
     }
 
     /// Decodes a command, if the store's version has it.
     fn command(&self, bytes: &[u8]) -> Option<(Option<Login>, Command)> {
-        let (login, command) = self.state.has_commands().then(|| Command::decode_as(bytes))??;
-        (self.state.version_3.is_some() || (login.is_none() && command.is_in_version_2())).then_some((login, command))
+        let (login, command) = self.state.rules().has_commands.then(|| Command::decode_as(bytes))??;
+        (self.state.rules().has_access_control || (login.is_none() && command.is_in_version_2())).then_some((login, command))
     }
 }
 
@@ -139,17 +134,7 @@ impl Service for KeyValueStore {
 
     /// Each version keeps the entries and revisions. The history starts at the switch from version 1.
     fn set_version(&mut self, version: u32) {
-        if version >= 3 {
-            self.state.version_3.get_or_insert_with(Version3::default);
-            self.state.entries.map.get_or_insert_with(|| MapTable::new(&self.storage));
-        }
-        if version < 2 || self.state.has_commands() {
-            return;
-        }
-        self.state.entries.buckets.stop_hashing_keys();
-        if self.state.revision > FIRST_REVISION {
-            self.state.history.discard_through(self.state.revision);
-        }
+        self.state.upgrade(StoreVersion::nearest(version), &self.storage);
     }
 
     fn starts_at_genesis_version(&self) -> bool {
@@ -161,7 +146,7 @@ impl Service for KeyValueStore {
     }
 
     fn usage(&self) -> Option<Usage> {
-        self.state.has_commands().then(|| self.state.usage())
+        self.state.rules().has_commands.then(|| self.state.usage())
     }
 
     fn unmigrated_entries(&self) -> u64 {
@@ -169,7 +154,7 @@ impl Service for KeyValueStore {
     }
 
     fn uses_clock(&self) -> bool {
-        self.state.has_commands()
+        self.state.rules().has_commands
     }
 
     fn next_deadline(&self) -> Option<u64> {
@@ -183,7 +168,7 @@ impl Service for KeyValueStore {
     }
 
     fn corrects_clock(&self) -> bool {
-        self.state.version_3.is_some()
+        self.state.rules().corrects_clock
     }
 
     fn observe_clock(&mut self, reading: ClockReading) {
@@ -216,7 +201,7 @@ impl Service for KeyValueStore {
     }
 
     fn policy(&self) -> Option<PolicySummary> {
-        self.state.version_3.is_some().then(|| self.state.access.summary())
+        self.state.rules().has_access_control.then(|| self.state.access.summary())
     }
 
     fn close_policy(&mut self) {

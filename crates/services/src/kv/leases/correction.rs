@@ -20,7 +20,10 @@ const MAX_CORRECTED: usize = 20_000;
 
 impl State {
     pub(in crate::kv) fn observe_clock(&mut self, reading: ClockReading) {
-        let Some(ClockCorrection { proposal, survey }) = self.correction_mut() else { return };
+        if !self.rules().corrects_clock {
+            return;
+        }
+        let ClockCorrection { proposal, survey } = &mut self.correction;
         match reading {
             ClockReading::Proposal { sequence, clock, .. } => {
                 // A successor cluster counts its batches from the start again, and would never reach an inherited survey's.
@@ -50,7 +53,7 @@ impl State {
         } else if high.is_none_or(|high| self.has_lease_far_ahead_of(high)) {
             return;
         }
-        self.correction_mut().into_iter().for_each(|correction| correction.survey = None);
+        self.correction.survey = None;
     }
 
     fn has_lease_far_ahead_of(&self, clock: u64) -> bool {
@@ -58,13 +61,13 @@ impl State {
     }
 
     pub(super) fn is_surveying(&self) -> bool {
-        self.version_3.as_ref().is_some_and(|version_3| version_3.correction.survey.is_some())
+        self.correction.survey.is_some()
     }
 
     /// Starts a survey if a lease's deadline was counted from a time far ahead of `clock`.
     pub(super) fn survey_if_ahead_of(&mut self, clock: u64) {
         if self.has_lease_far_ahead_of(clock)
-            && let Some(ClockCorrection { proposal: Some((since, _)), survey: survey @ None }) = self.correction_mut()
+            && let ClockCorrection { proposal: Some((since, _)), survey: survey @ None } = &mut self.correction
         {
             *survey = Some(Survey { since: *since, ..Survey::default() });
         }
@@ -72,7 +75,7 @@ impl State {
 
     /// Notes the sender's clock in a grant or renewal, which the readings of a survey may precede.
     pub(super) fn note_renewal(&mut self, sent: u64) {
-        if let Some(ClockCorrection { survey: Some(survey), .. }) = self.correction_mut() {
+        if let Some(survey) = &mut self.correction.survey {
             survey.latest_sent = survey.latest_sent.max(sent);
         }
     }
@@ -84,9 +87,5 @@ impl State {
             let deadline = start.saturating_add(lease.ttl.saturating_mul(SECOND));
             self.leases.put(id, Lease { deadline, had_grace: false, ..lease });
         }
-    }
-
-    fn correction_mut(&mut self) -> Option<&mut ClockCorrection> {
-        self.version_3.as_mut().map(|version_3| &mut version_3.correction)
     }
 }

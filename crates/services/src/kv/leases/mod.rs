@@ -109,16 +109,13 @@ impl State {
 
     /// Whether the limits on work let another of an account's leases expire, after `expired` leases and keys for this report.
     fn may_expire(&self, account: AccountId, expired: usize) -> bool {
-        match &self.version_3 {
-            Some(version_3) => !version_3.debts.is_high(Debtor::Expiry(account)),
-            None => expired < MAX_EXPIRED_PER_REPORT,
-        }
+        if self.rules().has_debts { !self.debts.is_high(Debtor::Expiry(account)) } else { expired < MAX_EXPIRED_PER_REPORT }
     }
 
     /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.
     pub(super) fn check_lease_size(&self, size: LeaseSize) -> Result<(), StoreError> {
         Refusal::LeaseKeys.check(size.keys, MAX_LEASE_KEYS)?;
-        if self.version_3.is_some() && price(size.ending()) >= MAX_WORK {
+        if self.rules().has_debts && price(size.ending()) >= MAX_WORK {
             return Err(Refusal::LeaseWork.above(MAX_WORK).into());
         }
         Ok(())
@@ -152,8 +149,8 @@ impl State {
             let size = self.entries.lease_size(id);
             let ends = lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE);
             let deleted = if ends { size } else { LeaseSize::default() };
-            if let Some(version_3) = &mut self.version_3 {
-                version_3.debts.add(Debtor::Expiry(lease.account), price(deleted.ending()));
+            if self.rules().has_debts {
+                self.debts.add(Debtor::Expiry(lease.account), price(deleted.ending()));
             }
             expired = expired.saturating_add(size.keys).saturating_add(1);
             if ends {

@@ -8,8 +8,7 @@ use crate::kv::{ImportPage, StoreError};
 
 impl State {
     pub(super) fn import(&mut self, call: &Call<'_>, page: &ImportPage) -> Result<(), StoreError> {
-        let is_importing = self.version_3.as_ref().is_some_and(|version_3| version_3.is_importing);
-        if !is_importing && self.entries.len() > 0 {
+        if !self.is_importing && self.entries.len() > 0 {
             return Err(StoreError::NotEmpty);
         }
         let changes = Evaluation::new(self, call.work, call.remaining).import(page)?;
@@ -19,7 +18,7 @@ impl State {
             self.commit(changes, Some(&call.writer));
             self.skip_to(page.highest_revision());
         }
-        self.version_3.iter_mut().for_each(|version_3| version_3.is_importing = !page.is_last);
+        self.is_importing = !page.is_last;
         Ok(())
     }
 }

@@ -10,23 +10,21 @@ impl KeyValueStore {
     /// The meter for a client's next command.
     pub(super) fn admit(&mut self, context: &Context, debtor: Debtor) -> Work {
         self.repay_debts(context.sequence, context.time);
-        match &self.state.version_3 {
-            Some(version_3) => version_3.debts.admit(debtor),
-            None => self.batch_budget.admit(context),
-        }
+        if self.state.rules().has_debts { self.state.debts.admit(debtor) } else { self.batch_budget.admit(context) }
     }
 
     pub(super) fn charge(&mut self, client: ClientId, debtor: Debtor, work: &Work) {
-        match &mut self.state.version_3 {
-            Some(version_3) => version_3.debts.charge(debtor, work),
-            None => self.batch_budget.charge(client, work),
+        if self.state.rules().has_debts {
+            self.state.debts.charge(debtor, work);
+        } else {
+            self.batch_budget.charge(client, work);
         }
     }
 
     /// Whether the debtor's own debt is too high for costly work.
     pub(super) fn is_in_debt(&mut self, context: &Context, debtor: Debtor) -> bool {
         self.repay_debts(context.sequence, context.time);
-        self.state.version_3.as_ref().is_some_and(|version_3| version_3.debts.is_high(debtor))
+        self.state.debts.is_high(debtor)
     }
 
     /// The debtor for reading or changing the policy. Operators are in the default account, whose clients must not keep them out.
@@ -40,8 +38,9 @@ impl KeyValueStore {
     }
 
     pub(super) fn repay_debts(&mut self, sequence: SequenceNumber, agreed_time: u64) {
-        let time = self.batch_time(agreed_time);
-        self.state.version_3.iter_mut().for_each(|version_3| version_3.debts.repay(sequence, time));
+        if self.state.rules().has_debts {
+            self.state.debts.repay(sequence, self.batch_time(agreed_time));
+        }
     }
 
     /// The time of the current batch. Version 3 takes the primary's clock, because the agreed time stands still after wrong clocks
@@ -52,6 +51,6 @@ impl KeyValueStore {
 
     /// The current batch and its proposed time, from version 3 on.
     pub(super) fn proposal(&self) -> Option<(SequenceNumber, u64)> {
-        self.state.version_3.as_ref()?.correction.proposal
+        self.state.correction.proposal
     }
 }

@@ -23,7 +23,7 @@ impl KeyValueStore {
         };
         let Ok(operation) = Operation::decode(operation) else { return KvResult::Error(KvError::Malformed) };
         // Earlier versions do not meter operations.
-        if self.state.version_3.is_none() {
+        if !self.state.rules().has_debts {
             return self.apply(&operation, result_limit);
         }
         let debtor = self.debtor(context.client);

@@ -16,7 +16,7 @@ impl KeyValueStore {
     pub(super) fn answer(&self, client: Option<ClientId>, question: &[u8]) -> Option<Vec<u8>> {
         let access = &self.state.access;
         let member = client.and_then(|client| access.member(client).ok());
-        let has_events = self.state.has_commands() && (member.is_some() || access.is_open());
+        let has_events = self.state.rules().has_commands && (member.is_some() || access.is_open());
         match codec::decode(question) {
             // A gateway that sends this query does not know about users, so it gets only what needs no login.
             Ok(Query::Events(cursor)) if has_events => self.events(cursor, member.and_then(|member| member.log_in(None).ok())),

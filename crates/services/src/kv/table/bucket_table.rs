@@ -28,8 +28,10 @@ pub(in crate::kv) struct BucketTable {
     index: BTreeSet<Indexed>,
     /// The keys of each lease that has any.
     attached: BTreeMap<LeaseId, Attached>,
-    /// The bucket that takes new keys; `None` in version 1.
-    pub open: Option<u32>,
+    /// Whether each key is in the bucket of its hash.
+    hashes_keys: bool,
+    /// The bucket that takes new keys otherwise.
+    pub open: u32,
     /// The size of all buckets.
     bytes: u64,
     /// The buckets that changed since this was last taken.
@@ -81,8 +83,15 @@ impl BucketTable {
         let numbered = (0..).zip(buckets.iter());
         let index = numbered.flat_map(|(bucket, all)| all.entries().cloned().map(move |entry| Indexed { entry, bucket })).collect();
         let bytes = buckets.iter().map(Bucket::bytes).sum();
-        let mut table =
-            Self { buckets: buckets.clone(), index, attached: BTreeMap::new(), open: None, bytes, changed: BTreeSet::new() };
+        let mut table = Self {
+            buckets: buckets.clone(),
+            index,
+            attached: BTreeMap::new(),
+            hashes_keys: true,
+            open: 0,
+            bytes,
+            changed: BTreeSet::new(),
+        };
         buckets.iter().flat_map(Bucket::entries).for_each(|entry| table.attach(entry));
         table
     }
@@ -101,8 +110,9 @@ impl BucketTable {
     }
 
     /// Switches from the placement of version 1 to the open bucket.
-    pub const fn stop_hashing_keys(&mut self) {
-        self.open = Some(0);
+    pub const fn stop_hashing_keys(&mut self, open: u32) {
+        self.hashes_keys = false;
+        self.open = open;
     }
 
     /// The bucket that holds `key`; in version 1 also the one that would hold it.
@@ -111,12 +121,12 @@ impl BucketTable {
     }
 
     fn number_of(&self, key: &[u8]) -> Option<u32> {
-        if self.open.is_some() { Some(self.index.get(key)?.bucket) } else { Some(bucket_of(key, self.buckets.count())) }
+        if self.hashes_keys { Some(bucket_of(key, self.buckets.count())) } else { Some(self.index.get(key)?.bucket) }
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&StoredEntry> {
         // In version 1 the key's hash names its bucket, which is quicker to search than the index.
-        if self.open.is_some() { Some(&self.index.get(key)?.entry) } else { self.bucket(key)?.get(key) }
+        if self.hashes_keys { self.bucket(key)?.get(key) } else { Some(&self.index.get(key)?.entry) }
     }
 
     /// The entries of a range, in order.
@@ -140,7 +150,7 @@ impl BucketTable {
     /// Inserts or replaces an entry.
     pub fn put(&mut self, entry: &StoredEntry) {
         let number = match self.number_of(entry.key()) {
-            Some(number) if self.open.is_none() || self.may_stay(number, entry) => number,
+            Some(number) if self.hashes_keys || self.may_stay(number, entry) => number,
             _ => {
                 let open = self.open_bucket();
                 self.remove(entry.key());
@@ -207,9 +217,9 @@ impl BucketTable {
 
     /// Advances to the next bucket that is not full, and returns it.
     fn open_bucket(&mut self) -> u32 {
-        let (open, fill_bytes) = (self.open.unwrap_or(0), self.fill_bytes());
+        let fill_bytes = self.fill_bytes();
         let is_free = |number: &u32| self.buckets.get(*number).is_some_and(|bucket| bucket.bytes() < fill_bytes);
-        let next = (open..self.buckets.count()).chain(0..open).find(is_free).unwrap_or(open);
-        *self.open.insert(next)
+        self.open = (self.open..self.buckets.count()).chain(0..self.open).find(is_free).unwrap_or(self.open);
+        self.open
     }
 }

@@ -1,0 +1,77 @@
+//! The first chunk of a snapshot. Each version of the store appends a part to it.
+
+use super::access::AccountId;
+use super::history::Extent;
+use super::leases::{ClockCorrection, LeaseClock};
+use super::state::State;
+use super::version::StoreVersion;
+use super::work::Debts;
+use pbft_message::codec::{self, DecodeError};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// All parts. Those that a version lacks are not encoded.
+#[derive(Debug, Default)]
+pub(super) struct WholeHeader {
+    pub base: Header,
+    pub version_2: Version2,
+    pub version_3: Version3,
+}
+
+/// The part that every version has.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Header {
+    pub revision: u64,
+    /// The number of keys.
+    pub keys: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Version2 {
+    pub open_bucket: u32,
+    pub history: Extent,
+    pub clock: LeaseClock,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Version3 {
+    pub debts: Debts,
+    pub correction: ClockCorrection,
+    pub account_bytes: BTreeMap<AccountId, u64>,
+    pub is_importing: bool,
+    pub entry_bytes: u64,
+}
+
+impl WholeHeader {
+    pub fn of(state: &State) -> Self {
+        Self {
+            base: Header { revision: state.revision, keys: state.entries.len() },
+            version_2: Version2 { open_bucket: state.entries.buckets.open, history: state.history.extent(), clock: state.clock },
+            version_3: Version3 {
+                debts: state.debts.clone(),
+                correction: state.correction.clone(),
+                account_bytes: state.account_bytes.clone(),
+                is_importing: state.is_importing,
+                entry_bytes: state.entry_bytes,
+            },
+        }
+    }
+
+    pub fn encode(&self, version: StoreVersion) -> Vec<u8> {
+        match version {
+            StoreVersion::V1 => codec::encode(&self.base),
+            StoreVersion::V2 => codec::encode(&(&self.base, &self.version_2)),
+            StoreVersion::V3 => codec::encode(&(&self.base, &self.version_2, &self.version_3)),
+        }
+    }
+
+    pub fn decode(bytes: &[u8], version: StoreVersion) -> Result<Self, DecodeError> {
+        let mut header = Self::default();
+        match version {
+            StoreVersion::V1 => header.base = codec::decode(bytes)?,
+            StoreVersion::V2 => (header.base, header.version_2) = codec::decode(bytes)?,
+            StoreVersion::V3 => (header.base, header.version_2, header.version_3) = codec::decode(bytes)?,
+        }
+        Ok(header)
+    }
+}

@@ -1,0 +1,53 @@
+//! The store's versions, and the rules of execution in which they differ.
+//!
+//! Replicas of different builds must execute alike, so the rules of a released version never change. New behaviour gets a new
+//! version, which the operators switch on with an ordered change (R22).
+
+/// The store's newest version, which new clusters get.
+pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V3 as u32;
+/// The version that adds accounts, users, authors and joint writes.
+pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
+
+/// A version of the store. It decides the layout of snapshots and the [`Rules`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum StoreVersion {
+    V1 = 1,
+    V2,
+    V3,
+}
+
+/// The behaviour that depends on the version.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Rules {
+    /// The store has commands, a history, leases and a quota. New keys go to an open bucket instead of that of their hash.
+    pub has_commands: bool,
+    /// The store has a policy, users, authors, joint writes and imports.
+    pub has_access_control: bool,
+    /// The entries are in a map whose chunks can be on disk, and not in buckets.
+    pub is_on_disk: bool,
+    /// All work, also that of operations and of expiring leases, leaves a debt. Otherwise only commands are limited, per batch.
+    pub has_debts: bool,
+    /// Leases follow the primary's clock instead of the agreed time, and recover from clocks that ran ahead.
+    pub corrects_clock: bool,
+}
+
+impl StoreVersion {
+    /// The known version that is nearest to `number`.
+    pub const fn nearest(number: u32) -> Self {
+        match number {
+            ..=1 => Self::V1,
+            2 => Self::V2,
+            3.. => Self::V3,
+        }
+    }
+
+    pub fn rules(self) -> Rules {
+        Rules {
+            has_commands: self >= Self::V2,
+            has_access_control: self >= Self::V3,
+            is_on_disk: self >= Self::V3,
+            has_debts: self >= Self::V3,
+            corrects_clock: self >= Self::V3,
+        }
+    }
+}
