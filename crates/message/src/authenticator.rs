@@ -283,7 +283,7 @@ impl Authenticator {
             }
             Message::Prepare { prepare, pre_prepare } => {
                 from_sender(sender, prepare.replica)?;
-                if prepare.replica == self.genesis.primary(prepare.view) && !self.genesis.has_fast_path() {
+                if prepare.replica == self.genesis.primary(prepare.view) && !self.chain.head().has_fast_path() {
                     return Err(Invalid::WrongRole);
                 }
                 self.signed(&prepare, claims)?;

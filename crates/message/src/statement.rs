@@ -115,18 +115,19 @@ impl CommitCertificate {
 
     /// The signers' commits, or their prepares if the certificate is fast.
     pub fn votes(&self, genesis: &Genesis) -> impl Iterator<Item = Statement> {
-        self.commits.iter().map(|(replica, signature)| self.vote(*replica, *signature, genesis))
+        let is_fast = self.is_fast(genesis);
+        self.commits.iter().map(move |(replica, signature)| self.vote(*replica, *signature, is_fast))
     }
 
     /// The commit or prepare of `replica`, if it is a signer.
     pub fn vote_of(&self, replica: ReplicaId, genesis: &Genesis) -> Option<Statement> {
         let found = self.commits.iter().find(|(signer, _)| *signer == replica);
-        found.map(|(_, signature)| self.vote(replica, *signature, genesis))
+        found.map(|(_, signature)| self.vote(replica, *signature, self.is_fast(genesis)))
     }
 
-    fn vote(&self, replica: ReplicaId, signature: pbft_crypto::Signature, genesis: &Genesis) -> Statement {
+    fn vote(&self, replica: ReplicaId, signature: pbft_crypto::Signature, is_fast: bool) -> Statement {
         let Self { view, sequence, digest, .. } = *self;
-        if self.is_fast(genesis) {
+        if is_fast {
             Statement::Prepare(Signed::from_parts(Prepare { view, sequence, digest, replica }, signature))
         } else {
             Statement::Commit(self.commit(replica, signature))

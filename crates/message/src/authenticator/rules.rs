@@ -134,7 +134,7 @@ impl Authenticator {
             if certificate.view >= change.view {
                 return Err(Invalid::BadViewChange("a prepared certificate of the new view or a later one"));
             }
-            if certificate.is_vote() && self.genesis.has_fast_path() {
+            if certificate.is_vote() && self.chain.head().has_fast_path() {
                 continue;
             }
             self.prepared(certificate, claims)?;
@@ -206,7 +206,7 @@ impl Authenticator {
             Evidence::HiddenPrepared(commit, change) => {
                 // Earlier builds take such a vote for a certificate, and all replicas of an epoch must accept the same evidence.
                 let covers = |vote: &PreparedCertificate| vote.sequence == commit.sequence && vote.view >= commit.view;
-                if !change.hides(commit) || (!self.genesis.has_fast_path() && change.votes().any(covers)) {
+                if !change.hides(commit) || (!self.chain.head().has_fast_path() && change.votes().any(covers)) {
                     return Err(Invalid::NoEvidence("the view change does not hide the committed batch"));
                 }
                 self.signed(commit, claims)?;

@@ -5,7 +5,7 @@ use super::change::{Amendment, Approval, Change, SignedChange};
 use super::error::ChangeError;
 use super::limits::MAX_EPOCH;
 use super::service_settings::{QUOTA_BYTES, ServiceSettings};
-use crate::{ClientId, Domain, Epoch, Genesis, GenesisError, ReplicaId, Signer};
+use crate::{ClientId, Domain, Epoch, FAST_PATH_PROTOCOL, Genesis, GenesisError, ReplicaId, Signer};
 use pbft_crypto::{Digest, PublicKey};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -82,6 +82,11 @@ impl Configuration {
     /// The protocol version.
     pub const fn protocol_version(&self) -> u16 {
         self.protocol_version
+    }
+
+    /// Whether the epoch has the fast path (R31). Unlike [`Genesis::has_fast_path`], this does not parse the cluster's name.
+    pub const fn has_fast_path(&self) -> bool {
+        self.protocol_version >= FAST_PATH_PROTOCOL
     }
 
     /// The service version.

@@ -32,7 +32,8 @@ impl ReplicaHandshake {
         let hello: Hello = codec::decode(hello).map_err(|_| HelloRefused::Malformed)?;
         hello.check(self.cluster)?;
         // An older build would not report its votes in a view change (R32).
-        let min_version = if self.shared.roster().members().has_fast_path() { FAST_PATH_VERSION } else { self.min_replica_version };
+        let min_version =
+            if self.shared.roster().chain.head().has_fast_path() { FAST_PATH_VERSION } else { self.min_replica_version };
         if class == Class::Replica && hello.wire_max < min_version {
             return Err(HelloRefused::NoCommonVersion { min: hello.wire_min, max: hello.wire_max });
         }

@@ -122,7 +122,7 @@ impl PeerLimits {
 /// build, but its connection may be older than the epoch.
 fn lacks_protocol(context: &Context, replica: ReplicaId) -> bool {
     (EPOCH_VERSION..FAST_PATH_VERSION).contains(&context.queries.sender.wire_version(replica))
-        && context.roster().members().has_fast_path()
+        && context.roster().chain.head().has_fast_path()
 }
 
 /// Adds `more` to `taken` and returns `true` if the sum is within `max` or nothing was taken yet.

@@ -82,6 +82,10 @@ impl Context {
         self.config.genesis()
     }
 
+    pub fn has_fast_path(&self) -> bool {
+        self.chain().head().has_fast_path()
+    }
+
     /// The hand-offs that lead to this replica's epoch.
     pub const fn chain(&self) -> &Chain {
         self.config.authenticator.chain()

@@ -85,7 +85,7 @@ impl Compactor<'_> {
         }
         records.extend(self.context.chain().hand_offs().iter().map(|hand_off| Record::HandOff(Box::new(hand_off.clone()))));
         records.extend(self.epochs.past_evidence.iter().map(|past| Record::PastEvidence(past.epoch, (*past.evidence).clone())));
-        records.extend(self.context.genesis().has_fast_path().then_some(Record::FastPath));
+        records.extend(self.context.has_fast_path().then_some(Record::FastPath));
         let opening = self.context.is_active_primary().then_some(self.context.view);
         records.extend(opening.or(self.view_changes.opened).map(Record::Opened));
         records.extend(self.context.voting.learner.then_some(Record::Learner));

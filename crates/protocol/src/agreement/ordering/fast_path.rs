@@ -53,7 +53,7 @@ impl History {
 impl FastPath {
     /// Journals [`Record::FastPath`] once. It must precede the first vote and the first commit certificate.
     pub fn mark_journal(&mut self, context: &Context, output: &mut Output) {
-        if !self.is_journal_marked && context.genesis().has_fast_path() {
+        if !self.is_journal_marked && context.has_fast_path() {
             self.is_journal_marked = true;
             output.record(Record::FastPath);
         }
@@ -87,7 +87,7 @@ impl FastPath {
         self.deadlines.remove(&certificate.sequence);
         let genesis = context.genesis();
         let Some(header) = slot.accepted().filter(|header| header.view == certificate.view) else { return };
-        if !genesis.has_fast_path() || certificate.digest == NULL_DIGEST {
+        if !context.has_fast_path() || certificate.digest == NULL_DIGEST {
             return;
         }
         let (is_fast, voters) = (certificate.is_fast(genesis), slot.prepare_senders().collect::<BTreeSet<_>>());

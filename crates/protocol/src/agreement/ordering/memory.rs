@@ -34,9 +34,7 @@ impl BodyMemory<'_> {
         let is_cited = || self.view_changes.cited_digests(self.log.low(), self.context.genesis()).any(|cited| cited == digest);
         // Candidates may add up to more than one view can prepare (R32).
         let mut reproposals = self.view_changes.current.iter().flat_map(|new_view| &new_view.pre_prepares);
-        if self.context.genesis().has_fast_path()
-            && reproposals.any(|header| header.digest == digest && self.log.contains(header.sequence))
-        {
+        if self.context.has_fast_path() && reproposals.any(|header| header.digest == digest && self.log.contains(header.sequence)) {
             return true;
         }
         let builds_new_view = !self.context.active && self.context.is_primary();
@@ -112,7 +110,7 @@ impl BodyMemory<'_> {
 
     /// The digests that certificates, own votes (R32), view-changes, new-views, or proposals from view `since` onwards refer to.
     fn needed_bodies(&self, since: View) -> BTreeSet<Digest> {
-        let reports_votes = self.context.genesis().has_fast_path();
+        let reports_votes = self.context.has_fast_path();
         let slots = self.log.slots().flat_map(|(_, slot)| {
             let header = slot.header.as_ref().filter(|header| header.signed.view >= since).map(|header| header.signed.digest);
             let prepared = slot.prepared.as_ref().map(|certificate| certificate.digest);

@@ -46,7 +46,7 @@ impl Replica {
     fn try_fast_commit(&mut self, sequence: SequenceNumber) {
         let Some(slot) = self.log.slot(sequence) else { return };
         let Some(header) = slot.accepted().map(|header| ***header) else { return };
-        let is_unanimous = self.context.genesis().fast_quorum().is_some_and(|all| slot.prepare_senders().count() >= all);
+        let is_unanimous = self.context.has_fast_path() && slot.prepare_senders().count() >= self.context.genesis().replica_count();
         if !is_unanimous || self.ordering.committed_digest(sequence) == Some(header.digest) {
             return;
         }

@@ -20,7 +20,7 @@ pub(crate) struct Voter<'a> {
 impl Voter<'_> {
     pub fn send_prepare(&mut self, header: &Verified<Signed<PrePrepare>>) {
         // The primary's vote serves only the fast path. Its pre-prepare cannot stand in, because that leaves before it is durable.
-        let is_useful = !self.context.is_primary() || (self.context.genesis().has_fast_path() && self.fast_path.is_within_reach());
+        let is_useful = !self.context.is_primary() || (self.context.has_fast_path() && self.fast_path.is_within_reach());
         if !is_useful || !self.context.is_voting() {
             return;
         }
@@ -47,7 +47,7 @@ impl Voter<'_> {
     /// Whether to hold back the COMMIT of a slot that could prepare, because nobody may need it (R31).
     pub fn delays_commit(&mut self, sequence: SequenceNumber) -> bool {
         let (genesis, now) = (self.context.genesis(), self.context.now.monotonic);
-        let Some(slot) = self.log.slot_mut(sequence).filter(|_| genesis.has_fast_path()) else { return false };
+        let Some(slot) = self.log.slot_mut(sequence).filter(|_| self.context.has_fast_path()) else { return false };
         let since = *slot.preparable_at.get_or_insert(now);
         let Some(header) = slot.accepted() else { return false };
         if slot.commit_senders(header.view, header.digest).next().is_some() {

@@ -128,7 +128,7 @@ impl ViewChanger<'_> {
 
     /// The last prepare that this replica signed at each sequence number. One that is not durable yet will still be sent (R32).
     fn reported_votes(&self) -> impl Iterator<Item = PreparedCertificate> {
-        let has_fast_path = self.context.genesis().has_fast_path();
+        let has_fast_path = self.context.has_fast_path();
         let votes = self.log.slots().filter_map(|(_, slot)| slot.own_prepare.as_ref()).filter(move |_| has_fast_path);
         votes.map(|vote| PreparedCertificate::reported_vote(vote.view, vote.sequence, vote.digest))
     }

@@ -217,7 +217,7 @@ impl Replica {
         let view = self.context.view;
         let kept: BTreeSet<Digest> = new_view.pre_prepares.iter().map(|header| header.digest).collect();
         // The batch may have committed on the fast path, and this view may end before the replica votes for it again (R32).
-        let carried = new_view.pre_prepares.iter().filter(|_| self.context.genesis().has_fast_path());
+        let carried = new_view.pre_prepares.iter().filter(|_| self.context.has_fast_path());
         let carried: BTreeSet<(SequenceNumber, Digest)> = carried.map(|header| (header.sequence, header.digest)).collect();
         let mut left_out = Vec::new();
         for (_, slot) in self.log.slots_mut() {
