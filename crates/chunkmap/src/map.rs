@@ -5,6 +5,7 @@ use crate::index::Index;
 use crate::log::{Extent, Log, LogHeader, Record};
 use crate::slots::Slots;
 use crate::{Chunk, ChunkStore, Entry, Error, Scanned, Sizes};
+use pbft_invariant::{Checked, ensure_equal};
 use std::sync::Arc;
 
 /// The bytes that the cleaner examines for each byte written. At least a third of them are garbage, so the log shrinks faster than
@@ -127,6 +128,17 @@ impl ChunkMap {
         let mut changed: Vec<u32> = header.into_iter().chain(slots).collect();
         changed.sort_unstable();
         changed
+    }
+
+    /// Checks the map's counts against its index, for tests and the simulator. It reads every table.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) -> Checked {
+        let mut live = Vec::new();
+        for pointer in self.index.scan(&[]) {
+            live.extend(pointer.map_err(|error| error.to_string())?.record());
+        }
+        ensure_equal("the number of keys in the map", self.keys, live.len() as u64)?;
+        self.log.check_invariants(&live)
     }
 
     fn check(&self) -> Result<(), Error> {

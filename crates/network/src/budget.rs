@@ -1,5 +1,6 @@
 //! Byte budgets that limit the memory used for clients, in total and per client (R19).
 
+use pbft_invariant::UNDERFLOW;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -81,8 +82,10 @@ impl Budget {
     /// Returns bytes taken with `take`.
     pub fn release(&self, bytes: usize) {
         if let Some(client) = &self.0 {
-            client.outbound.fetch_sub(bytes, Ordering::Relaxed);
-            client.total.outbound.fetch_sub(bytes, Ordering::Relaxed);
+            for count in [&client.outbound, &client.total.outbound] {
+                let before = count.fetch_sub(bytes, Ordering::Relaxed);
+                debug_assert!(bytes <= before, "{UNDERFLOW}: {before} - {bytes}");
+            }
         }
     }
 }

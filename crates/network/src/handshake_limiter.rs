@@ -1,5 +1,6 @@
 //! Limits concurrent TLS handshakes, in total and per source address.
 
+use pbft_invariant::deduct;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -40,9 +41,9 @@ impl HandshakeLimiter {
 impl Drop for HandshakeSlot {
     fn drop(&mut self) {
         let mut state = self.limiter.0.lock().unwrap_or_else(PoisonError::into_inner);
-        state.total = state.total.saturating_sub(1);
+        deduct(&mut state.total, 1);
         let Some(from_origin) = state.by_origin.get_mut(&self.origin) else { return };
-        *from_origin = from_origin.saturating_sub(1);
+        deduct(from_origin, 1);
         if *from_origin == 0 {
             state.by_origin.remove(&self.origin);
         }

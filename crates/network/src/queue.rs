@@ -3,6 +3,7 @@
 use crate::budget::Budget;
 use crate::settings::ClassSettings;
 use bytes::Bytes;
+use pbft_invariant::deduct;
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use tokio::sync::Notify;
@@ -93,7 +94,7 @@ impl LaneQueue {
             bytes = bytes.saturating_add(frame.len());
             frames.push(frame);
         }
-        waiting.bytes = waiting.bytes.saturating_sub(bytes);
+        deduct(&mut waiting.bytes, bytes);
         Batch { frames, bytes, budget: self.budget.clone() }
     }
 }

@@ -11,6 +11,7 @@ use crate::settings::{ClassSettings, Settings};
 use crate::transfer::Transfers;
 use crate::usage::{Counted, Totals, Traffic, Usage};
 use pbft_crypto::PublicKey;
+use pbft_invariant::deduct;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -207,10 +208,10 @@ impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut state = self.table.write();
         if self.class == Class::Client {
-            state.clients = state.clients.saturating_sub(1);
+            deduct(&mut state.clients, 1);
         }
         let Some((count, _)) = state.admitted.get_mut(&self.peer) else { return };
-        *count = count.saturating_sub(1);
+        deduct(count, 1);
         if *count == 0 {
             state.admitted.remove(&self.peer);
         }

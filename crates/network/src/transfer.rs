@@ -9,6 +9,7 @@ use crate::lane::FIRST_TRANSFER_PRIORITY;
 use crate::settings::ClassSettings;
 use bytes::Bytes;
 use pbft_crypto::Digest;
+use pbft_invariant::deduct;
 use quinn::{Connection, SendStream, VarInt, WriteError};
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -76,7 +77,7 @@ impl Transfers {
         }
         let position = state.waiting.iter().position(|(queued, _)| queued == digest);
         if let Some((_, frame)) = position.and_then(|position| state.waiting.remove(position)) {
-            state.waiting_bytes = state.waiting_bytes.saturating_sub(frame.len());
+            deduct(&mut state.waiting_bytes, frame.len());
         }
     }
 
@@ -101,7 +102,7 @@ impl Transfers {
             tokio::select! {
                 biased;
                 Some(Ok((digest, cancellation, bytes))) = unacknowledged.join_next() => {
-                    in_flight = in_flight.saturating_sub(bytes);
+                    deduct(&mut in_flight, bytes);
                     // After a cancellation, the digest may belong to a newer transfer.
                     let mut state = self.lock();
                     if !cancellation.is_cancelled() {
@@ -140,7 +141,7 @@ impl Transfers {
     fn try_start_next(&self) -> Option<(Digest, Bytes, CancellationToken)> {
         let mut state = self.lock();
         let (digest, frame) = state.waiting.pop_front()?;
-        state.waiting_bytes = state.waiting_bytes.saturating_sub(frame.len());
+        deduct(&mut state.waiting_bytes, frame.len());
         let cancellation = CancellationToken::new();
         state.started.insert(digest, cancellation.clone());
         Some((digest, frame, cancellation))

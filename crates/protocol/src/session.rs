@@ -25,6 +25,7 @@ pub use receipt::PendingReceipt;
 
 use crate::Bandwidth;
 use pbft_crypto::{Digest, SecretKey};
+use pbft_invariant::deduct;
 use pbft_message::{
     Authenticator, Blob, Blobs, ClientId, ClientMessage, Genesis, LARGE_BODY_BYTES, Outcome, Parameters, ReplicaId, ReplicaMessage,
     Reply, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, View, codec,
@@ -486,7 +487,7 @@ impl Session {
 
     fn remove(&mut self, id: RequestId) {
         let removed = self.outstanding.remove(&id);
-        self.bytes_in_flight = self.bytes_in_flight.saturating_sub(removed.map_or(0, |outstanding| outstanding.request.size()));
+        deduct(&mut self.bytes_in_flight, removed.map_or(0, |outstanding| outstanding.request.size()));
         self.advance_window();
         if self.outstanding.is_empty() {
             self.wake = None;

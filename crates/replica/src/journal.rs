@@ -3,6 +3,7 @@
 #[cfg(test)]
 mod tests;
 
+use pbft_invariant::deduct;
 use pbft_message::codec;
 use pbft_protocol::agreement::{Durable, Persist, Record, Unpersisted};
 use pbft_storage::{Disk, Journal, JournalError};
@@ -61,7 +62,7 @@ impl<D: Disk> JournalWriter<D> {
             }
             bytes = with_later;
         }
-        self.bytes = self.bytes.saturating_sub(bytes);
+        deduct(&mut self.bytes, bytes);
         Some(group)
     }
 

@@ -5,6 +5,7 @@ use super::merge::Source;
 use super::pointer::Pointer;
 use super::table::Table;
 use crate::Error;
+use pbft_invariant::deduct;
 use std::iter::once;
 use std::ops::Range;
 
@@ -47,7 +48,7 @@ impl Run {
     pub fn splice(&mut self, range: Range<usize>, members: Vec<Member>) -> Vec<Member> {
         self.size = self.size.saturating_add(size_of(&members));
         let removed: Vec<Member> = self.members.splice(range, members).collect();
-        self.size = self.size.saturating_sub(size_of(&removed));
+        deduct(&mut self.size, size_of(&removed));
         self.marking = marking(&self.members);
         removed
     }

@@ -14,6 +14,8 @@ use crate::chunk::{Chunk, ChunkStore, computed};
 use crate::encoding::{Reader, put_length, put_string};
 use crate::slots::{Pages, Slots};
 use bytes::Bytes;
+use pbft_invariant::{Checked, ensure_equal};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const NO_SEGMENT: Error = Error::Malformed("a position names a segment that does not exist");
@@ -119,7 +121,19 @@ impl Log {
         std::mem::take(&mut self.header.tail).into_iter().for_each(|slot| self.free_if_dead(slot));
     }
 
-    /// Counts a record as garbage.
+    pub fn check_invariants(&self, live: &[Extent]) -> Checked {
+        let mut by_slot: BTreeMap<u32, usize> = BTreeMap::new();
+        for record in live {
+            let bytes = by_slot.entry(record.position.slot).or_default();
+            *bytes = bytes.saturating_add(record.record_bytes);
+        }
+        ensure_equal("the live bytes of the log", self.live, by_slot.values().sum::<usize>() as u64)?;
+        ensure_equal("the size of the log", self.size, self.segments().iter().map(|(_, segment)| segment.size as u64).sum())?;
+        let used = self.segments().iter().filter(|(_, segment)| segment.live > 0);
+        ensure_equal("the live bytes of the segments", used.map(|(slot, segment)| (slot, segment.live)).collect(), by_slot)
+    }
+
+    /// Counts a record as garbage. The counts saturate, because they come from chunks that may be malformed.
     pub fn release(&mut self, record: Extent) -> Result<(), Error> {
         let segment = self.segments.description_mut(record.position.slot).ok_or(NO_SEGMENT)?;
         segment.live = segment.live.saturating_sub(record.record_bytes);

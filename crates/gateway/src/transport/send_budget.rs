@@ -3,6 +3,7 @@
 use crate::limits::STALL_TIMEOUT;
 use crate::lock;
 use bytes::Bytes;
+use pbft_invariant::deduct;
 use prometheus_client::metrics::counter::Counter;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -81,7 +82,7 @@ impl SendBudget {
 
     fn disconnect_oldest(&self, ledger: &mut Ledger) {
         let Some((_, oldest)) = ledger.unread.pop_first() else { return };
-        ledger.used = ledger.used.saturating_sub(oldest.bytes);
+        deduct(&mut ledger.used, oldest.bytes);
         if !oldest.close.is_cancelled() {
             oldest.close.cancel();
             self.disconnected.inc();
@@ -100,7 +101,7 @@ impl Drop for Charged {
     fn drop(&mut self) {
         let mut ledger = lock(&self.budget.ledger);
         if let Some(unread) = ledger.unread.remove(&self.id) {
-            ledger.used = ledger.used.saturating_sub(unread.bytes);
+            deduct(&mut ledger.used, unread.bytes);
             self.budget.released.notify_one();
         }
     }

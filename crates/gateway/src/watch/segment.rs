@@ -1,6 +1,7 @@
 //! A run of consecutive revisions in memory.
 
 use crate::limits::{ENTRY_OVERHEAD_BYTES, WATCH_RESPONSE_BYTES};
+use pbft_invariant::deduct;
 use pbft_services::kv::{Event, Revision, RightsVersion};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -60,7 +61,7 @@ impl Segment {
             && self.revisions.len() > 1
             && let Some((oldest, bytes)) = self.revisions.pop_front()
         {
-            self.bytes = self.bytes.saturating_sub(bytes);
+            deduct(&mut self.bytes, bytes);
             self.span.start = oldest.revision.saturating_add(1);
         }
     }

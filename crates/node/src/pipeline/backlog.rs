@@ -1,6 +1,7 @@
 //! Tracks records that were sent to the journal thread and are not yet durable.
 
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
+use pbft_invariant::deduct;
 use pbft_protocol::agreement::{JournalPosition, Record, Unpersisted};
 use std::collections::VecDeque;
 
@@ -31,7 +32,7 @@ impl Backlog {
     /// Records that the journal is durable up to `position`. Returns `true` if the position advanced.
     pub fn durable(&mut self, position: JournalPosition) -> bool {
         while let Some((_, bytes)) = self.waiting.pop_front_if(|(waiting, _)| *waiting <= position) {
-            self.bytes = self.bytes.saturating_sub(bytes);
+            deduct(&mut self.bytes, bytes);
         }
         let advanced = position > self.durable;
         self.durable = self.durable.max(position);

@@ -46,6 +46,7 @@ mod effects;
 mod epoch;
 mod evidence;
 mod handlers;
+mod invariants;
 mod lend;
 mod ordering;
 mod reason;

@@ -2,6 +2,7 @@
 //!
 //! Without a policy, all clients share one account.
 
+use pbft_invariant::deduct;
 use pbft_message::{ClientId, SequenceNumber, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -47,8 +48,8 @@ impl ResultCache {
     pub fn remove(&mut self, client: ClientId, position: Position) -> Option<Cached> {
         let share = self.share_of(client);
         let cached = share.cached.remove(&position)?;
-        share.bytes = share.bytes.saturating_sub(cached.bytes);
-        self.bytes = self.bytes.saturating_sub(cached.bytes);
+        deduct(&mut share.bytes, cached.bytes);
+        deduct(&mut self.bytes, cached.bytes);
         Some(cached)
     }
 

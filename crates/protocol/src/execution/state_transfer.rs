@@ -8,6 +8,7 @@ use super::source::{ChunkSet, Source};
 use crate::Bandwidth;
 use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;
+use pbft_invariant::deduct;
 use pbft_message::{ChunkPiece, FetchState, ReplicaId, SequenceNumber, StableCertificate, StatePart, StateReply, Verified};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -272,7 +273,7 @@ impl Transfer {
                 Ok(Some(chunk)) => {
                     share.remove(&position);
                     whole.push(position);
-                    self.remaining = self.remaining.saturating_sub(1);
+                    deduct(&mut self.remaining, 1);
                     self.stored.insert(digest);
                     chunks.push((digest, chunk));
                     progress = true;

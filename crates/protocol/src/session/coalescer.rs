@@ -1,6 +1,7 @@
 //! Coalesces the operations submitted while a request is in flight into one request with one signature.
 
 use super::RequestError;
+use pbft_invariant::deduct;
 use pbft_message::{Blob, Parameters, RequestRefusal};
 use std::collections::VecDeque;
 
@@ -53,7 +54,7 @@ impl<C> Coalescer<C> {
                 self.waiting.push_front(next);
                 break;
             }
-            self.bytes = self.bytes.saturating_sub(size);
+            deduct(&mut self.bytes, size);
             bytes = bytes.saturating_add(size);
             request.push(next);
         }

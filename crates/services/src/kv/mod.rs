@@ -28,6 +28,7 @@ mod evaluate;
 mod feed;
 mod header;
 mod history;
+mod invariants;
 mod leases;
 mod legacy;
 mod limits;

@@ -9,6 +9,7 @@ use super::table::{BucketTable, EntryRef, MapTable, Storage, Table};
 use super::version::{Rules, StoreVersion};
 use super::work::Debts;
 use super::{Cursor, Event, EventPage, StoreError};
+use pbft_invariant::deduct;
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
 use std::collections::BTreeMap;
@@ -144,8 +145,8 @@ impl State {
             let (previous, previous_writer) = old.filter(|_| is_kept).map(|old| old.load_with_writer()).unzip();
             self.entries.set(&key, entry.as_ref(), old_lease, writer);
             let added = entry.as_ref().map_or(0, stored_quota_bytes);
-            self.count_bytes(old_account, |bytes| bytes.saturating_sub(removed));
-            self.count_bytes(writer.map_or(DEFAULT_ID, |writer| writer.account), |bytes| bytes.saturating_add(added));
+            self.count_bytes(old_account, |bytes| deduct(bytes, removed));
+            self.count_bytes(writer.map_or(DEFAULT_ID, |writer| writer.account), |bytes| *bytes = bytes.saturating_add(added));
             if self.rules().has_commands {
                 let (previous, previous_writer) = (previous.map(Previous::InMemory), previous_writer.flatten().map(Arc::new));
                 let deleter = deleter.clone().filter(|_| entry.is_none());
@@ -164,11 +165,10 @@ impl State {
     }
 
     /// Changes the count of the entries' bytes, for the store and for an account.
-    fn count_bytes(&mut self, account: AccountId, change: impl Fn(u64) -> u64) {
-        self.entry_bytes = change(self.entry_bytes);
+    fn count_bytes(&mut self, account: AccountId, change: impl Fn(&mut u64)) {
+        change(&mut self.entry_bytes);
         if account != DEFAULT_ID {
-            let bytes = self.account_bytes.entry(account).or_default();
-            *bytes = change(*bytes);
+            change(self.account_bytes.entry(account).or_default());
         }
     }
 

@@ -23,6 +23,7 @@ use super::version::{NEWEST_STORE_VERSION, StoreVersion};
 use super::work::{BatchBudget, Work};
 use super::{Command, KvResult, Login, Operation, Policy, Query, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
+use pbft_invariant::Checked;
 use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
     ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
@@ -78,6 +79,12 @@ impl KeyValueStore {
     /// [`KvResult::Error`], which may have a few more. It is meaningless if there is a [storage failure](Service::storage_failure).
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
+    }
+
+    /// Checks the store's own bookkeeping, for tests and the simulator. It reads every key.
+    #[doc(hidden)]
+    pub fn check_invariants(&self) -> Checked {
+        self.state.check_invariants()
     }
 
     /// Refuses puts that could exceed the limit on buckets.

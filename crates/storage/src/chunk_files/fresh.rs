@@ -4,6 +4,7 @@
 
 use pbft_chunkmap::Bytes;
 use pbft_crypto::Digest;
+use pbft_invariant::deduct;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
@@ -32,7 +33,7 @@ impl Queue {
     /// Returns whether the chunk was in this queue.
     fn remove(&mut self, (arrival, bytes): &(u64, Bytes)) -> bool {
         let was_here = self.digests.remove(arrival).is_some();
-        self.bytes = self.bytes.saturating_sub(if was_here { bytes.len() as u64 } else { 0 });
+        deduct(&mut self.bytes, if was_here { bytes.len() as u64 } else { 0 });
         was_here
     }
 

@@ -7,6 +7,7 @@
 use super::segment::{self, Header};
 use super::{Journal, JournalError, PendingCompaction, frame};
 use crate::Disk;
+use pbft_invariant::deduct;
 
 /// Approximate size in bytes of the frames that hold the copied records.
 pub(super) const COMPACTION_FRAME_BYTES: usize = 4 << 20;
@@ -69,7 +70,7 @@ impl<D: Disk> Journal<D> {
         let file = segment::name(header.number);
         self.disk.write_at(&file, 0, &header.encode())?;
         self.disk.sync(&file)?;
-        self.bytes_since_compaction = self.bytes_since_compaction.saturating_sub(bytes);
+        deduct(&mut self.bytes_since_compaction, bytes);
         self.is_compacted = true;
         // Also remove all segments left from the previous compaction, so that they cannot pile up.
         let left = self.obsolete.clone().count();

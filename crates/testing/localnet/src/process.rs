@@ -1,6 +1,7 @@
 //! Starts and stops replica processes.
 
 use crate::wait_until;
+use pbft_invariant::UNDERFLOW;
 use rustix::process::{Pid, kill_process};
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -105,6 +106,22 @@ impl Drop for Process {
             let errors = earlier.iter().filter(|line| line.contains(" ERROR ")).take(LOG_TAIL);
             let shown: Vec<&str> = errors.chain(tail).copied().collect();
             eprintln!("--- errors and end of {} ({state}):\n{}", self.log.display(), shown.join("\n"));
+        } else {
+            // The cluster tolerates the loss of a replica, so a test would otherwise pass.
+            debug_assert!(!self.log().contains(UNDERFLOW), "{UNDERFLOW} in this process:\n{}", self.log());
         }
+    }
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "a counter underflows in this process")]
+    fn an_underflow_in_a_child_fails_the_test() {
+        let folder = tempfile::tempdir().unwrap();
+        let mut child = Process::spawn(Command::new("echo").arg(UNDERFLOW), folder.path().join("log")).unwrap();
+        child.wait().unwrap();
     }
 }

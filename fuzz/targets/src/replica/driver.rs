@@ -334,6 +334,7 @@ impl Driver {
             assert!(view >= self.view && low >= self.low, "the view or the low watermark decreased");
             (self.view, self.low) = (view, low);
             if effects.is_empty() {
+                assert_eq!(self.replica.check_invariants(), Ok(()));
                 return;
             }
             let (at_once, rest) = effects.split();

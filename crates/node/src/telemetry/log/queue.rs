@@ -1,5 +1,6 @@
 //! A bounded queue between the threads that log and the one that writes, so that a stalled reader blocks only the latter.
 
+use pbft_invariant::deduct;
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -29,7 +30,7 @@ struct State {
 impl State {
     fn pop(&mut self) -> Option<Vec<u8>> {
         let line = self.lines.pop_front()?;
-        self.bytes = self.bytes.saturating_sub(line.len());
+        deduct(&mut self.bytes, line.len());
         Some(line)
     }
 

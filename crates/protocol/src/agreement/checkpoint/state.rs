@@ -1,6 +1,7 @@
 //! The checkpoint votes that a replica holds, and the progress of journal compaction.
 
 use pbft_crypto::Digest;
+use pbft_invariant::{Checked, ensure, ensure_equal};
 use pbft_message::{Checkpoint, ReplicaId, SequenceNumber, Signed, StableCertificate, Verified};
 use std::collections::BTreeMap;
 
@@ -42,6 +43,19 @@ impl Checkpoints {
     pub fn count(&self) -> usize {
         let votes = self.votes.values().map(BTreeMap::len);
         votes.chain([self.beyond.len(), self.own.len(), self.computed.len()]).sum()
+    }
+
+    pub fn check_invariants(&self, low: SequenceNumber, high: SequenceNumber) -> Checked {
+        ensure_equal("the low watermark", low, self.stable.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence))?;
+        ensure(
+            self.votes.keys().all(|sequence| low < *sequence && *sequence <= high),
+            "checkpoint votes are between the watermarks",
+        )?;
+        ensure(
+            self.beyond.values().all(|checkpoint| checkpoint.sequence > high),
+            "the checkpoints that are set aside are above H",
+        )?;
+        ensure(self.own.keys().all(|sequence| *sequence > low), "the replica's own checkpoints are above h")
     }
 
     /// The size of the largest set of matching checkpoint messages for `sequence`.

@@ -4,6 +4,7 @@ use super::unverified::UnverifiedVote;
 use crate::agreement::effects::Output;
 use crate::agreement::record::Record;
 use pbft_crypto::{Digest, Signature};
+use pbft_invariant::{Checked, ensure, ensure_equal};
 use pbft_message::{
     Batch, Commit, NULL_DIGEST, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, StatementKind,
     Verified, View,
@@ -230,6 +231,11 @@ impl Bodies {
     /// The size of a held body, in bytes.
     pub fn size(&self, digest: &Digest) -> usize {
         self.get(digest).map_or(0, |batch| batch.bytes().len())
+    }
+
+    pub fn check_invariants(&self) -> Checked {
+        ensure_equal("the bytes of bodies", self.bytes, self.held.values().map(|held| held.batch.bytes().len()).sum())?;
+        ensure(self.wanted.keys().all(|digest| !self.holds(digest)), "only missing bodies are fetched")
     }
 
     /// Drops all other bodies, and stops fetching them.

@@ -1,8 +1,11 @@
 //! The pool of requests waiting to be ordered: admission limits, round-robin batching and request timers.
 
+mod invariants;
+
 use super::delays::{NotCompared, RequestDelays};
 use crate::execution::{Admission, RequestWindow};
 use pbft_crypto::Digest;
+use pbft_invariant::deduct;
 use pbft_message::{Batch, ClientId, Domain, Genesis, Parameters, Request, RequestRefusal, Signed, Timestamp, Verified};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -264,7 +267,7 @@ impl RequestPool {
             batch.push(pending.request.clone());
             self.delays.0.proposed.add(now.saturating_sub(pending.since));
             waiting.unproposed.remove(&timestamp);
-            self.unproposed = self.unproposed.saturating_sub(1);
+            deduct(&mut self.unproposed, 1);
             if !waiting.unproposed.is_empty() {
                 self.round_robin.push_back(client);
             }
@@ -379,10 +382,10 @@ impl RequestPool {
     fn remove(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) -> Option<Duration> {
         let waiting = self.waiting.get_mut(&client)?;
         let pending = waiting.requests.remove(&timestamp)?;
-        self.count = self.count.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(pending.request.size());
+        deduct(&mut self.count, 1);
+        deduct(&mut self.bytes, pending.request.size());
         if waiting.unproposed.remove(&timestamp) {
-            self.unproposed = self.unproposed.saturating_sub(1);
+            deduct(&mut self.unproposed, 1);
             if waiting.unproposed.is_empty() {
                 self.round_robin.retain(|other| *other != client);
             }
@@ -490,7 +493,7 @@ impl RequestPool {
             if !waiting.unproposed.remove(&request.timestamp) {
                 continue;
             }
-            self.unproposed = self.unproposed.saturating_sub(1);
+            deduct(&mut self.unproposed, 1);
             if let Some(pending) = waiting.requests.get(&request.timestamp) {
                 self.delays.0.proposed.add(now.saturating_sub(pending.since));
             }

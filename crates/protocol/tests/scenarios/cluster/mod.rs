@@ -225,6 +225,7 @@ impl Cluster {
             let Some(replica) = self.nodes[id as usize].replica.as_mut() else { return };
             let effects = replica.poll_effects();
             if effects.is_empty() {
+                assert_eq!(replica.check_invariants(), Ok(()), "replica {id}");
                 break;
             }
             let (at_once, rest) = effects.split();

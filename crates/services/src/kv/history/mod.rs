@@ -1,5 +1,6 @@
 //! The store's history: a log of changes by revision, with an index by key that each replica rebuilds for itself.
 
+mod invariants;
 mod previous;
 mod segment;
 
@@ -9,6 +10,7 @@ pub(super) use segment::{Record, Segment};
 use super::bounds::Bounds;
 use super::table::{EntryRef, MapTable};
 use pbft_chunkmap::{Chunk, Error, key_prefix};
+use pbft_invariant::deduct;
 use previous::{Failure, Source};
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
@@ -247,8 +249,8 @@ impl History {
             let records = segment.records.iter_mut().take_while(|record| record.revision == revision);
             let freed: u64 = records.filter_map(|record| record.previous.take()).map(|entry| entry.encoded_len() as u64).sum();
             segment.unseal();
-            segment.bytes = segment.bytes.saturating_sub(freed);
-            self.bytes = self.bytes.saturating_sub(freed);
+            deduct(&mut segment.bytes, freed);
+            deduct(&mut self.bytes, freed);
             self.changed.insert(slot);
         }
     }
@@ -318,8 +320,8 @@ impl History {
         }
         let record = segment.records.pop_front()?;
         segment.first = segment.first.saturating_add(1);
-        segment.bytes = segment.bytes.saturating_sub(record.size());
-        self.bytes = self.bytes.saturating_sub(record.size());
+        deduct(&mut segment.bytes, record.size());
+        deduct(&mut self.bytes, record.size());
         self.changed.insert(slot);
         if segment.records.is_empty() {
             self.log.segments.pop_front();

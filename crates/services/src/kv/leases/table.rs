@@ -3,6 +3,7 @@
 use super::clock::{MAX_GRACE, SECOND};
 use crate::kv::LeaseId;
 use crate::kv::access::{AccountId, DEFAULT_ID};
+use pbft_invariant::{Checked, deduct, ensure_equal};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,8 +129,23 @@ impl Leases {
         }
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = (LeaseId, Lease)> {
+        self.buckets.0.values().flat_map(|bucket| bucket.iter()).map(|(id, lease)| (*id, *lease))
+    }
+
+    pub fn check_invariants(&self) -> Checked {
+        ensure_equal("the number of leases", self.count, self.iter().count())?;
+        ensure_equal("the number of deadlines", self.by_deadline.values().map(BTreeSet::len).sum(), self.count)?;
+        for (account, indexed) in &self.by_deadline {
+            let owned = self.iter().filter(|(_, lease)| lease.account == *account);
+            ensure_equal("an account's leases by deadline", indexed, &owned.map(|(id, lease)| (lease.deadline, id)).collect())?;
+        }
+        let short = self.iter().filter_map(|(id, lease)| Some((lease.start_if_short()?, id)));
+        ensure_equal("the short leases by start", &self.short_by_start, &short.collect())
+    }
+
     fn remove_from_indexes(&mut self, id: LeaseId, lease: Lease) {
-        self.count = self.count.saturating_sub(1);
+        deduct(&mut self.count, 1);
         self.by_deadline.entry(lease.account).or_default().remove(&(lease.deadline, id));
         if let Some(start) = lease.start_if_short() {
             self.short_by_start.remove(&(start, id));

@@ -3,6 +3,7 @@
 use crate::kv::Entry;
 use crate::kv::entries::{Entries, StoredEntry};
 use crate::kv::legacy::bucket_of;
+use pbft_invariant::deduct;
 use pbft_message::{Blob, codec};
 
 /// The entries of one bucket, by key.
@@ -22,13 +23,13 @@ impl Bucket {
     pub fn put(&mut self, entry: StoredEntry) -> Option<StoredEntry> {
         self.bytes = self.bytes.saturating_add(framed_size(&entry));
         let replaced = self.entries.put(entry);
-        self.bytes = self.bytes.saturating_sub(replaced.as_ref().map_or(0, framed_size));
+        deduct(&mut self.bytes, replaced.as_ref().map_or(0, framed_size));
         replaced
     }
 
     pub fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
         let removed = self.entries.remove(key);
-        self.bytes = self.bytes.saturating_sub(removed.as_ref().map_or(0, framed_size));
+        deduct(&mut self.bytes, removed.as_ref().map_or(0, framed_size));
         removed
     }
 

@@ -10,6 +10,7 @@ use crate::kv::LeaseId;
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::StoredEntry;
 use crate::kv::legacy::bucket_of;
+use pbft_invariant::{Checked, deduct, ensure_equal};
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -159,7 +160,8 @@ impl BucketTable {
         };
         let replaced = self.buckets.get_mut(number).and_then(|bucket| bucket.put(entry.clone()));
         self.index.replace(Indexed { entry: entry.clone(), bucket: number });
-        self.bytes = self.bytes.saturating_add(framed_size(entry)).saturating_sub(replaced.as_ref().map_or(0, framed_size));
+        self.bytes = self.bytes.saturating_add(framed_size(entry));
+        deduct(&mut self.bytes, replaced.as_ref().map_or(0, framed_size));
         self.changed.insert(number);
         replaced.iter().for_each(|replaced| self.detach(replaced));
         self.attach(entry);
@@ -169,7 +171,7 @@ impl BucketTable {
     pub fn remove(&mut self, key: &[u8]) -> Option<StoredEntry> {
         let number = self.index.take(key)?.bucket;
         let removed = self.buckets.get_mut(number)?.remove(key)?;
-        self.bytes = self.bytes.saturating_sub(framed_size(&removed));
+        deduct(&mut self.bytes, framed_size(&removed));
         self.changed.insert(number);
         self.detach(&removed);
         Some(removed)
@@ -184,6 +186,14 @@ impl BucketTable {
         };
         let entries: Vec<StoredEntry> = self.iter().take_while(fits).cloned().collect();
         entries.iter().filter_map(|entry| self.remove(entry.key())).collect()
+    }
+
+    pub fn check_invariants(&self) -> Checked {
+        for bucket in self.buckets.iter() {
+            ensure_equal("the bytes of a bucket", bucket.bytes(), bucket.entries().map(framed_size).sum())?;
+        }
+        ensure_equal("the bytes of all buckets", self.bytes, self.buckets.iter().map(Bucket::bytes).sum())?;
+        ensure_equal("the number of indexed entries", self.index.len(), self.iter().count())
     }
 
     fn attach(&mut self, entry: &StoredEntry) {

@@ -1,9 +1,10 @@
 //! The size of a lease, which decides the work of ending it.
 
 use crate::kv::work::Task;
+use pbft_invariant::deduct;
 
 /// The number of a lease's keys, and their total length.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::kv) struct LeaseSize {
     pub keys: usize,
     pub key_bytes: usize,
@@ -14,8 +15,9 @@ impl LeaseSize {
         (self.keys, self.key_bytes) = (self.keys.saturating_add(1), self.key_bytes.saturating_add(key.len()));
     }
 
-    pub const fn remove(&mut self, key: &[u8]) {
-        (self.keys, self.key_bytes) = (self.keys.saturating_sub(1), self.key_bytes.saturating_sub(key.len()));
+    pub fn remove(&mut self, key: &[u8]) {
+        deduct(&mut self.keys, 1);
+        deduct(&mut self.key_bytes, key.len());
     }
 
     pub const fn plus(self, other: Self) -> Self {

@@ -16,6 +16,7 @@ use crate::kv::bounds::Bounds;
 use crate::kv::entries::{METADATA_BYTES, StoredEntry};
 use crate::kv::work::{Task, Work};
 use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
+use pbft_invariant::{Checked, deduct};
 use pbft_message::codec;
 use std::sync::{Arc, OnceLock};
 
@@ -147,7 +148,8 @@ impl MapTable {
         let (from, to) = (old_lease.unwrap_or(0), entry.map_or(0, |entry| entry.metadata().lease));
         let moved = written.and_then(|()| self.move_key(key, from, to));
         self.checked(moved);
-        self.entries = self.entries.saturating_add(entry.is_some().into()).saturating_sub(old_lease.is_some().into());
+        self.entries = self.entries.saturating_add(entry.is_some().into());
+        deduct(&mut self.entries, old_lease.is_some().into());
     }
 
     /// The size of a segment of the map's log. One step of a migration moves that many bytes of entries.
@@ -171,6 +173,10 @@ impl MapTable {
 
     pub fn changed_chunks(&mut self) -> Vec<u32> {
         self.map.changed_chunks()
+    }
+
+    pub fn check_invariants(&self) -> Checked {
+        self.map.check_invariants()
     }
 
     fn put(&mut self, entry: &StoredEntry, writer: Option<&Writer>) -> Result<(), Error> {
@@ -197,6 +203,10 @@ impl MapTable {
 
     fn resize_lease(&mut self, lease: LeaseId, change: impl FnOnce(&mut LeaseSize)) -> Result<(), Error> {
         let (key, mut size) = (lease_key(lease, &[]), self.lease_size(lease));
+        // After a failed read the size is not the true one.
+        if let Some(error) = self.failure() {
+            return Err(error.clone());
+        }
         change(&mut size);
         if size.keys == 0 { self.map.remove(&key) } else { self.map.put(&key, &codec::encode(&(size.keys, size.key_bytes)), &[]) }
     }

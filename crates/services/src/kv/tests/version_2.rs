@@ -89,6 +89,7 @@ impl Fixture {
         let mut store = KeyValueStore::new(&parameters());
         store.restore(chunks(&*self.store.snapshot())).unwrap();
         store.set_quota(self.store.usage().unwrap().quota);
+        assert_eq!([self.store.check_invariants(), store.check_invariants()], [Ok(()), Ok(())]);
         Self { store, context: self.context }
     }
 }

@@ -129,6 +129,7 @@ fn record() -> String {
     let mut add = |name: &str, recorder: Recorder| {
         lines.push(format!("{name}: {}", recorder.summary()));
         refusals.extend(recorder.refusals);
+        assert_eq!(recorder.executor.into_service().check_invariants(), Ok(()), "{name}");
     };
     add("standard chunks", without_accounts(Sizes::STANDARD, 1));
     add("tiny chunks", without_accounts(Sizes::TINY, 2));

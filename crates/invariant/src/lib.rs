@@ -1,0 +1,48 @@
+//! Checks that expose mistakes in our own bookkeeping. This crate is internal to the PBFT libraries.
+//!
+//! Shipped programs must never panic, so their arithmetic saturates. That would also hide a wrong count from the tests. A counter
+//! therefore goes down with [`deduct`], and a structure with redundant fields has a `check_invariants` method for the simulator.
+//! Neither is a way to check input, which must be refused with an error.
+
+use std::fmt::Debug;
+use std::ops::Sub;
+
+/// The start of the panic message of [`deduct`], which the process tests look for in the replicas' logs.
+pub const UNDERFLOW: &str = "a counter underflows";
+
+/// The outcome of checking invariants. An error describes the first that is broken.
+pub type Checked = Result<(), String>;
+
+/// Takes an amount from the counter to which it was added earlier.
+///
+/// An underflow panics in builds with debug assertions, such as the tests. In other builds the counter stops at zero.
+#[track_caller]
+#[inline]
+pub fn deduct<T: Copy + Debug + Ord + Sub<Output = T>>(counter: &mut T, amount: T) {
+    debug_assert!(amount <= *counter, "{UNDERFLOW}: {counter:?} - {amount:?}");
+    *counter = counter.sub(amount.min(*counter));
+}
+
+/// Checks a condition, which `invariant` states in words.
+pub fn ensure(holds: bool, invariant: &str) -> Checked {
+    if holds { Ok(()) } else { Err(format!("expected that {invariant}")) }
+}
+
+/// Checks that a counter or an index equals the value that was computed again from its source.
+pub fn ensure_equal<T: Debug + PartialEq>(name: &str, kept: T, computed: T) -> Checked {
+    if kept == computed { Ok(()) } else { Err(format!("{name}: found {kept:?}, expected {computed:?}")) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic(expected = "a counter underflows: 2 - 3"))]
+    fn an_underflow_panics_only_with_debug_assertions() {
+        let mut counter = 5_u64;
+        deduct(&mut counter, 3);
+        deduct(&mut counter, 3);
+        assert_eq!(counter, 0);
+    }
+}

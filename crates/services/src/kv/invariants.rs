@@ -1,0 +1,61 @@
+//! Checks the store's counters and indexes against its entries.
+
+use super::access::{AccountId, DEFAULT_ID};
+use super::bounds::Bounds;
+use super::state::{State, quota_bytes};
+use super::table::{EntryRef, LeaseSize};
+use super::work::Work;
+use super::{LeaseId, RangeEnd};
+use pbft_invariant::{Checked, ensure, ensure_equal};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+impl State {
+    pub(super) fn check_invariants(&self) -> Checked {
+        let work = Work::new(u64::MAX);
+        let entries: Vec<EntryRef<'_>> = self.entries.range(&Bounds::new(&[], &RangeEnd::Last), &work).collect();
+        ensure_equal("the number of entries", self.entries.len(), entries.len() as u64)?;
+        ensure(entries.is_sorted_by(|one, next| one.key() < next.key()), "each key has one entry")?;
+        for metadata in entries.iter().map(EntryRef::metadata) {
+            let revisions = [metadata.create_revision, metadata.mod_revision, self.revision];
+            ensure(revisions.is_sorted(), "an entry was last changed between its creation and the current revision")?;
+        }
+        self.check_byte_counts(&entries)?;
+        self.check_lease_index(&entries, &work)?;
+        for (id, proposal) in self.access.proposals() {
+            let owner = self.leases.get(*id).map(|lease| lease.account);
+            ensure_equal("the owner of a joint write's lease", owner, Some(proposal.proposer.account))?;
+        }
+        self.entries.buckets.check_invariants()?;
+        if let Some(map) = &self.entries.map {
+            map.check_invariants()?;
+        }
+        self.leases.check_invariants()?;
+        self.history.check_invariants(self.revision)
+    }
+
+    fn check_byte_counts(&self, entries: &[EntryRef<'_>]) -> Checked {
+        ensure_equal("the bytes that count towards the quota", self.entry_bytes, entries.iter().map(quota_bytes).sum())?;
+        let accounts = (0..=AccountId::MAX).take(self.access.policy().accounts.len());
+        for account in accounts.filter(|account| *account != DEFAULT_ID) {
+            let written = entries.iter().filter(|entry| entry.account() == account);
+            let kept = self.account_bytes.get(&account).copied().unwrap_or(0);
+            ensure_equal("the bytes of an account", kept, written.map(quota_bytes).sum())?;
+        }
+        Ok(())
+    }
+
+    fn check_lease_index(&self, entries: &[EntryRef<'_>], work: &Work) -> Checked {
+        let mut by_lease: BTreeMap<LeaseId, Vec<Arc<[u8]>>> = self.leases.iter().map(|(id, _)| (id, Vec::new())).collect();
+        for entry in entries.iter().filter(|entry| entry.metadata().lease != 0) {
+            by_lease.entry(entry.metadata().lease).or_default().push(entry.key().into());
+        }
+        for (id, keys) in by_lease {
+            ensure(self.leases.get(id).is_some() || self.access.has_accounts(), "only a guard lets a key outlive its lease")?;
+            let size = LeaseSize { keys: keys.len(), key_bytes: keys.iter().map(|key| key.len()).sum() };
+            ensure_equal("the size of a lease", self.entries.lease_size(id), size)?;
+            ensure_equal("the keys of a lease", self.entries.lease_keys(id, work), keys)?;
+        }
+        Ok(())
+    }
+}
