@@ -48,14 +48,17 @@ fn r17_no_strategy_sends_evidence_against_itself() {
 #[test]
 fn the_same_seed_gives_the_same_messages() {
     let world = World::of(4);
+    let batch = world.batch(&[0, 1, 2]);
+    let round = |number| [world.commit(0, number, digest("one"), id(0)), world.pre_prepare(0, number, &batch)];
+    let rounds: Vec<_> = (1..=40).map(round).collect();
     let run = |strategy: Strategy, seed: u64| {
         let mut liar = Liar::with_seed(&world, strategy, id(0), seed);
         let mut sent = Vec::new();
-        for number in 1..=40 {
+        for (number, [commit, proposal]) in (1..).zip(&rounds) {
             liar.now = std::time::Duration::from_millis(number * 400);
             for to in world.others(id(0)) {
-                sent.extend(liar.sends(to, &world.commit(0, number, digest("one"), id(0))));
-                sent.extend(liar.sends(to, &world.pre_prepare(0, number, &world.batch(&[0, 1, 2]))));
+                sent.extend(liar.sends(to, commit));
+                sent.extend(liar.sends(to, proposal));
             }
         }
         sent

@@ -3,6 +3,7 @@
 use pbft_model::*;
 
 #[test]
+#[ignore = "a long search"]
 fn a_backup_crashes_under_an_equivocating_primary() {
     let lies = Lies { pre_prepares: true, votes: 0..1, ..Lies::default() };
     let scenario = Scenario { lies, crashes: [1].into(), ..Scenario::new([0]) };

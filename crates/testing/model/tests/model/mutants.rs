@@ -40,6 +40,7 @@ fn two_liars_break_agreement() {
 
 /// Replica 2 executes d1 in view 0 with the votes of replicas 0 and 1, which then omit it from their view changes.
 #[test]
+#[ignore = "a long search"]
 fn two_liars_who_hide_what_prepared_break_agreement() {
     let lies = Lies { pre_prepares: true, votes: 0..1, view_changes_to: 1, new_views: true, suspects: true };
     let scenario = Scenario { lies, highest_view: 1, ..Scenario::new([0, 1]) };

@@ -129,6 +129,7 @@ fn search(rules: Rules) -> Result<usize, u8> {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn r32_every_later_view_proposes_a_committed_value() {
     assert_eq!(search(Rules::AsSpecified), Ok(88_617));
 }

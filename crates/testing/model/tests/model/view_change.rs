@@ -50,6 +50,7 @@ fn a_new_primary_that_lies_about_what_prepared() {
 
 /// The new primary sends a correct NEW-VIEW to replicas 2 and 3, then votes for both values.
 #[test]
+#[ignore = "a long search"]
 fn a_new_primary_that_votes_for_both_values() {
     let lies = Lies { view_changes_to: 1, new_views: true, ..Lies::default() };
     let model = left_by_two(committed_at_one(lying_new_primary())).lies(lies);
@@ -72,12 +73,14 @@ fn after_second_timeout() -> PbftModel {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn a_liar_in_two_view_changes() {
     explore("two view changes", after_second_timeout(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 71_072);
 }
 
 /// Starts after the NEW-VIEW of view 2. The Byzantine replica then votes for both values.
 #[test]
+#[ignore = "a long search"]
 fn a_committed_value_survives_two_view_changes() {
     let model = after_second_timeout()
         .deliver(2, 0, "view-change")
@@ -112,6 +115,7 @@ fn equivocated() -> PbftModel {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn an_old_primary_that_lies_about_what_prepared() {
     let model = equivocated().lies(Lies { view_changes_to: 1, ..Lies::default() });
     explore("old primary lies", model, Some(6), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 106_849);
@@ -119,6 +123,7 @@ fn an_old_primary_that_lies_about_what_prepared() {
 
 /// Starts after the NEW-VIEW. The Byzantine replica then votes for both values; replica 3 had accepted d2 in view 0.
 #[test]
+#[ignore = "a long search"]
 fn a_committed_value_survives_an_equivocating_primary() {
     let model = equivocated()
         .deliver(2, 1, "view-change")

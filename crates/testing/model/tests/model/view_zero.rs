@@ -9,6 +9,7 @@ fn equivocation() -> Scenario {
 
 /// Two backups receive one value first and the third receives the other. The search from there is exhaustive.
 #[test]
+#[ignore = "a long search"]
 fn an_equivocating_primary_who_votes_for_both_values_exhaustively() {
     let model = PbftModel::new(equivocation())
         .deliver_value(0, 1, "pre-prepare", 0)

@@ -1,12 +1,8 @@
 //! Tests that a receipt verifies only as it was signed (R27).
 
-#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
-
-mod signed;
-
+use crate::signed::{authenticator, genesis, key};
 use pbft_crypto::Signature;
 use pbft_message::*;
-use signed::{authenticator, genesis, key};
 use std::sync::Arc;
 
 fn request(timestamp: u64) -> Signed<Request> {

@@ -1,6 +1,6 @@
 //! Test fixtures: the cluster's keys, a service with sixteen chunks, and the correct peer that serves the state.
 
-use crate::disk::SharedDisk;
+use super::disk::SharedDisk;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::execution::{BatchExecutor, Ordered};

@@ -1,7 +1,7 @@
 //! The lagging replica under test, driven step by step in place of the daemon's threads.
 
-use crate::disk::SharedDisk;
-use crate::source::{BEFORE, Chunks, Source, TARGET, identity};
+use super::disk::SharedDisk;
+use super::source::{BEFORE, Chunks, Source, TARGET, identity};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::*;
 use pbft_protocol::Now;

@@ -1,7 +1,5 @@
 //! Tests of startup from a journal, the operator's rejoin and repair actions, and the handling of a diverged state (R9, R16).
 
-#![allow(clippy::unwrap_used, clippy::arithmetic_side_effects)]
-
 use pbft_chunkmap::{Bytes, Chunk, Error, StoredChunk};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;

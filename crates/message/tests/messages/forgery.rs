@@ -1,12 +1,8 @@
 //! Tests that tampered messages, and messages from the wrong signer, are rejected (R1, R4, R9, R11, R12, R17).
 
-#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
-
-mod signed;
-
+use crate::signed::*;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::*;
-use signed::*;
 use std::sync::Arc;
 
 fn checkpoint(id: u64) -> Signed<Checkpoint> {

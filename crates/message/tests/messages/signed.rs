@@ -1,7 +1,5 @@
 //! Fixtures: keys, signed messages and certificates for a cluster of four replicas and one client.
 
-#![allow(dead_code, clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
-
 use pbft_crypto::{Digest, SecretKey, Signature};
 use pbft_message::*;
 use std::sync::Arc;

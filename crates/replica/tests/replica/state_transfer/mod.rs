@@ -1,8 +1,6 @@
 //! State transfer tests (R14). Installation is atomic: after a crash at any point, recovery finds either the old state or the new
 //! one, and the replica then reaches the new one.
 
-#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic)]
-
 mod disk;
 mod node;
 mod serving;

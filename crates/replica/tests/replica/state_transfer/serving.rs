@@ -1,7 +1,7 @@
 //! Tests of the serving side of state transfer: rate limit, request order and pinned states.
 
-use crate::disk::SharedDisk;
-use crate::source::{Chunks, Source, TARGET};
+use super::disk::SharedDisk;
+use super::source::{Chunks, Source, TARGET};
 use pbft_message::*;
 use pbft_protocol::execution::Ordered;
 use pbft_replica::{ExecutionEffect, ExecutionStage, ExecutorCommand};

@@ -1,13 +1,9 @@
 //! Tests of message validation and the canonical encoding (R1, R4, R5, R11, R12, R17, R20).
 
-#![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
-
-mod signed;
-
+use crate::signed::*;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::*;
 use proptest::prelude::*;
-use signed::*;
 use std::sync::Arc;
 
 #[test]
