@@ -23,9 +23,6 @@ jobs:
           persist-credentials: false
       - name: Install Rust
         run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
-      # .ci/run can install these only as root, and skips the tests that need them otherwise.
-      - name: Install test tools
-        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends faketime strace
       - run: .ci/run
 
   archive:
