@@ -1,6 +1,6 @@
 //! Runs a replica from its admission to its removal, through any rotations of its keys (R22).
 
-use crate::epoch::join::{Admission, find_admission};
+use crate::epoch::join::{Admission, Search, find_admission};
 use crate::error::RunError;
 use crate::run::{Ended, run_with_keys};
 use crate::setup::home::Home;
@@ -143,13 +143,13 @@ async fn admit(home: Home) -> Result<(Home, Chain, Identity), RunError> {
     let (chain, owner) = home.read_membership(chain);
     // The rotation may have taken effect while the replica was down. The others then refuse its old keys.
     if let Some(keys) = next_keys
-        && let Admission::Admitted(chain) = find_admission(&home, chain.clone(), keys.each_ref(), false).await?
+        && let Admission::Admitted(chain) = find_admission(&home, chain.clone(), keys.each_ref(), Search::Probe).await?
     {
         let home = promote(&home, keys)?;
         let identity = home.identity_in(&chain, owner);
         return Ok((home, chain, identity));
     }
-    match find_admission(&home, chain, [&home.signing_key, &home.transport_key], true).await? {
+    match find_admission(&home, chain, [&home.signing_key, &home.transport_key], Search::Join).await? {
         Admission::Admitted(chain) => {
             let identity = home.identity_in(&chain, owner);
             Ok((home, chain, identity))

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Chain, Envelope, Hello, Message, Role, alpn, codec};
 use pbft_network::{Channels, Class, Dial, DialProblem, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -34,6 +35,17 @@ impl Handshake for JoinHandshake {
     }
 }
 
+/// The purpose of a search, which decides when it ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Search {
+    /// The keys should have been admitted, so refusals do not end the search.
+    Join,
+    /// The keys may have been admitted. The search also ends as soon as a quorum refuses them.
+    Probe,
+    /// Like `Probe`, but a weak quorum must answer, which shows that a correct replica holds the hand-off durably.
+    Confirm,
+}
+
 /// The end of a search.
 pub enum Admission {
     /// The chain admits the keys.
@@ -42,13 +54,8 @@ pub enum Admission {
     Unknown(&'static str),
 }
 
-/// Extends `chain` until it admits `keys`. Unless `is_expected`, the search also ends as soon as a quorum refuses them.
-pub async fn find_admission(
-    home: &Home,
-    mut chain: Chain,
-    keys: [&SecretKey; 2],
-    is_expected: bool,
-) -> Result<Admission, RunError> {
+/// Extends `chain` until it admits `keys`.
+pub async fn find_admission(home: &Home, mut chain: Chain, keys: [&SecretKey; 2], search: Search) -> Result<Admission, RunError> {
     let [signing_key, transport_key] = keys;
     if was_admitted(&chain, signing_key.public()) {
         return Ok(Admission::Admitted(chain));
@@ -61,7 +68,7 @@ pub async fn find_admission(
     let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(JoinHandshake(hello)), channels)?;
     let admission = loop {
         let _dials = dial_all(home, &chain, &endpoint, &directory)?;
-        match longer_chain(&chain, &endpoint, &mut inbound, is_expected).await {
+        match longer_chain(&chain, &endpoint, &mut inbound, search).await {
             Ok(longer) if was_admitted(&longer, signing_key.public()) => break Admission::Admitted(longer),
             Ok(longer) => chain = longer,
             Err(cause) => break Admission::Unknown(cause),
@@ -83,19 +90,24 @@ async fn longer_chain(
     chain: &Chain,
     endpoint: &Endpoint,
     inbound: &mut mpsc::Receiver<Inbound>,
-    is_expected: bool,
+    search: Search,
 ) -> Result<Chain, &'static str> {
     let query = Bytes::from(Envelope::encode(chain.epoch(), &Message::FetchHandOffs));
     let (members, began) = (chain.head().amended(), Instant::now());
+    let needed = if search == Search::Confirm { members.weak_quorum() } else { 1 };
+    let mut informed = BTreeSet::new();
     loop {
         let answer = async {
             loop {
                 match inbound.recv().await? {
                     Inbound::Up { peer, .. } => _ = endpoint.send(&peer, Lane::Votes, query.clone()),
-                    Inbound::Frame { bytes, .. } => {
+                    Inbound::Frame { peer, bytes, .. } => {
                         let Ok(Envelope { message: Message::HandOffs(hand_offs), .. }) = Envelope::decode(&bytes) else { continue };
                         if let Some(longer) = chain.extend(&hand_offs).ok().filter(|longer| longer.epoch() > chain.epoch()) {
-                            return Some(longer);
+                            informed.insert(peer);
+                            if informed.len() >= needed {
+                                return Some(longer);
+                            }
                         }
                     }
                     Inbound::Down { .. } => {}
@@ -107,7 +119,7 @@ async fn longer_chain(
         }
         let problems: Vec<DialProblem> = members.transport_keys().filter_map(|(_, key)| endpoint.dial_problem(&key)).collect();
         let refusals = problems.iter().filter(|problem| **problem == DialProblem::Refused).count();
-        if began.elapsed() >= PATIENCE || (!is_expected && refusals >= members.quorum()) {
+        if began.elapsed() >= PATIENCE || (search != Search::Join && refusals >= members.quorum()) {
             return Err(cause(&problems));
         }
         endpoint.connected(Class::Replica).iter().for_each(|peer| _ = endpoint.send(peer, Lane::Votes, query.clone()));

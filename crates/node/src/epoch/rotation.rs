@@ -1,10 +1,12 @@
 //! Notices a rotation of the replica's keys that took effect while it was cut off.
 //!
-//! The others then refuse its old transport key, so the hand-off cannot reach it in the usual way.
+//! The others then refuse its old transport key, so neither the hand-off nor their confirmations of it can reach it in the usual way.
 
-use super::join::{Admission, find_admission};
+use super::join::{Admission, Search, find_admission};
 use crate::setup::home::Home;
+use crate::setup::membership::was_admitted;
 use crate::shared::Shared;
+use pbft_crypto::PublicKey;
 use pbft_message::Chain;
 use pbft_network::{Class, Endpoint};
 use std::time::Duration;
@@ -20,11 +22,21 @@ pub async fn missed_rotation(home: &Home, shared: &Shared, endpoint: &Endpoint) 
         let roster = shared.roster();
         let is_cut_off = endpoint.connected(Class::Replica).len().saturating_add(1) < roster.members().quorum();
         if is_cut_off
-            && shared.retirement.borrow().is_none()
-            && let Ok(Some(keys)) = home.next_keys()
-            && let Ok(Admission::Admitted(chain)) = find_admission(home, roster.chain.clone(), keys.each_ref(), false).await
+            && let Ok(Some([signing, transport])) = home.next_keys()
+            && let Some(search) = search_for(shared, signing.public())
+            && let Ok(Admission::Admitted(chain)) = find_admission(home, roster.chain.clone(), [&signing, &transport], search).await
         {
             return chain;
         }
+    }
+}
+
+/// The search to make with the next keys, or `None` if a change has removed the replica without admitting them.
+fn search_for(shared: &Shared, next_signing_key: PublicKey) -> Option<Search> {
+    match &*shared.retirement.borrow() {
+        None => Some(Search::Probe),
+        // It may be the only correct replica with the hand-off, which it can pass on only with its old keys.
+        Some(retirement) if was_admitted(retirement.chain(), next_signing_key) => Some(Search::Confirm),
+        Some(_) => None,
     }
 }

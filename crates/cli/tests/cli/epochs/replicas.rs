@@ -5,7 +5,8 @@ use crate::harness::{Network, eventually};
 use pbft_localnet::free_ports;
 use pbft_node::Home;
 use pbft_storage::is_segment;
-use serde_json::json;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::fs;
 
 #[test]
@@ -134,6 +135,50 @@ fn r22_a_running_replica_that_missed_its_rotation_finds_it() {
     });
     [0, 1, 3].into_iter().for_each(|replica| network.restart(replica));
     wait_for_epoch(&network, 1, 4);
+}
+
+#[test]
+fn r22_a_retired_replica_whose_old_keys_are_refused_rotates_once_a_weak_quorum_confirms() {
+    let mut network = Network::start(None);
+    network.kill(2);
+    rotate(&network, 2);
+    network.succeed("member export net/replica-2/hand-offs");
+    for replica in [0, 1, 3] {
+        wait_for_event(&network, replica, "epoch_entered");
+    }
+    network.kill(1);
+    network.kill(3);
+
+    // Without its next key, the replica starts with the old ones. The file then retires it, and no peer can confirm that.
+    let next_key = network.home(2).join("keys/signing.next.key");
+    let hidden_key = network.folder().join("hidden.key");
+    fs::rename(&next_key, &hidden_key).unwrap();
+    fs::remove_file(network.home(2).join("replica.log")).unwrap();
+    network.restart(2);
+    wait_for_event(&network, 2, "retired");
+    fs::rename(&hidden_key, &next_key).unwrap();
+
+    // Replica 0 answers first, but it alone could be faulty.
+    wait_for_event(&network, 2, "connection_up");
+    network.restart(1);
+    let earlier = wait_for_event(&network, 2, "keys_rotated");
+    let connections = earlier.iter().filter(|line| line["event"] == "connection_up");
+    let peers: BTreeSet<&str> = connections.map(|line| line["peer"].as_str().unwrap()).collect();
+    assert_eq!(peers.len(), 2, "{earlier:?}");
+
+    // This write needs a vote with the new key.
+    assert_eq!(network.succeed("put a 1")["revision"], 2);
+}
+
+/// Waits until a replica has logged `event`, and returns the lines before it.
+fn wait_for_event(network: &Network, replica: usize, event: &str) -> Vec<Value> {
+    eventually(&format!("replica {replica} to log {event}"), || {
+        let log = fs::read_to_string(network.home(replica).join("replica.log")).unwrap();
+        let mut lines: Vec<Value> = log.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let position = lines.iter().position(|line| line["event"] == event)?;
+        lines.truncate(position);
+        Some(lines)
+    })
 }
 
 #[test]
