@@ -2,7 +2,7 @@
 
 use pbft_client::Client;
 use pbft_kv::{Lease, Lock, Store, Watch};
-use pbft_services::kv::{Action, Command, KeyRange, Put, Range, Transaction};
+use pbft_services::kv::{Action, Command, KeyRange, Put, Transaction};
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub async fn run(home: &Path, mut print: impl FnMut(String)) -> Result<(), Box<d
     let client = Client::open(home)?;
     client.wait_for_quorum(Duration::from_secs(30)).await?;
     let store = Store::new(client.clone());
-    let created = store.execute(&Put::new("jobs/1", "waiting").into()).await?;
+    let created = store.put("jobs/1", "waiting").await?;
 
     // A holder can be paused for longer than its lease, so the write is conditional on the lock.
     let lock = Lock::acquire(Lease::grant(&store, 60).await?, "worker").await?;
@@ -27,15 +27,12 @@ pub async fn run(home: &Path, mut print: impl FnMut(String)) -> Result<(), Box<d
     store.execute(&Command::Transaction(vec![finish])).await?;
     lock.release().await?;
 
-    let jobs = store.range(Range::new(KeyRange::prefix("jobs/"))).await?;
-    for job in &jobs.entries {
-        print(format!("{} is {}", String::from_utf8_lossy(&job.key), String::from_utf8_lossy(&job.value)));
-    }
+    let current = store.get("jobs/1").await?.ok_or("the job was deleted")?;
+    print(format!("jobs/1 is {}", String::from_utf8_lossy(&current.value)));
 
     // A watch can start in the past. This one replays the job's history up to its last change.
-    let last_change = jobs.entries.iter().map(|job| job.mod_revision).max().unwrap_or_default();
-    let mut watch = Watch::new(&store, KeyRange::prefix("jobs/"), created.revision);
-    while watch.position() <= last_change {
+    let mut watch = Watch::new(&store, KeyRange::prefix("jobs/"), created);
+    while watch.position() <= current.mod_revision {
         for job in watch.next().await?.events.into_iter().filter_map(|event| event.entry) {
             print(format!("revision {}: {}", job.mod_revision, String::from_utf8_lossy(&job.value)));
         }

@@ -5,8 +5,8 @@ mod resend;
 use crate::Error;
 use pbft_client::{Client, ClientError, Receipt};
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Action, ActionResult, Command, LeaseId, LeaseInfo, Login, Range, RangeEnd, RangeResult, Response,
-    ResponseBody, StoreError,
+    ACCESS_STORE_VERSION, Action, ActionResult, Command, Entry, KeyRange, LeaseId, LeaseInfo, Login, Put, Range, RangeEnd,
+    RangeResult, Response, ResponseBody, StoreError,
 };
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -108,6 +108,35 @@ impl Store {
         Ok(Response::decode(&result)?)
     }
 
+    /// Writes a key without a lease, and returns the revision of the write.
+    pub async fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Result<u64, Error> {
+        match self.action(Action::Put(Put::new(key, value))).await? {
+            ActionResult::Put { revision, .. } => Ok(revision),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
+    /// Reads a key's current entry, or `None` if the key does not exist.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Entry>, Error> {
+        let mut found = self.range(Range::new(KeyRange::key(key))).await?;
+        Ok(found.entries.pop())
+    }
+
+    /// Deletes a key, and returns whether it existed.
+    pub async fn delete(&self, key: impl AsRef<[u8]>) -> Result<bool, Error> {
+        match self.action(Action::Delete { keys: KeyRange::key(key), previous: false }).await? {
+            ActionResult::Delete { deleted, .. } => Ok(deleted > 0),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
+    async fn action(&self, action: Action) -> Result<ActionResult, Error> {
+        match self.execute(&Command::Action(action)).await?.body {
+            ResponseBody::Actions(mut results) => results.pop().ok_or(Error::UnexpectedResult),
+            _ => Err(Error::UnexpectedResult),
+        }
+    }
+
     /// Reads a range page by page, all at one revision.
     pub fn pages(&self, range: Range) -> Pages {
         Pages { store: self.clone(), next: Some(range), first: None }
@@ -182,10 +211,9 @@ impl Pages {
     /// between, the read fails with [`StoreError::Compacted`].
     pub async fn next(&mut self) -> Result<Option<RangeResult>, Error> {
         let Some(range) = self.next.clone() else { return Ok(None) };
-        let ResponseBody::Actions(mut results) = self.store.execute(&range.clone().into()).await?.body else {
+        let ActionResult::Range(page) = self.store.action(Action::Range(range.clone())).await? else {
             return Err(Error::UnexpectedResult);
         };
-        let Some(ActionResult::Range(page)) = results.pop() else { return Err(Error::UnexpectedResult) };
         let (revision, count) = *self.first.get_or_insert((page.revision, page.count));
         self.next = page.is_partial.then(|| rest(range, &page));
         Ok(Some(RangeResult { revision, count, ..page }))

@@ -4,7 +4,7 @@ use super::context::{Context, WAIT_TIMEOUT};
 use pbft_kv::{Error, Store};
 use pbft_message::{Approval, ClientEntry, ReplicaId};
 use pbft_services::kv::{
-    AccountEdit, Action, Command, DEFAULT_ACCOUNT, Denial, Guard, Interval, JointState, KeyRange, PolicyEdit, Put, Range, Right,
+    AccountEdit, Action, Command, DEFAULT_ACCOUNT, Denial, Guard, Interval, JointState, KeyRange, PolicyEdit, Put, Right,
     StoreError, Transaction,
 };
 use pbft_toolkit::client_home::load_client_home;
@@ -44,11 +44,11 @@ fn policy(clients: &[ClientEntry]) -> Vec<PolicyEdit> {
 }
 
 async fn exists(store: &Store, key: &str) -> Result<bool, Error> {
-    Ok(store.range(Range::new(KeyRange::key(key))).await?.count == 1)
+    Ok(store.get(key).await?.is_some())
 }
 
 async fn foreign_delete(alpha: &Store, beta: &Store) -> Result<Result<String, String>, Error> {
-    alpha.execute(&Put::new(PRIVATE_KEY, "17").into()).await?;
+    alpha.put(PRIVATE_KEY, "17").await?;
     let deleted = beta.execute(&Command::Action(Action::Delete { keys: KeyRange::prefix("alpha/"), previous: false })).await;
     Ok(match (deleted, exists(alpha, PRIVATE_KEY).await?) {
         (Err(Error::Store(StoreError::Denied(Denial::Account))), true) => {
