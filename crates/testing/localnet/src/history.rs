@@ -1,8 +1,13 @@
 //! Records the clients' requests to the key-value store with their answers, and checks that this history is linearisable.
 
+#[cfg(test)]
+mod command_tests;
+mod commands;
+
 use pbft_client::{Client, ClientError};
 use pbft_message::{Blob, ClientId, SequenceNumber, ServiceParameters, Timestamp};
-use pbft_services::kv::{KvResult, Model, Operation, StepResult};
+use pbft_services::kv::{Command, KvResult, Model, Operation, Response, StepResult};
+use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -16,11 +21,11 @@ pub struct Answer {
     pub client: ClientId,
     /// The request's timestamp.
     pub timestamp: Timestamp,
-    /// The request's operations.
+    /// The request's operations. Empty for a request of commands.
     pub operations: Vec<Operation>,
     /// The sequence number of the batch that contains the request.
     pub sequence: SequenceNumber,
-    /// One encoded result per operation.
+    /// One encoded result per operation or command.
     pub results: Vec<Blob>,
     /// The time of the first attempt.
     pub sent: Instant,
@@ -29,25 +34,98 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The store's revision after the request, or `None` if its last operation failed.
+    /// The store's revision after the request, or `None` if its last operation or command failed.
     pub fn revision(&self) -> Option<u64> {
-        revision(&KvResult::decode(self.results.last()?).ok()?)
+        let last = self.results.last()?;
+        if self.operations.is_empty()
+            && let Ok(response) = Response::decode(last)
+        {
+            return Some(response.revision);
+        }
+        revision(&KvResult::decode(last).ok()?)
     }
 
     fn decode(&self) -> Result<Vec<KvResult>, String> {
         let results = self.results.iter().map(|bytes| KvResult::decode(bytes)).collect::<Result<_, _>>();
         results.map_err(|error| format!("the answer to request {} cannot be decoded: {error}", self.timestamp))
     }
+
+    fn responses(&self) -> Result<Vec<Response>, String> {
+        let responses = self.results.iter().map(|bytes| Response::decode(bytes)).collect::<Result<_, _>>();
+        responses
+            .map_err(|error| format!("a command of request {} failed, or its result cannot be decoded: {error}", self.timestamp))
+    }
+
+    fn compare<T: Debug + PartialEq>(&self, request: &impl Debug, results: &[T], expected: &[T]) -> Result<(), String> {
+        if results == expected {
+            return Ok(());
+        }
+        Err(format!(
+            "request {} at sequence number {}: {request:?} was answered with {results:?}, but the model gives {expected:?}",
+            self.timestamp, self.sequence
+        ))
+    }
+}
+
+/// An answer with its request's commands, for which the released [`Answer`] has no field.
+#[derive(Clone, Debug)]
+struct Record {
+    answer: Answer,
+    /// Empty for a request of operations.
+    commands: Vec<Command>,
+}
+
+/// A request's place in the order of execution.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    sequence: SequenceNumber,
+    revision: u64,
+    read_only: bool,
+}
+
+impl Record {
+    /// Fails if any operation or command has failed.
+    fn position(&self) -> Result<Position, String> {
+        let answer = &self.answer;
+        let has_written = if self.commands.is_empty() {
+            let results = answer.decode()?;
+            if results.iter().any(|result| revision(result).is_none()) {
+                return Err(format!("an operation of request {} failed: {results:?}", answer.timestamp));
+            }
+            results.iter().any(is_write)
+        } else {
+            answer.responses()?.iter().any(commands::is_write)
+        };
+        let revision = answer.revision().ok_or_else(|| format!("request {} was answered without a revision", answer.timestamp))?;
+        Ok(Position { sequence: answer.sequence, revision, read_only: !has_written })
+    }
+
+    /// Runs the request on the model, and compares the results.
+    fn replay(&self, model: &mut Model) -> Result<(), String> {
+        let answer = &self.answer;
+        if self.commands.is_empty() {
+            let expected: Vec<KvResult> = answer.operations.iter().map(|operation| model.apply(operation)).collect();
+            return answer.compare(&answer.operations, &answer.decode()?, &expected);
+        }
+        let mut expected = Vec::new();
+        for command in &self.commands {
+            let Some(response) = commands::apply(model, command) else {
+                return Err(format!("request {}: the model cannot replay {command:?}", answer.timestamp));
+            };
+            expected.push(response);
+        }
+        answer.compare(&self.commands, &answer.responses()?, &expected)
+    }
 }
 
 /// The accepted answers of all clients. Clones share one history.
 #[derive(Clone, Debug, Default)]
-pub struct History(Arc<Mutex<Vec<Answer>>>);
+pub struct History(Arc<Mutex<Vec<Record>>>);
 
 impl History {
     /// The answers so far, in the order in which they were recorded.
     pub fn answers(&self) -> Vec<Answer> {
-        self.lock().clone()
+        self.lock().iter().map(|record| record.answer.clone()).collect()
     }
 
     /// The number of answers so far.
@@ -55,7 +133,7 @@ impl History {
         self.lock().len()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Answer>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<Record>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -64,7 +142,26 @@ impl History {
     /// An unanswered request is retried once, and then again until `retry_for` has passed since the first attempt. If it may have
     /// been executed, the retry reuses its timestamp, so it takes effect at most once.
     pub async fn send(&self, client: &Client, operations: Vec<Operation>, retry_for: Duration) -> Result<Answer, ClientError> {
-        let encoded: Vec<Vec<u8>> = operations.iter().map(Operation::encode).collect();
+        let encoded = operations.iter().map(Operation::encode).collect();
+        let mut answer = Self::request(client, encoded, retry_for).await?;
+        answer.operations = operations;
+        self.lock().push(Record { answer: answer.clone(), commands: Vec::new() });
+        Ok(answer)
+    }
+
+    /// Like [`send`](Self::send), for commands. One history may hold requests of both kinds.
+    ///
+    /// [`check`](Self::check) can replay puts of a value without a lease, deletions, reads of a range with no option but a limit,
+    /// and flat transactions of these whose conditions compare one key's value, version or revisions. Each command must stay within
+    /// the limits of an operation. Any other command fails the check.
+    pub async fn send_commands(&self, client: &Client, commands: Vec<Command>, retry_for: Duration) -> Result<Answer, ClientError> {
+        let encoded = commands.iter().map(Command::encode).collect();
+        let answer = Self::request(client, encoded, retry_for).await?;
+        self.lock().push(Record { answer: answer.clone(), commands });
+        Ok(answer)
+    }
+
+    async fn request(client: &Client, encoded: Vec<Vec<u8>>, retry_for: Duration) -> Result<Answer, ClientError> {
         let sent = Instant::now();
         let mut outcome = client.request_with_timeout(encoded.clone(), FIRST_ATTEMPT_TIMEOUT).await;
         loop {
@@ -80,9 +177,7 @@ impl History {
             }
         }
         let (timestamp, sequence, results) = outcome.map(|reply| (reply.timestamp, reply.sequence, reply.results))?;
-        let answer = Answer { client: client.id(), timestamp, operations, sequence, results, sent, accepted: Instant::now() };
-        self.lock().push(answer.clone());
-        Ok(answer)
+        Ok(Answer { client: client.id(), timestamp, operations: Vec::new(), sequence, results, sent, accepted: Instant::now() })
     }
 
     /// Checks that no operation failed, and that a single store, starting empty, gives the same answers when it runs the requests
@@ -94,25 +189,16 @@ impl History {
     /// cover the final state too, end the history with a read of all keys.
     pub fn check(&self, parameters: &ServiceParameters) -> Result<usize, String> {
         let mut replay = Vec::new();
-        for answer in self.answers() {
-            let results = answer.decode()?;
-            let last = answer.revision().filter(|_| results.iter().all(|result| revision(result).is_some()));
-            let last = last.ok_or_else(|| format!("request {} was answered without a revision: {results:?}", answer.timestamp))?;
-            let read_only = !results.iter().any(is_write);
-            replay.push(((answer.sequence, last, read_only), answer, results));
+        let records = self.lock().clone();
+        for record in records {
+            replay.push((record.position()?, record));
         }
-        replay.sort_by_key(|(position, ..)| *position);
+        replay.sort_by_key(|(position, _)| *position);
         let mut model = Model::new(parameters);
-        for (_, answer, results) in &replay {
-            let expected: Vec<KvResult> = answer.operations.iter().map(|operation| model.apply(operation)).collect();
-            if expected != *results {
-                return Err(format!(
-                    "request {} at sequence number {}: {:?} was answered with {results:?}, but the model gives {expected:?}",
-                    answer.timestamp, answer.sequence, answer.operations
-                ));
-            }
+        for (_, record) in &replay {
+            record.replay(&mut model)?;
         }
-        check_real_time_order(replay.iter().map(|(_, answer, _)| answer))?;
+        check_real_time_order(replay.iter().map(|(_, record)| &record.answer))?;
         Ok(replay.len())
     }
 }
@@ -203,7 +289,8 @@ mod tests {
     }
 
     fn check(answers: Vec<Answer>) -> Result<usize, String> {
-        History(Arc::new(Mutex::new(answers))).check(&ServiceParameters::default())
+        let records = answers.into_iter().map(|answer| Record { answer, commands: Vec::new() }).collect();
+        History(Arc::new(Mutex::new(records))).check(&ServiceParameters::default())
     }
 
     #[test]
