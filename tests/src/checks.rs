@@ -1,12 +1,13 @@
 //! Waits and assertions on the state of a test cluster: status reports, agreement, the clients' history, evidence and journals.
 
+use crate::commands::accepts_commands;
 use crate::{MAX_WAIT, Network, eventually};
 use pbft_client::Client;
 use pbft_crypto::Digest;
 use pbft_localnet::{ClusterStatus, History, wait_until};
 use pbft_message::{Authenticator, Evidence, EvidenceKind, ReplicaId, ReplicaReport, SequenceNumber, codec};
 use pbft_replica::Audit;
-use pbft_services::kv::{Operation, RangeEnd};
+use pbft_services::kv::{KeyRange, Operation, Range, RangeEnd};
 use pbft_storage::{FileDisk, Journal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -74,8 +75,12 @@ impl Network {
     /// nothing else was written. Stop the load first.
     pub async fn check_history(&self, client: &Client, history: History) {
         assert!(self.genesis.service.max_range_entries >= 1000, "all keys must fit into one answer");
-        let read_all = vec![Operation::range("", RangeEnd::Last, 0)];
-        history.send(client, read_all, Duration::ZERO).await.expect("cannot read back the keys");
+        let read_all = if accepts_commands(client) {
+            history.send_commands(client, vec![Range::new(KeyRange::prefix("")).into()], Duration::ZERO).await
+        } else {
+            history.send(client, vec![Operation::range("", RangeEnd::Last, 0)], Duration::ZERO).await
+        };
+        read_all.expect("cannot read back the keys");
         history.check(&self.genesis.service).unwrap_or_else(|violation| panic!("{violation}"));
     }
 

@@ -12,6 +12,7 @@
 
 mod binaries;
 mod checks;
+mod commands;
 mod hooked_store;
 mod http;
 mod load;
@@ -21,6 +22,7 @@ mod raw_peer;
 
 pub use binaries::{pbft, pbftd, pbftd_with_fail_points};
 pub use checks::Agreement;
+pub use commands::{get_command, put_command};
 pub use hooked_store::HookedStore;
 pub use http::{Page, Samples, page};
 pub use load::Load;

@@ -1,10 +1,13 @@
 //! Background load for tests: clients that send random key-value requests and record the answers.
 
+use crate::commands::accepts_commands;
 use crate::{MAX_WAIT, Network};
 use pbft_client::Client;
 use pbft_localnet::History;
 use pbft_random::Rng;
-use pbft_services::kv::{Compare, Expected, Operation, Relation, Step, Target};
+use pbft_services::kv::{
+    Action, Command, Compare, Condition, Expected, KeyRange, Operand, Operation, Put, Range, Relation, Step, Target, Transaction,
+};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,6 +22,8 @@ const IN_FLIGHT: usize = 2;
 const PAUSE: Duration = Duration::from_millis(4);
 /// The number of keys. All clients share them, so they see each other's writes.
 const KEYS: u64 = 60;
+/// The share of requests that hold operations although the store accepts commands. Released programs still send them.
+const OPERATIONS_PERCENT: u64 = 10;
 
 /// Clients that read and write until [`finish`](Self::finish) is called.
 #[derive(Debug)]
@@ -79,13 +84,60 @@ impl Load {
 async fn send_requests(client: Client, shared: Arc<Shared>, mut random: Rng) {
     while !shared.stop.load(Ordering::Relaxed) {
         drop(shared.pause.read().await);
-        let operations: Vec<Operation> = (0..=random.below(3)).map(|_| operation(&mut random)).collect();
+        let parts = 0..=random.below(3);
         // One retry is enough: it waits for the client's timeout, `MAX_WAIT`.
-        let answer = shared.history.send(&client, operations, Duration::ZERO).await.expect("a request failed");
+        let outcome = if random.percent(OPERATIONS_PERCENT) || !accepts_commands(&client) {
+            let operations = parts.map(|_| operation(&mut random)).collect();
+            shared.history.send(&client, operations, Duration::ZERO).await
+        } else {
+            let commands = parts.map(|_| command(&mut random)).collect();
+            shared.history.send_commands(&client, commands, Duration::ZERO).await
+        };
+        let answer = outcome.expect("a request failed");
         assert!(answer.revision().is_some(), "an operation failed: {answer:?}");
         shared.answer_count.send_modify(|count| *count += 1);
         sleep(PAUSE).await;
     }
+}
+
+fn command(random: &mut Rng) -> Command {
+    match random.below(10) {
+        0..5 => Command::Action(put_action(random)),
+        5 => Command::Action(read_action(random)),
+        6 => Command::Action(Action::Delete { keys: keys(random), previous: random.percent(50) }),
+        7 => swap(Operand::CreateRevision(0), random),
+        8 => swap(Operand::ModRevision(random.below(400) as i64), random),
+        _ => {
+            let keys = KeyRange::key(key(random));
+            let conditions = vec![Condition { keys, relation: Relation::Greater, operand: Operand::Version(2) }];
+            let success = vec![put_action(random), read_action(random)];
+            let failure = vec![read_action(random), put_action(random)];
+            Command::Transaction(vec![Transaction { conditions, success, failure }])
+        }
+    }
+}
+
+/// Writes a key if it matches `operand`, and reads it otherwise.
+fn swap(operand: Operand, random: &mut Rng) -> Command {
+    let key = key(random);
+    let conditions = vec![Condition { keys: KeyRange::key(&key), relation: Relation::Equal, operand }];
+    let success = vec![Action::Put(Put::new(&key, value(random)))];
+    let failure = vec![Action::Range(Range::new(KeyRange::key(&key)))];
+    Command::Transaction(vec![Transaction { conditions, success, failure }])
+}
+
+/// The put returns the entry that it replaces. Otherwise it could hide the loss of an earlier write.
+fn put_action(random: &mut Rng) -> Action {
+    Action::Put(Put { previous: true, ..Put::new(key(random), value(random)) })
+}
+
+fn read_action(random: &mut Rng) -> Action {
+    Action::Range(Range { limit: random.below(4), ..Range::new(keys(random)) })
+}
+
+/// One key, or a prefix of up to eleven.
+fn keys(random: &mut Rng) -> KeyRange {
+    if random.percent(50) { KeyRange::key(key(random)) } else { KeyRange::prefix(key(random)) }
 }
 
 fn operation(random: &mut Rng) -> Operation {

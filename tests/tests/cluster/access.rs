@@ -3,8 +3,7 @@
 use crate::start::run_to_exit;
 use crate::{OBSERVER, replica};
 use pbft_message::{ClientId, ClientMessage, ReplicaMessage, codec};
-use pbft_services::kv::Operation;
-use pbft_tests::{MAX_WAIT, Network, Plan, RawPeer, frame, pbft};
+use pbft_tests::{MAX_WAIT, Network, Plan, RawPeer, frame, pbft, put_command};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn r28_under_a_policy_a_client_gets_only_its_own_attestations_and_timestamp_floor() {
@@ -18,7 +17,7 @@ async fn r28_under_a_policy_a_client_gets_only_its_own_attestations_and_timestam
     // A replica answers each kind in order, so an answer about the other client would come first.
     for query in [1, 0] {
         let (sender, client) = (network.client(query as usize), ClientId(network.client_keys(query as usize).signing.public()));
-        let timestamp = sender.request(vec![Operation::put("key", "value").encode()]).await.unwrap().timestamp;
+        let timestamp = sender.request(vec![put_command("key", "value")]).await.unwrap().timestamp;
         queries.extend([ClientMessage::Attest { query, client, timestamp }, ClientMessage::TimestampFloor { query, client }]);
     }
     network.wait_for_agreement(&observer, &network.ids()).await;

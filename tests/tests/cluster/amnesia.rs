@@ -7,9 +7,8 @@ use pbft_message::{ReplicaId, ReplicaReport, codec};
 use pbft_node::{Home, run};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::service::Service;
-use pbft_services::kv::Operation;
 use pbft_storage::{FileDisk, Identity, Journal};
-use pbft_tests::{HookedStore, Load, Network, Plan, eventually};
+use pbft_tests::{HookedStore, Load, Network, Plan, eventually, put_command};
 use std::fs;
 use std::net::UdpSocket;
 use std::path::Path;
@@ -76,7 +75,7 @@ fn diverging_store(network: &Network, is_armed: Arc<AtomicBool>) -> impl Service
     let mut diverged_after = None;
     HookedStore::new(&network.genesis.service, move |store, context, restores| {
         if is_armed.load(Ordering::Relaxed) && diverged_after.replace(restores) != Some(restores) {
-            store.execute(context, &Operation::put("nobody", "asked for this").encode());
+            store.execute(context, &put_command("nobody", "asked for this"));
         }
     })
 }

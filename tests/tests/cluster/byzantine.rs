@@ -8,8 +8,7 @@ use crate::{
 };
 use pbft_client::Client;
 use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
-use pbft_services::kv::Operation;
-use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within};
+use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within, get_command};
 use std::time::Duration;
 
 /// Starts a network in which one replica follows a Byzantine strategy.
@@ -141,13 +140,13 @@ async fn r16_a_liar_keeps_voting_although_its_peers_hold_votes_that_its_journal_
     network.start_all();
     // Without replica 3, every certificate needs the votes of replica 1.
     network.kill(replica(3));
-    observer.request(vec![Operation::get("a key").encode()]).await.unwrap();
+    observer.request(vec![get_command("a key")]).await.unwrap();
     network.kill(faulty);
     std::fs::remove_dir_all(&data).unwrap();
     std::fs::rename(&empty, &data).unwrap();
     network.start_byzantine(faulty, "equivocate");
     wait_for_event(&network, faulty, "recovered").await;
-    observer.request(vec![Operation::get("a key").encode()]).await.unwrap();
+    observer.request(vec![get_command("a key")]).await.unwrap();
     assert_eq!(report_of(&network, &observer, faulty).await.alarm, None);
 }
 
@@ -183,7 +182,7 @@ const EXTRA_CLIENT: usize = 3;
 
 /// Signed reads with distinct timestamps. They do not change the state, so the load's history stays complete.
 fn requests_of(network: &Network, client: usize) -> Vec<Signed<Request>> {
-    let read = || vec![Operation::get("a key").encode()];
+    let read = || vec![get_command("a key")];
     (1..2000).map(|timestamp| signed(network, network.client_keys(client), timestamp, read())).collect()
 }
 
@@ -241,7 +240,7 @@ async fn r18_a_primary_that_censors_a_client_is_replaced_and_the_client_is_serve
     let (network, observer, mut load) = start_with_faulty(4, faulty, "censor", 54).await;
     // The censored client is either one of these or part of the load, whose `finish` waits for all answers.
     for number in EXTRA_CLIENT..network.genesis.clients.len() {
-        network.client(number).request(vec![Operation::get("a key").encode()]).await.unwrap();
+        network.client(number).request(vec![get_command("a key")]).await.unwrap();
     }
     wait_for_view_change(&network, &observer, faulty).await;
     load.wait_for_answers(100).await;

@@ -4,8 +4,7 @@
 use crate::start::{CONFIGURATION, NO, run_pbftd, run_to_exit};
 use crate::{OBSERVER, assert_healthy, replica, start_under_load};
 use pbft_message::ReplicaId;
-use pbft_services::kv::{Operation, Step};
-use pbft_tests::{Network, Plan, Rng, eventually, pbft, test_rng};
+use pbft_tests::{Network, Plan, Rng, eventually, pbft, put_command, test_rng};
 use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
@@ -112,8 +111,8 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
     network.kill(lagging);
     for number in 0..VALUES {
         let value = (0..VALUE / 8).flat_map(|_| random.next_u64().to_le_bytes()).collect::<Vec<u8>>();
-        let put = Step::put(format!("large {number}").into_bytes(), value);
-        observer.request(vec![Operation::from(put).encode()]).await.unwrap();
+        let put = put_command(format!("large {number}").into_bytes(), value);
+        observer.request(vec![put]).await.unwrap();
     }
     network.wait_for_agreement(&observer, &network.others(lagging)).await;
 

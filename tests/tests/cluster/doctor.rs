@@ -9,8 +9,8 @@ use crate::{OBSERVER, plan_with_timeout, replica};
 use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
-use pbft_services::kv::{Command, Operation, Response, ResponseBody};
-use pbft_tests::{Keys, Link, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft};
+use pbft_services::kv::{Command, Response, ResponseBody};
+use pbft_tests::{Keys, Link, Load, MAX_WAIT, Network, Plan, Rng, eventually, free_port, pbft, put_command};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -72,7 +72,7 @@ async fn healthy(plan: &Plan) -> (Network, PathBuf) {
 }
 
 async fn put(network: &Network, key: &str) {
-    network.client(0).request(vec![Operation::put(key, "value").encode()]).await.unwrap();
+    network.client(0).request(vec![put_command(key, "value")]).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -85,7 +85,7 @@ async fn unreachable_replicas_a_lost_quorum_and_a_stuck_request() {
     wait_for_finding(&home, "TooManyFaults", None, &[]).await;
     // This request gets the primary's proposal and one backup's vote, and then waits.
     let client = network.client(0);
-    let waits = tokio::spawn(async move { client.request(vec![Operation::put("waits", "long").encode()]).await });
+    let waits = tokio::spawn(async move { client.request(vec![put_command("waits", "long")]).await });
     wait_for_finding(&home, "RequestOwed", None, &["has 2 of 3 PREPAREs", "Bring back a quorum"]).await;
     wait_for_finding(&home, "Suspected", Some(replica(0)), &["suspected by replica 1: a request is not ordered in time"]).await;
     network.start(replica(2));
@@ -231,7 +231,7 @@ async fn a_replica_that_is_behind_and_fetches_the_state() {
     let mut random = Rng::new(92);
     for number in 0..60 {
         let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.next_u64().to_le_bytes()).collect();
-        client.request(vec![Operation::put(format!("key {number}"), value).encode()]).await.unwrap();
+        client.request(vec![put_command(format!("key {number}"), value)]).await.unwrap();
     }
     network.start(lagging);
     wait_for_finding(&home, "Transferring", Some(lagging), &["the state of checkpoint"]).await;
@@ -250,7 +250,7 @@ async fn a_full_log_without_a_stable_checkpoint() {
     client.wait_for_quorum(MAX_WAIT).await.unwrap();
     let load = tokio::spawn(async move {
         for number in 0.. {
-            let ordered = client.request(vec![Operation::put(format!("key {number}"), "value").encode()]).await;
+            let ordered = client.request(vec![put_command(format!("key {number}"), "value")]).await;
             if ordered.is_err() {
                 return;
             }
@@ -285,7 +285,7 @@ async fn a_nearly_full_and_a_full_disk() {
     disk.fill(0);
     let client = network.client(0);
     eventually("the journal runs out of space", async || {
-        client.request(vec![Operation::put("large", vec![1; 900_000]).encode()]).await.unwrap();
+        client.request(vec![put_command("large", vec![1; 900_000])]).await.unwrap();
         network.status(full).await.disk.full.then_some(())
     })
     .await;

@@ -1,7 +1,6 @@
 //! Uses strace to check that replicas sync their journals. Crash tests cannot show this: unsynced writes survive SIGKILL.
 
-use pbft_services::kv::Operation;
-use pbft_tests::{Network, Plan};
+use pbft_tests::{Network, Plan, put_command};
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
@@ -13,7 +12,7 @@ const PUTS: usize = 20;
 async fn r15_a_quorum_syncs_its_journals_for_every_answer() {
     let mut network = Network::started(&Plan::of(4)).await;
     let client = network.client(0);
-    let put = async || client.request(vec![Operation::put("a key", "value").encode()]).await.unwrap();
+    let put = async || client.request(vec![put_command("a key", "value")]).await.unwrap();
     put().await;
     let mut voters = network.ids();
     network.kill(voters.pop().unwrap());

@@ -4,8 +4,7 @@
 use crate::{OBSERVER, replica, report_of};
 use pbft_client::Client;
 use pbft_message::{ReplicaId, ReplicaReport};
-use pbft_services::kv::{Operation, Step};
-use pbft_tests::{Load, Network, Plan};
+use pbft_tests::{Load, Network, Plan, put_command};
 use std::fs;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
@@ -70,8 +69,8 @@ impl Drop for SmallDisk {
 /// Writes about `bytes` bytes, cycling through `keys` keys.
 async fn write(client: &Client, bytes: u64, keys: u64) {
     for number in 0..bytes / VALUE_BYTES {
-        let put = Step::put(format!("large {}", number % keys).into_bytes(), vec![number as u8; VALUE_BYTES as usize]);
-        client.request(vec![Operation::from(put).encode()]).await.unwrap();
+        let put = put_command(format!("large {}", number % keys).into_bytes(), vec![number as u8; VALUE_BYTES as usize]);
+        client.request(vec![put]).await.unwrap();
     }
 }
 

@@ -5,8 +5,7 @@ use crate::http::wait_until_ready;
 use crate::start::CONFIGURATION;
 use crate::{replica, wait_for_event};
 use pbft_localnet::{Process, Signal};
-use pbft_services::kv::Operation;
-use pbft_tests::{MAX_WAIT, Network, Plan, eventually, free_port, pbft, pbftd};
+use pbft_tests::{MAX_WAIT, Network, Plan, eventually, free_port, pbft, pbftd, put_command};
 use std::fs;
 use std::io::Write;
 use std::os::fd::OwnedFd;
@@ -35,7 +34,7 @@ async fn a_stalled_log_reader_stops_neither_a_replica_nor_its_exit() {
     // With replica 3 down, every request needs the stalled replica's votes.
     network.start(replica(0));
     network.start(replica(1));
-    network.client(0).request(vec![Operation::put("key", "value").encode()]).await.unwrap();
+    network.client(0).request(vec![put_command("key", "value")]).await.unwrap();
     network.wait_for_readiness(id, 200, "ready").await;
     assert!(!network.log(replica(0)).contains("class=Client"), "client connections are logged at debug level only");
 

@@ -4,8 +4,7 @@ use crate::start::{IO, assert_exits, run_pbftd};
 use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica, start_under_load};
 use pbft_message::{EvidenceKind, ReplicaId};
 use pbft_node::{ReplicaConfig, StatusPage};
-use pbft_services::kv::Operation;
-use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, write_toml};
+use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, put_command, write_toml};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -90,7 +89,7 @@ async fn metrics_move_with_requests() {
     load.wait_for_answers(300).await;
     let history = load.finish().await;
     let requests = history.count() as f64;
-    let operations: usize = history.answers().iter().map(|answer| answer.operations.len()).sum();
+    let operations: usize = history.answers().iter().map(|answer| answer.results.len()).sum();
     for (id, before) in network.ids().into_iter().zip(&before) {
         let served = |metrics: &Samples| metrics.of("pbft_requests_executed_total") >= requests;
         let after = network.wait_for_metrics(id, "all requests are executed", served).await;
@@ -173,7 +172,7 @@ async fn a_replica_that_is_behind_is_not_ready_until_it_has_caught_up() {
     let mut random = Rng::new(7);
     for number in 0..24 {
         let value: Vec<u8> = (0..64 << 10).flat_map(|_| random.next_u64().to_le_bytes()).collect();
-        client.request(vec![Operation::put(format!("key {number}"), value).encode()]).await.unwrap();
+        client.request(vec![put_command(format!("key {number}"), value)]).await.unwrap();
     }
     network.start(lagging);
     network.wait_for_readiness(lagging, 503, "behind").await;
@@ -290,7 +289,7 @@ async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exi
     let network = Network::started(&Plan::of(4)).await;
     wait_until_ready(&network).await;
     let client = network.client(0);
-    client.request(vec![Operation::put("colour", "blue").encode()]).await.unwrap();
+    client.request(vec![put_command("colour", "blue")]).await.unwrap();
     let page = network.page(replica(0), "/metrics").await.unwrap().body;
     let mut exported: BTreeSet<String> =
         page.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split(' ').next()).map(str::to_owned).collect();

@@ -2,7 +2,7 @@
 
 use crate::{OBSERVER, assert_healthy, highest_view, replica, start_under_load, wait_for_view_above};
 use pbft_client::{Client, ClientConfig};
-use pbft_tests::{Keys, Link, Links, Load, MAX_WAIT, Network, Plan, Samples, eventually, test_rng};
+use pbft_tests::{Keys, Link, Links, Load, MAX_WAIT, Network, Plan, Samples, eventually, get_command, test_rng};
 use std::time::Duration;
 
 fn links(network: &Network) -> &Links {
@@ -39,8 +39,7 @@ async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
     let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(43), 43, 50).await;
     observer.wait_for_quorum(MAX_WAIT).await.unwrap();
     links(&network).set_all(Link::CUT);
-    let refused =
-        observer.request_with_timeout(vec![pbft_services::kv::Operation::get("x").encode()], Duration::from_secs(2)).await;
+    let refused = observer.request_with_timeout(vec![get_command("x")], Duration::from_secs(2)).await;
     let error = refused.expect_err("no request can commit during the partition");
     assert_eq!(error.name(), "OutcomeUnknown", "{error}");
     links(&network).heal();

@@ -3,8 +3,7 @@
 use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
 use pbft_crypto::SecretKey;
 use pbft_message::ReplicaId;
-use pbft_services::kv::Operation;
-use pbft_tests::{Load, Network, Plan, eventually};
+use pbft_tests::{Load, Network, Plan, eventually, put_command};
 use serde_json::Value;
 
 const SECRET: &str = "a confidential value";
@@ -56,7 +55,7 @@ async fn trace_logs_identify_requests_but_contain_no_secret_key_or_value() {
         );
     }
     let client = network.client(0);
-    client.request(vec![Operation::put("colour", SECRET).encode()]).await.unwrap();
+    client.request(vec![put_command("colour", SECRET)]).await.unwrap();
     let name = network.client_keys(0).signing.public().to_string();
     for id in network.ids() {
         let executed = first_event(&network, id, "request_executed").await;

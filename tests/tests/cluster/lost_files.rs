@@ -7,9 +7,8 @@ use pbft_message::{Epoch, codec};
 use pbft_node::{Home, rejoin};
 use pbft_protocol::agreement::Record;
 use pbft_replica::read_hand_offs;
-use pbft_services::kv::Operation;
 use pbft_storage::{END_FILE, FileDisk, Journal, is_segment, is_snapshot};
-use pbft_tests::{Network, Plan, eventually, pbft, pbftd};
+use pbft_tests::{Network, Plan, eventually, pbft, pbftd, put_command};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -238,7 +237,7 @@ fn r16_a_rejoin_that_stops_at_any_rename_leaves_no_journal_or_a_whole_one() {
 #[tokio::test(flavor = "multi_thread")]
 async fn r22_recover_warns_of_unsafe_parameters_that_the_successor_inherits() {
     let mut network = Network::started(&Plan::of(4).with_short_log()).await;
-    network.client(0).request(vec![Operation::put("key", "value").encode()]).await.unwrap();
+    network.client(0).request(vec![put_command("key", "value")]).await.unwrap();
     network.ids().into_iter().for_each(|id| network.kill(id));
     let (folder, mut recover) = (tempfile::tempdir().unwrap(), pbft());
     recover.arg("recover").args(network.ids().into_iter().map(|id| network.home(id))).arg("--home").arg(network.operator_home());

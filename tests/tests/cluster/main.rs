@@ -32,6 +32,7 @@ mod requests;
 mod rolling;
 mod stalls;
 mod start;
+mod store;
 mod stored_data;
 mod upgrade;
 

@@ -8,6 +8,8 @@ async fn serves(replicas: u32) {
     let (mut network, observer, load) = start_under_load(&Plan::of(replicas), u64::from(replicas), 600).await;
     let history = load.finish().await;
     assert!(history.count() >= 600);
+    let with_operations = history.answers().iter().filter(|answer| !answer.operations.is_empty()).count();
+    assert!((1..history.count() / 4).contains(&with_operations), "most requests must hold commands, and some operations");
     let agreement = assert_healthy(&network, &observer, history).await;
     assert!(agreement.sequence.0 > 0);
 

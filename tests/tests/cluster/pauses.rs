@@ -2,7 +2,7 @@
 
 use crate::{assert_healthy, highest_view, replica, start_under_load, wait_for_view_above};
 use pbft_client::Client;
-use pbft_services::kv::{Expected, Operation};
+use pbft_services::kv::{Action, Command, Condition, KeyRange, Operand, Put, Relation, Transaction};
 use pbft_tests::Plan;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -35,7 +35,9 @@ const FILLER: usize = 3;
 async fn fill(client: Client) {
     for number in 0_u64..8192 {
         let value = number.to_le_bytes().repeat(8 << 10);
-        let swap = Operation::compare_and_swap("filling", Expected::ModRevision(u64::MAX), value);
+        let exists = Condition { keys: KeyRange::key("filling"), relation: Relation::Greater, operand: Operand::Version(0) };
+        let success = vec![Action::Put(Put::new("filling", value))];
+        let swap = Command::Transaction(vec![Transaction { conditions: vec![exists], success, failure: Vec::new() }]);
         client.request(vec![swap.encode()]).await.unwrap();
     }
 }

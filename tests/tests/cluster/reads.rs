@@ -3,21 +3,22 @@
 use crate::{NEVER, plan_with_timeout, replica};
 use pbft_client::Client;
 use pbft_message::Blob;
-use pbft_services::kv::{KvResult, Operation, StepResult};
-use pbft_tests::{Network, Plan, eventually};
+use pbft_services::kv::{ActionResult, KvResult, Operation, Response, ResponseBody, StepResult};
+use pbft_tests::{Network, Plan, eventually, get_command, put_command};
 
 fn value(result: &Blob) -> u64 {
-    let Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) = KvResult::decode(result) else { panic!("{result:?}") };
-    u64::from_le_bytes((*entry.value).try_into().unwrap())
+    let ResponseBody::Actions(results) = Response::decode(result).unwrap().body else { panic!("{result:?}") };
+    let [ActionResult::Range(found)] = results.as_slice() else { panic!("{results:?}") };
+    u64::from_le_bytes((*found.entries[0].value).try_into().unwrap())
 }
 
 async fn put(client: &Client, number: u64) {
-    client.operation(Operation::put("key", number.to_le_bytes()).encode()).await.unwrap();
+    client.operation(put_command("key", number.to_le_bytes())).await.unwrap();
 }
 
 /// The value and the revision, once a read succeeds without ordering.
 async fn read_unordered(client: &Client) -> (u64, u64) {
-    let read = async || client.try_read_with_revision(Operation::get("key").encode()).await;
+    let read = async || client.try_read_with_revision(get_command("key")).await;
     let (result, revision) = eventually("an unordered read succeeds", read).await;
     (value(&result), revision)
 }
@@ -30,20 +31,25 @@ async fn r21_reads_are_not_ordered_and_need_a_quorum_and_a_client() {
     for _ in 0..20 {
         assert_eq!(read_unordered(&reader).await, (7, 2));
     }
+    let read_operation = async || reader.try_read_with_revision(Operation::get("key").encode()).await;
+    let (result, revision) = eventually("an operation is read without ordering", read_operation).await;
+    let Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) = KvResult::decode(&result) else { panic!("{result:?}") };
+    assert_eq!(*entry.value, 7_u64.to_le_bytes());
+    assert_eq!(revision, 2);
     let has_read = |metrics: &pbft_tests::Samples| metrics.of("pbft_unordered_reads_total") > 0.0;
     let metrics = network.wait_for_metrics(replica(0), "it has answered reads", has_read).await;
     assert_eq!(metrics.of("pbft_requests_executed_total"), 1.0);
 
-    let write = Operation::put("key", 8_u64.to_le_bytes()).encode();
+    let write = put_command("key", 8_u64.to_le_bytes());
     assert_eq!(reader.try_read_with_revision(write).await, None);
     let operator = Client::open(network.operator_home()).unwrap();
     eventually("the operator is connected", async || (operator.connected().len() == 4).then_some(())).await;
-    assert_eq!(operator.try_read_with_revision(Operation::get("key").encode()).await, None);
+    assert_eq!(operator.try_read_with_revision(get_command("key")).await, None);
 
     network.kill(replica(3));
     assert_eq!(read_unordered(&reader).await, (7, 2));
     network.kill(replica(2));
-    assert_eq!(reader.try_read_with_revision(Operation::get("key").encode()).await, None);
+    assert_eq!(reader.try_read_with_revision(get_command("key")).await, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -59,7 +65,7 @@ async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_repl
             _ => {}
         }
         put(&writer, number).await;
-        assert_eq!(value(&reader.read(Operation::get("key").encode()).await.unwrap()), number);
+        assert_eq!(value(&reader.read(get_command("key")).await.unwrap()), number);
     }
     assert_eq!(read_unordered(&reader).await, (60, 61));
 }

@@ -7,8 +7,8 @@ use pbft_message::{
     Authenticator, Blobs, ClientId, ClientMessage, Domain, Parameters, ReplicaMessage, Request, RequestRefusal, Signed, Timestamp,
     codec, sign_request,
 };
-use pbft_services::kv::{KvResult, Operation, StepResult};
-use pbft_tests::{Keys, Load, Network, Plan, RawPeer, eventually, frame};
+use pbft_services::kv::{KvResult, Operation, Response, StepResult, StoreError};
+use pbft_tests::{Keys, Load, Network, Plan, RawPeer, eventually, frame, get_command, put_command};
 
 pub fn signed(network: &Network, keys: &Keys, timestamp: u64, operations: Vec<Vec<u8>>) -> Signed<Request> {
     signed_in(Authenticator::new(network.genesis.clone()).domain(), keys, &keys.signing, timestamp, operations)
@@ -20,16 +20,13 @@ fn signed_in(domain: &Domain, keys: &Keys, with: &SecretKey, timestamp: u64, ope
 }
 
 fn put(key: &str) -> Vec<Vec<u8>> {
-    vec![Operation::put(key, "value").encode()]
+    vec![put_command(key, "value")]
 }
 
 /// The store's revision, which every successful write increases.
 async fn revision(client: &Client) -> u64 {
-    let read = client.request(vec![Operation::get("a key").encode()]).await.unwrap();
-    match KvResult::decode(&read.results[0]) {
-        Ok(KvResult::Step(StepResult::Get { revision, .. })) => revision,
-        other => panic!("not the answer to a get: {other:?}"),
-    }
+    let read = client.request(vec![get_command("a key")]).await.unwrap();
+    Response::decode(&read.results[0]).unwrap().revision
 }
 
 async fn refusal(client: &Client, request: Signed<Request>) -> RequestRefusal {
@@ -95,7 +92,7 @@ async fn forged_and_unauthorised_requests_get_typed_errors_and_have_no_effect() 
     let empty = signed(&network, keys, 4, vec![]);
     assert_eq!(refusal(&client, empty).await, RequestRefusal::Malformed);
 
-    let many = vec![Operation::get("a key").encode(); network.genesis.parameters.max_operations + 1];
+    let many = vec![get_command("a key"); network.genesis.parameters.max_operations + 1];
     let too_large = refusal(&client, signed(&network, keys, 5, many)).await;
     assert!(matches!(&too_large, RequestRefusal::TooLarge { limit, maximum: 1024 } if limit.contains("operations")), "{too_large}");
 
@@ -118,7 +115,7 @@ async fn r20_every_replica_refuses_forged_requests_amid_valid_ones_under_load() 
     let domain = *Authenticator::new(network.genesis.clone()).domain();
     let request = |timestamp| match timestamp % 16 {
         0 => signed_in(&domain, keys, &network.client_keys(0).signing, timestamp, put("forged")),
-        _ => signed(&network, keys, timestamp, vec![Operation::get("a key").encode()]),
+        _ => signed(&network, keys, timestamp, vec![get_command("a key")]),
     };
     let mut asked = tokio::task::JoinSet::new();
     for request in (1..=64).map(request).collect::<Vec<_>>() {
@@ -168,6 +165,11 @@ async fn operations_beyond_the_limits_of_the_store_are_refused_by_name() {
     let results: Vec<KvResult> = answer.results.iter().map(|bytes| KvResult::decode(bytes).unwrap()).collect();
     assert!(matches!(&results[0], KvResult::Error(error) if error.to_string().contains("key")), "{results:?}");
     assert!(matches!(&results[1], KvResult::Step(StepResult::Put { revision: 2, .. })), "{results:?}");
+
+    let answer = client.request(vec![put_command([b'k'; 5_000], "value"), put_command("a key", "value")]).await.unwrap();
+    let refusal = Response::decode(&answer.results[0]).unwrap_err();
+    assert!(matches!(&refusal, StoreError::TooLarge { limit, .. } if limit.contains("key")), "{refusal:?}");
+    assert_eq!(Response::decode(&answer.results[1]).unwrap().revision, 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,8 +3,7 @@
 
 use crate::http::wait_until_ready;
 use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica, start_under_load};
-use pbft_services::kv::Operation;
-use pbft_tests::{Network, Plan, pbftd_with_fail_points};
+use pbft_tests::{Network, Plan, pbftd_with_fail_points, put_command};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +36,7 @@ impl StrictWriters {
         let (stop, mut tasks) = (CancellationToken::new(), JoinSet::new());
         for number in 0..OBSERVER {
             let (client, stop) = (network.client(number), stop.clone());
-            let put = Operation::put(format!("key {number}"), "value").encode();
+            let put = put_command(format!("key {number}"), "value");
             client.request(vec![put.clone()]).await.unwrap();
             tasks.spawn(async move {
                 while !stop.is_cancelled() {

@@ -4,8 +4,7 @@ use crate::doctor::{DOCTOR, wait_for_finding};
 use crate::http::wait_until_ready;
 use crate::replica;
 use pbft_node::Home;
-use pbft_services::kv::Operation;
-use pbft_tests::{HookedStore, Network, Plan};
+use pbft_tests::{HookedStore, Network, Plan, put_command};
 use std::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -58,7 +57,7 @@ async fn a_hung_service_is_named() {
     let running = tokio::spawn(pbft_node::run(Home::load(&network.home(id)).unwrap(), service, None, stop.clone()));
     wait_until_ready(&network).await;
 
-    network.client(0).request(vec![Operation::put("key", "value").encode()]).await.unwrap();
+    network.client(0).request(vec![put_command("key", "value")]).await.unwrap();
     network.wait_for_readiness(id, 503, "the executor has been stalled").await;
     wait_for_finding(&network.client_home(DOCTOR), "Still", Some(id), &["the executor has been stalled"]).await;
 

@@ -4,7 +4,7 @@ use crate::replica;
 use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_message::{Genesis, ReplicaId};
 use pbft_node::{Home, ReplicaConfig, initialise_data};
-use pbft_tests::{Keys, MAX_WAIT, Network, Plan, pbft, pbftd, write_toml};
+use pbft_tests::{Keys, MAX_WAIT, Network, Plan, pbft, pbftd, put_command, write_toml};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -316,8 +316,8 @@ async fn r16_a_damaged_journal_is_refused() {
     let mut network = Network::started(&Plan::of(4)).await;
     let client = network.client(0);
     for number in 0..20 {
-        let put = pbft_services::kv::Operation::put(format!("key {number}"), "value");
-        client.request(vec![put.encode()]).await.unwrap();
+        let put = put_command(format!("key {number}"), "value");
+        client.request(vec![put]).await.unwrap();
     }
     let id = replica(1);
     network.wait_for_report(&client, id, "has executed", |report| (report.executed.0 > 10).then_some(())).await;

@@ -1,9 +1,9 @@
 //! Load generators for the measurements: open-loop at a fixed rate, closed-loop for peak throughput, and bulk filling.
 
 use crate::{key, keys, percentile, value};
-use pbft_client::Client;
-use pbft_services::kv::Operation;
-use pbft_tests::Rng;
+use pbft_client::{Accepted, Client};
+use pbft_services::kv::Response;
+use pbft_tests::{Rng, put_command};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -81,11 +81,15 @@ impl OpenLoad {
 async fn write(client: Client, seed: u64, shared: Arc<Shared>) {
     let began = Instant::now();
     shared.sent.fetch_add(1, Ordering::Relaxed);
-    let operation = Operation::put(key(seed % keys()), value(seed)).encode();
+    let operation = put_command(key(seed % keys()), value(seed));
     match client.request_with_timeout(vec![operation], MAX_WAIT).await {
-        Ok(_) => shared.latencies.lock().unwrap().push(began.elapsed()),
-        Err(_) => _ = shared.failed.fetch_add(1, Ordering::Relaxed),
+        Ok(answer) if has_succeeded(&answer) => shared.latencies.lock().unwrap().push(began.elapsed()),
+        _ => _ = shared.failed.fetch_add(1, Ordering::Relaxed),
     }
+}
+
+fn has_succeeded(answer: &Accepted) -> bool {
+    answer.results.iter().all(|result| Response::decode(result).is_ok())
 }
 
 /// The peak throughput in writes per second, with 64 outstanding requests per client.
@@ -97,8 +101,8 @@ pub async fn peak(clients: &[Client], time: Duration) -> u64 {
         workers.push(tokio::spawn(async move {
             let mut random = Rng::new(number as u64);
             loop {
-                let operation = Operation::put(key(random.below(keys())), value(random.next_u64())).encode();
-                if client.request_with_timeout(vec![operation], MAX_WAIT).await.is_ok() {
+                let operation = put_command(key(random.below(keys())), value(random.next_u64()));
+                if client.request_with_timeout(vec![operation], MAX_WAIT).await.is_ok_and(|answer| has_succeeded(&answer)) {
                     answered.fetch_add(1, Ordering::Relaxed);
                 }
             }
@@ -125,8 +129,9 @@ pub async fn fill(clients: &[Client], operations: u64) {
                     return;
                 }
                 let numbers = first..first + 500;
-                let encoded = numbers.map(|number| Operation::put(key(number % keys()), value(number)).encode()).collect();
-                client.request_with_timeout(encoded, MAX_WAIT).await.expect("the state is filled");
+                let encoded = numbers.map(|number| put_command(key(number % keys()), value(number))).collect();
+                let answer = client.request_with_timeout(encoded, MAX_WAIT).await.expect("the state is filled");
+                assert!(has_succeeded(&answer), "the store refused a put");
             }
         }));
     }

@@ -5,9 +5,9 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::execution::{BatchExecutor, InstalledState, Ordered};
 use pbft_replica::save_snapshot;
-use pbft_services::kv::{KeyValueStore, NEWEST_STORE_VERSION, Operation};
+use pbft_services::kv::{KeyValueStore, NEWEST_STORE_VERSION};
 use pbft_storage::{FileDisk, Identity, Snapshots};
-use pbft_tests::{Keys, Rng};
+use pbft_tests::{Keys, Rng, put_command};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -47,11 +47,11 @@ impl Store {
     }
 
     /// Executes a batch. Returns the execution time, and the state digest if the batch reached a checkpoint.
-    fn execute(&mut self, requests: Vec<Vec<Operation>>) -> (Duration, Option<Digest>) {
+    fn execute(&mut self, requests: Vec<Vec<Vec<u8>>>) -> (Duration, Option<Digest>) {
         let mut signed = Vec::new();
         for operations in requests {
             self.timestamp += 1;
-            let operations = Blobs::new(&operations.iter().map(Operation::encode).collect::<Vec<_>>());
+            let operations = Blobs::new(&operations);
             let request = Request { client: ClientId(self.client.public()), timestamp: Timestamp(self.timestamp), operations };
             signed.push(sign_request(request, self.authenticator.domain(), &self.client));
         }
@@ -79,7 +79,7 @@ impl Store {
     fn reach_checkpoint(&mut self, random: &mut Rng) -> (Vec<Duration>, Duration, Digest) {
         let mut pauses = Vec::new();
         loop {
-            let write = |random: &mut Rng| vec![Operation::put(key(random.below(keys())), value(random.next_u64()))];
+            let write = |random: &mut Rng| vec![put_command(key(random.below(keys())), value(random.next_u64()))];
             let requests = (0..REQUESTS_IN_A_BATCH).map(|_| write(random)).collect();
             let (took, checkpoint) = self.execute(requests);
             if let Some(digest) = checkpoint {
@@ -110,7 +110,7 @@ fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved()
     let random = &mut Rng::new(1);
     let mut number = 0;
     while number < keys() {
-        let operations = (number..number + 1000).map(|number| Operation::put(key(number), value(number))).collect();
+        let operations = (number..number + 1000).map(|number| put_command(key(number), value(number))).collect();
         let (_, checkpoint) = store.execute(vec![operations]);
         if let Some(digest) = checkpoint {
             store.make_stable(digest);
