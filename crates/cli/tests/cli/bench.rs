@@ -66,6 +66,14 @@ fn a_fill_writes_each_key_once_and_can_be_skipped_for_reads() {
 }
 
 #[test]
+fn a_cluster_with_store_version_1_is_measured_with_operations() {
+    let network = Network::start_with(None, &["--service-version", "1"]);
+    let home = network.client();
+    let found = measure(|duration| bench(&["--home", path(&home), "--keys", "20", "--reads", "50", "--duration", duration]));
+    check_answers(&found);
+}
+
+#[test]
 fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected() {
     let arguments =
         ["--clients", "1", "--service", "null", "--durability", "memory", "--ops-per-request", "4", "--byzantine", "3=mute"];

@@ -3,6 +3,7 @@
 use super::figures::rounded;
 use super::fill::Fill;
 use super::load::Load;
+use super::operations::Format;
 use super::report::Latency;
 use super::run::{Times, wait};
 use super::show::percentiles;
@@ -13,7 +14,6 @@ use pbft_toolkit::cluster::REQUEST_TIMEOUT;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_table, print_text};
 use pbft_toolkit::progress::Progress;
-use pbft_toolkit::testnet::Service;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -53,8 +53,8 @@ impl EtcdReport {
             let client = EtcdClient::connect(url, REQUEST_TIMEOUT).await;
             submitters.push(Submitter::Etcd(client.map_err(|error| Failure::io(format!("cannot connect to {url}: {error}")))?));
         }
-        let fill = Fill::measure(&submitters, workload, progress).await?;
-        let load = Load::start(submitters, Service::Kv, workload)?;
+        let fill = Fill::measure(&submitters, Format::Command, workload, progress).await?;
+        let load = Load::start(submitters, Format::Command, workload)?;
         wait(&load, "warming up", times.warmup, progress).await;
         let began = load.take().map(|_| Instant::now())?;
         wait(&load, "measuring", times.duration, progress).await;

@@ -1,12 +1,11 @@
 //! Writes every key once before a measurement, and times that.
 
 use super::figures::rounded;
-use super::operations::Operations;
+use super::operations::{Format, Operations};
 use super::submitter::Submitter;
 use super::workload::Workload;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::progress::Progress;
-use pbft_toolkit::testnet::Service;
 use serde::Serialize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,11 +29,16 @@ pub struct Fill {
 
 impl Fill {
     /// Writes the keys in ascending order with all clients, if the workload asks for it.
-    pub async fn measure(clients: &[Submitter], workload: &Workload, progress: &Progress) -> Result<Option<Self>, Failure> {
+    pub async fn measure(
+        clients: &[Submitter],
+        format: Format,
+        workload: &Workload,
+        progress: &Progress,
+    ) -> Result<Option<Self>, Failure> {
         if !workload.fills {
             return Ok(None);
         }
-        let source = Arc::new(Operations::new(Service::Kv, workload.payload, workload.keys, 0));
+        let source = Arc::new(Operations::new(format, workload.payload, workload.keys, 0));
         let (began, next, keys) = (Instant::now(), Arc::new(AtomicU64::new(0)), workload.keys);
         let writers =
             clients.iter().flat_map(|client| std::iter::repeat_n(client.grouping_freely(), workload.in_flight.max(MIN_IN_FLIGHT)));

@@ -1,13 +1,12 @@
 //! Generates load: runs the workers of all clients and collects their readings.
 
 use super::meter::{Meter, Readings};
-use super::operations::Operations;
+use super::operations::{Format, Operations};
 use super::schedule::{self, Schedule};
 use super::submitter::Submitter;
 use super::worker::Worker;
 use super::workload::Workload;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::testnet::Service;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -25,8 +24,8 @@ pub struct Load {
 
 impl Load {
     /// Starts enough workers to keep the workload's operations in flight for each client.
-    pub fn start(clients: Vec<Submitter>, service: Service, workload: &Workload) -> Result<Self, Failure> {
-        let source = Arc::new(Operations::new(service, workload.payload, workload.keys, workload.reads_percent));
+    pub fn start(clients: Vec<Submitter>, format: Format, workload: &Workload) -> Result<Self, Failure> {
+        let source = Arc::new(Operations::new(format, workload.payload, workload.keys, workload.reads_percent));
         let (workers, operations) = workload.workers();
         let schedules = match workload.rate {
             Some(rate) => schedule::start(rate / operations as f64, clients.len())?,

@@ -1,17 +1,39 @@
 //! Generates the operations that the benchmark's clients submit.
 
-use pbft_services::kv::{KvResult, Operation, StepResult};
+use pbft_services::kv::{ActionResult, Command, KeyRange, KvResult, Operation, Put, Range, Response, ResponseBody, StepResult};
 use pbft_toolkit::testnet::Service;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A source of operations: puts and gets spread evenly over the keys, or plain payloads for the null service.
 #[derive(Debug)]
 pub struct Operations {
-    service: Service,
+    format: Format,
     payload: usize,
     keys: u64,
     reads_percent: u8,
     count: AtomicU64,
+}
+
+/// The encoding of operations and their results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Format {
+    /// What the gateway and `Store` send.
+    Command,
+    /// The only format of store version 1.
+    Operation,
+    /// The plain payloads of the null service.
+    Null,
+}
+
+impl Format {
+    /// The format for a cluster that runs this version of a service.
+    pub const fn of(service: Service, version: u32) -> Self {
+        match service {
+            Service::Kv if version > 1 => Self::Command,
+            Service::Kv => Self::Operation,
+            Service::Null => Self::Null,
+        }
+    }
 }
 
 /// An operation before it is encoded.
@@ -23,8 +45,8 @@ pub enum Access {
 
 impl Operations {
     /// A source of `payload`-byte values for `keys` distinct keys.
-    pub const fn new(service: Service, payload: usize, keys: u64, reads_percent: u8) -> Self {
-        Self { service, payload, keys, reads_percent, count: AtomicU64::new(0) }
+    pub const fn new(format: Format, payload: usize, keys: u64, reads_percent: u8) -> Self {
+        Self { format, payload, keys, reads_percent, count: AtomicU64::new(0) }
     }
 
     /// The next operation. Reads and writes alternate as evenly as their shares allow.
@@ -37,29 +59,41 @@ impl Operations {
 
     /// A put to the key with this number. `index` varies the value.
     pub fn put(&self, number: u64, index: u64) -> Access {
-        let ([byte, ..], is_keyed) = (index.to_le_bytes(), self.service == Service::Kv);
+        let ([byte, ..], is_keyed) = (index.to_le_bytes(), self.format != Format::Null);
         Access::Put(if is_keyed { key(number) } else { Vec::new() }, vec![byte; self.payload])
     }
 
     pub fn encode(&self, access: Access) -> Vec<u8> {
-        match access {
-            Access::Put(_, payload) if self.service == Service::Null => payload,
-            Access::Put(key, value) => Operation::put(key, value).encode(),
-            Access::Get(key) => Operation::get(key).encode(),
+        match (self.format, access) {
+            (Format::Command, Access::Put(key, value)) => Command::from(Put::new(key, value)).encode(),
+            (Format::Command, Access::Get(key)) => Command::from(Range::new(KeyRange::key(key))).encode(),
+            (Format::Operation, Access::Put(key, value)) => Operation::put(key, value).encode(),
+            (Format::Operation, Access::Get(key)) => Operation::get(key).encode(),
+            (Format::Null, Access::Put(_, payload) | Access::Get(payload)) => payload,
         }
     }
 
     /// Whether `result` is a valid result for one of these operations. Every key is written before any is read.
     pub fn is_valid_result(&self, result: &[u8]) -> bool {
-        match self.service {
-            Service::Kv => {
+        match self.format {
+            Format::Command => is_valid_response(result),
+            Format::Operation => {
                 matches!(
                     KvResult::decode(result),
                     Ok(KvResult::Step(StepResult::Put { .. } | StepResult::Get { entry: Some(_), .. }))
                 )
             }
-            Service::Null => result.is_empty(),
+            Format::Null => result.is_empty(),
         }
+    }
+}
+
+fn is_valid_response(result: &[u8]) -> bool {
+    let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(result) else { return false };
+    match results.as_slice() {
+        [ActionResult::Put { .. }] => true,
+        [ActionResult::Range(found)] => found.entries.len() == 1,
+        _ => false,
     }
 }
 
@@ -75,10 +109,12 @@ fn key(number: u64) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_message::codec;
+    use pbft_services::kv::{NEWEST_STORE_VERSION, RangeResult, StoreError};
     use std::collections::BTreeSet;
 
-    fn source(service: Service, reads_percent: u8) -> Operations {
-        Operations::new(service, 100, 10, reads_percent)
+    fn source(format: Format, reads_percent: u8) -> Operations {
+        Operations::new(format, 100, 10, reads_percent)
     }
 
     #[test]
@@ -87,16 +123,34 @@ mod tests {
     }
 
     #[test]
+    fn only_store_version_1_gets_operations() {
+        let put = |version| source(Format::of(Service::Kv, version), 0).encode(Access::Put(vec![1], vec![2]));
+        assert_eq!(put(1), Operation::put([1], [2]).encode());
+        for version in 2..=NEWEST_STORE_VERSION {
+            assert_eq!(Command::decode(&put(version)), Some(Put::new([1], [2]).into()));
+        }
+    }
+
+    #[test]
+    fn a_refused_command_and_a_missing_key_are_invalid_results() {
+        let is_valid = |result: Result<Response, StoreError>| source(Format::Command, 0).is_valid_result(&codec::encode(&result));
+        let response = |result| Response { revision: 2, body: ResponseBody::Actions(vec![result]) };
+        assert!(is_valid(Ok(response(ActionResult::Put { revision: 2, previous: None }))));
+        assert!(!is_valid(Ok(response(ActionResult::Range(RangeResult::default())))));
+        assert!(!is_valid(Err(StoreError::Busy)));
+    }
+
+    #[test]
     fn the_share_of_reads_is_exact() {
         for percent in [0, 1, 30, 50, 99, 100] {
-            let source = source(Service::Kv, percent);
+            let source = source(Format::Command, percent);
             assert_eq!((0..100).filter(|_| matches!(source.next(), Access::Get(_))).count(), usize::from(percent));
         }
     }
 
     #[test]
     fn operations_carry_the_payload_and_results_are_validated() {
-        let (null, kv) = (source(Service::Null, 0), source(Service::Kv, 0));
+        let (null, kv) = (source(Format::Null, 0), source(Format::Command, 0));
         assert_eq!((null.encode(null.next()).len(), null.is_valid_result(b""), null.is_valid_result(b"x")), (100, true, false));
         assert!(kv.encode(kv.next()).len() > 100 && !kv.is_valid_result(b""));
     }

@@ -50,8 +50,8 @@ pub async fn run(target: &mut Target, workload: &Workload, times: Times, progres
     };
     let clients = target.clients.iter().map(|client| Submitter::native(client.clone(), workload.grouping));
     let clients: Vec<Submitter> = clients.collect();
-    let fill = Fill::measure(&clients, workload, progress).await?;
-    let load = Load::start(clients, target.service, workload)?;
+    let fill = Fill::measure(&clients, target.format(), workload, progress).await?;
+    let load = Load::start(clients, target.format(), workload)?;
     wait(&load, "warming up", times.warmup, progress).await;
     let before = Sample::now(target).await;
     load.take()?;

@@ -3,6 +3,7 @@
 use super::floor::cores;
 use super::folder::Durability;
 use super::impairment::Impairment;
+use super::operations::Format;
 use super::process::ResourceUsage;
 use super::timers::suitable_timeout;
 use clap::ValueEnum;
@@ -125,6 +126,8 @@ impl Target {
             Failure::new(ExitCode::Configuration, "WrongService", message)
         })?;
         wait_for_quorum(&clients).await?;
+        // The store may have been upgraded since the home was last used.
+        status_client.refresh_chain(STATUS_TIMEOUT).await;
         Ok(Self {
             genesis,
             service,
@@ -138,6 +141,11 @@ impl Target {
             pauses: JoinSet::new(),
             own: None,
         })
+    }
+
+    /// The format in which the cluster gets its operations.
+    pub fn format(&self) -> Format {
+        Format::of(self.service, self.status_client.chain().head().service_version())
     }
 
     /// Whether the benchmark started the replicas.

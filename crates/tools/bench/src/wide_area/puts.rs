@@ -1,13 +1,12 @@
 //! Measures the latency of small puts, and the time and traffic of large ones, one put at a time.
 
 use crate::figures::{ratio, rounded};
-use crate::operations::Operations;
+use crate::operations::{Format, Operations};
 use crate::target::Target;
 use crate::traffic::Traffic;
 use pbft_client::Client;
 use pbft_localnet::{Link, wait_until};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::testnet::Service;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 
@@ -59,7 +58,7 @@ impl Puts {
 
 /// Puts `count` values under distinct keys, up to the first failure. Returns the latencies in ascending order.
 pub async fn put_series(client: &Client, count: usize, bytes: usize) -> Vec<Duration> {
-    let operations = Operations::new(Service::Kv, bytes, u64::MAX, 0);
+    let operations = Operations::new(Format::Command, bytes, u64::MAX, 0);
     let mut latencies = Vec::new();
     for _ in 0..count {
         let (operation, started) = (operations.encode(operations.next()), Instant::now());
