@@ -18,14 +18,20 @@ fn stdout(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Four replicas with the newest store version that the release can run. Version 2 came with wire version 4.
+/// Four replicas with the newest store and protocol that the release can run. Its newest wire version tells which those are.
 fn released_plan() -> Plan {
     let versions: serde_json::Value = serde_json::from_str(&stdout(released("pbft").args(["version", "-o", "json"]))).unwrap();
-    Plan {
-        store_version: if versions["wire_versions"][1].as_u64().unwrap() < 4 { 1 } else { 2 },
-        protocol_version: 1,
-        ..Plan::of(4)
+    match versions["wire_versions"][1].as_u64().unwrap() {
+        ..4 => Plan { store_version: 1, protocol_version: 1, ..Plan::of(4) },
+        4..6 => Plan { store_version: 2, protocol_version: 1, ..Plan::of(4) },
+        6.. => Plan { store_version: 3, protocol_version: 2, ..Plan::of(4) },
     }
+}
+
+/// Like [`released_plan`], with a store that keeps its state in memory and without the fast path.
+fn released_plan_in_memory() -> Plan {
+    let plan = released_plan();
+    Plan { store_version: plan.store_version.min(2), protocol_version: 1, ..plan }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,8 +81,8 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
-async fn r22_a_change_waits_until_every_replica_is_upgraded() {
-    let plan = released_plan();
+async fn r22_a_change_waits_until_every_replica_can_run_it() {
+    let plan = released_plan_in_memory();
     let mut network = Network::new(&plan).await;
     let last = network.ids()[3];
     network.others(last).into_iter().for_each(|id| network.start(id));
@@ -92,9 +98,12 @@ async fn r22_a_change_waits_until_every_replica_is_upgraded() {
     let put = || stdout(released("pbft").args(["put", "key", "value", "--timeout=90s"]).env("PBFT_HOME", &client));
 
     put();
-    assert_eq!(change("10s")["error"]["code"], "NotReady");
-    assert_eq!(network.drain(last), Some(0));
-    network.start(last);
+    // A release that has the next version makes the change together with this build.
+    if released_plan().store_version == plan.store_version {
+        assert_eq!(change("10s")["error"]["code"], "NotReady");
+        assert_eq!(network.drain(last), Some(0));
+        network.start(last);
+    }
     assert_eq!(change("90s")["epoch"], 1);
     put();
 }
@@ -102,7 +111,7 @@ async fn r22_a_change_waits_until_every_replica_is_upgraded() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
 async fn r22_the_data_of_a_released_cluster_moves_to_disk_under_load_and_crashes() {
-    let mut network = Network::new(&released_plan().with_short_log()).await;
+    let mut network = Network::new(&released_plan_in_memory().with_short_log()).await;
     for id in network.ids() {
         network.spawn(id, released("pbftd").arg("start"));
     }
