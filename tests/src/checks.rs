@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// Time that a query to all replicas waits for those that do not respond.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// The same for a first attempt, in which a running replica usually responds.
+const SHORT_QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The state that idle replicas agree on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +41,7 @@ impl Network {
         extract: impl Fn(&ReplicaReport) -> Option<T>,
     ) -> T {
         let condition = format!("replica {replica}: {condition}");
-        eventually(&condition, async || self.reports(client).await.get(&replica).and_then(&extract)).await
+        eventually(&condition, async || status_of(client, &[replica]).await.reports.get(&replica).and_then(&extract)).await
     }
 
     /// Starts a replica, and waits until it is in an active view.
@@ -64,7 +66,7 @@ impl Network {
         client.request_checkpoint().await;
         let mut status = ClusterStatus::default();
         let checkpoint = wait_until(MAX_WAIT, async || {
-            status = ClusterStatus::query(client, QUERY_TIMEOUT).await;
+            status = status_of(client, replicas).await;
             status.common_checkpoint(replicas).filter(|_| replicas.iter().all(|id| status.reports[id].active))
         });
         let (sequence, state_root) = checkpoint.await.unwrap_or_else(|| panic!("replicas {replicas:?} do not agree: {status:#?}"));
@@ -117,6 +119,15 @@ impl Network {
             assert!(evidence.is_empty(), "replica {holder} accuses an honest replica: {evidence:?}");
         }
     }
+}
+
+/// Queries the status. A dead replica costs the whole timeout only if it is among the `wanted` ones.
+async fn status_of(client: &Client, wanted: &[ReplicaId]) -> ClusterStatus {
+    let status = ClusterStatus::query(client, SHORT_QUERY_TIMEOUT).await;
+    if wanted.iter().all(|replica| status.reports.contains_key(replica)) {
+        return status;
+    }
+    ClusterStatus::query(client, QUERY_TIMEOUT).await
 }
 
 fn count_of(report: &ReplicaReport, reason: &str) -> u64 {
