@@ -6,7 +6,7 @@ use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, codec,
 };
-use pbft_services::kv::{KvResult, Operation, Step, StepResult};
+use pbft_services::kv::{Action, ActionResult, Command, KvResult, Operation, Put, Response, ResponseBody, Step, StepResult};
 use serde_json::{Map, Value, json};
 
 /// Maximum number of characters shown of a key or a value.
@@ -67,6 +67,9 @@ pub fn describe_operation(bytes: &[u8]) -> String {
     if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(bytes) {
         return describe_change(&signed.change.amendment);
     }
+    if let Some(Command::Action(Action::Put(Put { key, value: Some(value), .. }))) = Command::decode(bytes) {
+        return format!("put {} = {}", text(&key), text(&value));
+    }
     match Operation::decode(bytes) {
         Ok(Operation::Step(Step::Put { key, value })) => format!("put {} = {}", text(&key), text(&value)),
         Ok(Operation::Step(Step::Get { key })) => format!("get {}", text(&key)),
@@ -84,6 +87,11 @@ fn describe_change(amendment: &Amendment) -> String {
 }
 
 fn describe_result(bytes: &[u8]) -> String {
+    if let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(bytes)
+        && let [ActionResult::Put { revision, .. }] = results.as_slice()
+    {
+        return format!("stored at revision {revision}");
+    }
     match KvResult::decode(bytes) {
         Ok(KvResult::Step(StepResult::Put { revision, .. })) => format!("stored at revision {revision}"),
         Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) => format!("value {}", text(&entry.value)),
@@ -95,4 +103,17 @@ fn describe_result(bytes: &[u8]) -> String {
 
 fn text(bytes: &[u8]) -> String {
     shorten(&String::from_utf8_lossy(bytes), MAX_TEXT)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_services::kv::StoreError;
+
+    #[test]
+    fn a_put_is_described_when_it_is_sent_as_a_command() {
+        assert_eq!(describe_operation(&Command::from(Put::new("colour", "blue")).encode()), "put colour = blue");
+        let body = ResponseBody::Actions(vec![ActionResult::Put { revision: 7, previous: None }]);
+        assert_eq!(describe_result(&codec::encode(&Ok::<_, StoreError>(Response { revision: 7, body }))), "stored at revision 7");
+    }
 }
