@@ -29,7 +29,9 @@ FROZEN: dict[str, set[str]] = {
 }
 
 # Not released: the test harness, the fuzz targets and the libraries that are internal to pbft.
-INTERNAL: set[str] = {"pbft_tests", "pbft_fuzz_targets", "pbft_toolkit", "pbft_backup", "pbft_bench", "pbft_demo", "pbft_live_view"}
+INTERNAL: set[str] = {
+    "pbft_tests", "pbft_fuzz_targets", "pbft_invariant", "pbft_toolkit", "pbft_backup", "pbft_bench", "pbft_demo", "pbft_live_view",
+}
 
 Shapes = dict[str, list[str]]
 
