@@ -1,24 +1,44 @@
 //! The `bad-signer` strategy: corrupts the signature on half of its signed messages and forwarded requests.
 //!
 //! The choice is made per receiver. A replica that counted such a vote would build a certificate that its peers reject, and a
-//! primary that proposed such a request would have its batch rejected.
+//! primary that proposed such a request would have its batch rejected. Some forged votes are followed by the valid one, and some name
+//! another replica, which must neither be blamed nor lose its own vote (R33).
 
 use crate::support::{Context, rewriting, with_signature};
 use pbft_crypto::Signature;
-use pbft_message::{Message, ReplicaId, Signed};
+use pbft_message::{Commit, Message, Prepare, ReplicaId, Signed};
 use pbft_protocol::Outbound;
 use pbft_random::Rng;
 use serde::{Serialize, de::DeserializeOwned};
 
 pub fn outbound(context: &Context) -> Outbound {
     let (own, mut rng) = (context.signer.replica(), Rng::new(context.seed));
+    let replicas: Vec<ReplicaId> = context.authenticator.genesis().replica_ids().filter(|id| *id != own).collect();
     rewriting(move |_, _, message| {
         if rng.below(2) == 0 {
             return vec![message];
         }
         let position = rng.index(64);
-        vec![corrupt(own, &message, position).unwrap_or(message)]
+        let Some(corrupted) = corrupt(own, &message, position) else { return vec![message] };
+        let renamed = rng.choose(&replicas).and_then(|victim| rename_vote(&message, *victim));
+        match (renamed, rng.below(5)) {
+            (Some(renamed), 0) => vec![renamed],
+            (Some(_), 1) => vec![corrupted, message],
+            _ => vec![corrupted],
+        }
     })
+}
+
+/// Puts another replica's name on a vote. `None` for other messages.
+fn rename_vote(message: &Message, replica: ReplicaId) -> Option<Message> {
+    match message {
+        Message::Prepare { prepare, pre_prepare } => {
+            let prepare = with_signature(&Prepare { replica, ..**prepare }, prepare.signature())?;
+            Some(Message::Prepare { prepare, pre_prepare: *pre_prepare })
+        }
+        Message::Commit(commit) => with_signature(&Commit { replica, ..**commit }, commit.signature()).map(Message::Commit),
+        _ => None,
+    }
 }
 
 /// Flips one signature bit. `None` if the message is unsigned or is another replica's pre-prepare or new-view.

@@ -139,7 +139,10 @@ fn r01_a_bad_signer_corrupts_half_of_its_signatures() {
         let sent: Vec<Message> = (0..40).flat_map(|_| liar.sends_to(id(3), &message)).collect();
         let (good, bad): (Vec<_>, Vec<_>) = sent.into_iter().partition(|sent| *sent == message);
         assert!(good.len() > 10 && bad.len() > 10, "{} and {}", good.len(), bad.len());
-        assert!(bad.iter().all(|bad| world.verify(OWN, bad) == Err(Invalid::BadSignature)), "{message:?}");
+        let count = |reason: Invalid| bad.iter().filter(|bad| world.verify(OWN, bad).err().as_ref() == Some(&reason)).count();
+        let renamed = count(Invalid::NotTheSender);
+        assert_eq!(renamed > 0, matches!(message, Message::Prepare { .. } | Message::Commit(_)));
+        assert_eq!(count(Invalid::BadSignature) + renamed, bad.len(), "{message:?}");
     }
     let suspicion = Message::Suspect { view: View(0) };
     assert_eq!(Liar::new(&world, Strategy::BadSigner, OWN).sends_to(id(3), &suspicion), [suspicion]);
