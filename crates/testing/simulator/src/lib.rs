@@ -26,6 +26,8 @@ mod plan;
 mod run;
 mod scenarios;
 mod service;
+#[cfg(test)]
+mod tests;
 mod twins;
 mod world;
 

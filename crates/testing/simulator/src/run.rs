@@ -79,6 +79,7 @@ pub fn run_phases(world: &mut World) {
     checker.check_limits();
     checker.check_collusion();
     checker.check_new_view_rule(&mut world.rng.clone());
+    world.sample_one_disk();
     start_all(world);
     world.run_with_faults(world.plan.safety);
     world.heal();
@@ -88,6 +89,7 @@ pub fn run_phases(world: &mut World) {
     world.salvage_with_learners();
     world.run_idle_checks_and_scenarios();
     world.expect_accurate_audit();
+    world.exercise_store();
     world.history.reference.store.check_compactions();
 }
 
@@ -146,52 +148,42 @@ mod tests {
     use super::*;
     use pbft_services::kv::NEWEST_STORE_VERSION;
 
-    /// Runs seeds of a workload until they have reached all of `wanted`. None of them may fail.
-    fn expect_reached(workload: Workload, wanted: &[Situation]) {
+    /// Default seeds that together reach every situation but the rarest. The example `situations` prints a new list.
+    const COVERING_SEEDS: &[u64] = &[1081, 1093, 1097, 1101, 1121, 1124, 1142, 1145];
+    /// These have tests of their own.
+    const RAREST: [Situation; 2] = [Situation::TransferRemovalFails, Situation::LearnerSkipsEpoch];
+
+    /// Runs seeds that must pass, and together reach all of `wanted`.
+    fn expect_reached(workload: Workload, seeds: &[u64], wanted: &[Situation]) {
         let mut missing: BTreeSet<Situation> = wanted.iter().copied().collect();
-        for seed in 0..200 {
+        for &seed in seeds {
             let mut world = draw_world(workload, seed, &Options::default(), false);
             assert_eq!(run_catching_panics(seed, &mut world, run_phases).violation, None, "seed {seed}");
             missing = &missing - &world.situations.reached();
-            if missing.is_empty() {
-                return;
-            }
         }
-        panic!("no seed reaches {missing:?}");
+        assert!(missing.is_empty(), "{seeds:?} no longer reach {missing:?}: find new seeds with the example `situations`");
     }
 
     #[test]
-    fn r21_r22_r27_changes_reads_and_receipts_are_safe_in_every_risky_situation() {
-        let (changes_and_queries, _) = Situation::ALL.split_at(Situation::FalseEvents as usize);
-        expect_reached(Workload::Membership, changes_and_queries);
+    fn r21_r22_r25_r26_r27_r28_r29_r33_the_invariants_hold_in_every_risky_situation() {
+        let wanted: Vec<Situation> = Situation::ALL.iter().copied().filter(|situation| !RAREST.contains(situation)).collect();
+        expect_reached(Workload::Any, COVERING_SEEDS, &wanted);
     }
 
     /// In this seed, a replica's commit becomes durable just after the hand-off that rotates its keys.
     #[test]
     fn r22_a_retired_replica_journals_no_more_of_its_epoch_and_restarts_with_new_keys() {
-        assert_eq!(run_membership(860, false).violation, None);
+        expect_reached(Workload::Membership, &[860], &[Situation::KeysRotated]);
     }
 
     #[test]
     fn a_disk_may_fail_while_recovery_removes_a_finished_transfer() {
-        assert_eq!(run_membership(317, false).violation, None);
+        expect_reached(Workload::Membership, &[317], &[Situation::TransferRemovalFails]);
     }
 
     #[test]
     fn a_learner_may_skip_the_epoch_in_which_it_halted_as_a_voter() {
-        for seed in [490, 682, 685, 724] {
-            assert_eq!(run_membership(seed, false).violation, None, "seed {seed}");
-        }
-    }
-
-    #[test]
-    fn r25_r26_watches_leases_locks_and_salvage_are_safe_in_every_risky_situation() {
-        expect_reached(Workload::Store, &Situation::ALL[Situation::FalseEvents as usize..Situation::WriteByRole as usize]);
-    }
-
-    #[test]
-    fn r28_r29_hostile_accounts_stay_within_their_rights_in_every_risky_situation() {
-        expect_reached(Workload::Accounts, &Situation::ALL[Situation::WriteByRole as usize..]);
+        expect_reached(Workload::Membership, &[490, 682, 685, 724], &[Situation::LearnerSkipsEpoch]);
     }
 
     #[test]
@@ -200,6 +192,7 @@ mod tests {
         let count = |matches: fn(&Plan) -> bool| plans.iter().filter(|plan| matches(plan)).count();
         assert!(count(|plan| plan.activities.store.version == NEWEST_STORE_VERSION && plan.old_replicas.is_empty()) > 700);
         assert!(count(|plan| plan.activities.store.version == 1 && plan.activities.changes > 0) > 20);
+        assert!(count(|plan| plan.activities.has_accounts) > 50);
         let does_everything = |plan: &Plan| {
             let (activities, is_lying) = (&plan.activities, !plan.liars.is_empty());
             is_lying && plan.trouble.crash > 0 && activities.changes > 0 && activities.gateways > 0 && activities.has_queries

@@ -125,6 +125,8 @@ invariants! {
     RestoresAreExact, "restores-are-exact",
         "a restored backup or a salvage gives the model's state, and one that claims to be complete has every acknowledged write";
     RightsHold, "rights-hold", "a client changes and learns exactly what the policy and its user's roles allow, by every path";
+    ForgersAreBlamed, "forgers-are-blamed",
+        "a replica reports the sender of each invalid vote that it must verify, and nobody else, and lets no more of its votes wait";
 }
 
 /// A violation of an invariant.

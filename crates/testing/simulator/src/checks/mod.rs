@@ -3,6 +3,7 @@
 //! A replica's id has a meaning only within one epoch, so each epoch has its own [`Checker`] for votes, certificates and views. The
 //! [`History`] follows what spans epochs: the chain, the executed batches and their results.
 
+mod blame;
 mod epoch;
 mod history;
 mod invariant;
@@ -15,6 +16,7 @@ pub mod store;
 mod verdict;
 mod votes;
 
+pub use blame::Blame;
 pub use epoch::{Checker, Checkers};
 pub use history::History;
 pub use invariant::{Invariant, Violation};

@@ -69,6 +69,17 @@ situations! {
     JointWriteApproved, "an approval runs a joint write";
     PolicyRefused, "a stale or insufficiently signed change of the policy is ordered";
     EventHidden, "a replica replaces an event by a placeholder";
+    LeaseGrace, "an overdue lease gets a grace";
+    RenewalOutOfTurn, "a renewal would shorten its lease";
+    StampRefused, "a grant or renewal is refused because its sender's clock is ahead";
+    DeadlineCorrected, "a survey corrects a deadline after wrong clocks";
+    ReopenedDuringMigration, "a store is reopened while its entries move to version 3";
+    PowerFailsInSnapshot, "a copy of a disk loses power while a snapshot is saved";
+    PowerFailsInCompaction, "a copy of a disk loses power while a journal segment is removed";
+    InvalidVoteWaits, "a badly signed vote waits unverified";
+    VoteInAnotherName, "a replica receives a vote in the name of another than its sender";
+    TransferRemovalFails, "a disk fails while recovery removes a finished transfer";
+    LearnerSkipsEpoch, "a learner skips an epoch";
 }
 
 /// The situations that a run has reached. All clones share them.

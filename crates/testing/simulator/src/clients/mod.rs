@@ -9,12 +9,13 @@ mod reads;
 mod receipts;
 mod requests;
 
-pub use gateway::Gateways;
+pub use gateway::{Gateways, Latest, draw_gateway_command};
+pub use hostile::{draw_hostile_commands, draw_login};
+pub use operations::Operations;
 
 use crate::genesis::client_key;
 use crate::plan::Plan;
 use gateway::SentCommand;
-use operations::Operations;
 use pbft_message::{Authenticator, Blob, Genesis, Timestamp};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::{Coalescer, Session};

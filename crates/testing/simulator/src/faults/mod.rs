@@ -2,4 +2,5 @@
 
 mod damage;
 mod environment;
+pub mod power;
 mod replica;

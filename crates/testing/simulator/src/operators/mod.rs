@@ -6,6 +6,7 @@ mod keys;
 mod policy;
 
 pub use keys::Operators;
+pub use policy::draw_policy_edits;
 
 use crate::checks::Situation;
 use crate::clients::Purpose;

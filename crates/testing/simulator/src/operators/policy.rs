@@ -15,8 +15,7 @@ impl World {
     /// Lets a client submit a change. It may be stale by the time that it is ordered.
     pub fn submit_policy(&mut self, client: u32) {
         let (current, access) = (self.chain().head().clone(), &self.history.reference.store.model.access);
-        let edits =
-            if access.revision == 0 { first_edits(&mut self.rng) } else { draw_edits(&mut self.rng, access, self.plan.clients) };
+        let edits = draw_policy_edits(&mut self.rng, access, self.plan.clients);
         let (mut change, mut keys) =
             (PolicyChange::new(&current, access.revision, codec::encode(&edits)), self.operators.enough_keys(&current));
         match self.rng.below(16) {
@@ -29,6 +28,11 @@ impl World {
         let approvals = keys.iter().map(|key| Approval::sign(&change.digest(), key)).collect();
         self.request(client, [(ClusterOperation::ChangePolicy { change, approvals }.encode().into(), Purpose::Workload)]);
     }
+}
+
+/// Draws valid edits for the next revision of the policy.
+pub fn draw_policy_edits(rng: &mut Rng, access: &Access, clients: u32) -> Vec<PolicyEdit> {
+    if access.revision == 0 { first_edits(rng) } else { draw_edits(rng, access, clients) }
 }
 
 fn of_account(name: &str, edits: impl IntoIterator<Item = AccountEdit>) -> Vec<PolicyEdit> {

@@ -19,7 +19,11 @@ impl Plan {
         let wide_area = matches!(workload, Workload::Any | Workload::Membership).then(|| wide_area::draw(seed, options)).flatten();
         let mut plan = wide_area.unwrap_or_else(|| Self::draw_local(seed, options));
         add_activities(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000C), options, workload);
-        if workload == Workload::Accounts {
+        let rng = &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000E);
+        favour_bad_signer(&mut plan, rng, options);
+        // Accounts would displace the gateways and the old versions.
+        let has_room = !plan.is_wide_area && plan.activities.gateways == 0 && plan.activities.store == Activities::NONE.store;
+        if workload == Workload::Accounts || (workload == Workload::Any && has_room && rng.percent(16)) {
             add_accounts(&mut plan);
         }
         plan.rotten_chunks = draw_rotten_chunks(&plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000D), options);
@@ -73,6 +77,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
 /// Replaces the gateways by enough clients for several accounts, on the few keys that the model of their rights knows.
 fn add_accounts(plan: &mut Plan) {
     plan.activities = Activities { store: Activities::NONE.store, gateways: 0, has_accounts: true, ..plan.activities };
+    plan.activities.has_queries = true;
     plan.old_replicas.clear();
     (plan.clients, plan.keys) = (plan.lying_clients + 5, 8);
     // With about one batch a second, tiny batches could not carry the clock reports.
@@ -85,6 +90,15 @@ fn draw_rotten_chunks(plan: &Plan, rng: &mut Rng, options: &Options) -> Option<u
     let candidates: Vec<u32> = (0..plan.replicas).filter(is_reliable).collect();
     let has_fault = options.faults.contains(&Fault::RottenChunk) && !plan.safety.is_zero() && rng.percent(25);
     rng.choose(&candidates).copied().filter(|_| has_fault)
+}
+
+/// A replica lets a peer's invalid votes wait only until it finds one, so each run tests that just a few times (R33).
+fn favour_bad_signer(plan: &mut Plan, rng: &mut Rng, options: &Options) {
+    let lie = Lie::from(Strategy::BadSigner);
+    let replaceable = plan.liars.values_mut().rfind(|old| !matches!(old.strategy, Strategy::Trickler | Strategy::Splicer));
+    if let Some(old) = replaceable.filter(|_| options.lies.contains(&lie) && rng.percent(12)) {
+        *old = lie;
+    }
 }
 
 /// Only one strategy answers queries falsely, so runs with queries draw it more often.

@@ -1,18 +1,24 @@
 //! A simulated disk that can fail, fill up, lose unsynced writes and corrupt its files.
 
 use crate::options::Fault;
+use crate::world::disk_samples::{Change, Sample, Sampler};
 use pbft_random::Rng;
 use pbft_storage::{Disk, DiskError, MemoryDisk, Unsynced, is_chunk_file};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-const SECTOR: usize = 512;
+pub const SECTOR: usize = 512;
 /// The number of recent journal writes that a fault may lose or misdirect.
 const RECENT_WRITES: usize = 4;
 
 /// A handle on one process's disk and its recent writes. The journal and the snapshot store each hold a clone.
 #[derive(Clone, Debug, Default)]
-pub struct SharedDisk(Arc<Mutex<MemoryDisk>>, Arc<Mutex<VecDeque<Write>>>);
+pub struct SharedDisk {
+    disk: Arc<Mutex<MemoryDisk>>,
+    recent_writes: Arc<Mutex<VecDeque<Write>>>,
+    sampler: Arc<Mutex<Option<Sampler>>>,
+    is_chunk_directory: bool,
+}
 
 /// A frame written to the journal.
 #[derive(Clone, Debug)]
@@ -35,15 +41,34 @@ pub fn is_injected(error: &DiskError) -> bool {
 
 impl SharedDisk {
     pub fn of(disk: MemoryDisk) -> Self {
-        Self(Arc::new(Mutex::new(disk)), Arc::default())
+        Self { disk: Arc::new(Mutex::new(disk)), ..Self::default() }
     }
 
     fn disk(&self) -> MutexGuard<'_, MemoryDisk> {
-        self.0.lock().expect("a panic ends the run")
+        self.disk.lock().expect("a panic ends the run")
     }
 
     fn recent_writes(&self) -> MutexGuard<'_, VecDeque<Write>> {
-        self.1.lock().expect("a panic ends the run")
+        self.recent_writes.lock().expect("a panic ends the run")
+    }
+
+    fn sampler(&self) -> MutexGuard<'_, Option<Sampler>> {
+        self.sampler.lock().expect("a panic ends the run")
+    }
+
+    pub fn start_sampling(&self, rng: Rng) {
+        *self.sampler() = Some(Sampler::new(rng));
+    }
+
+    /// The copies that were taken since the last call.
+    pub fn take_samples(&self) -> Vec<Sample> {
+        self.sampler().as_mut().map(|sampler| std::mem::take(&mut sampler.samples)).unwrap_or_default()
+    }
+
+    fn sample(&self, change: Change, file: &str) {
+        if let Some(sampler) = &mut *self.sampler() {
+            sampler.observe(&self.disk(), change, file);
+        }
     }
 
     /// An independent copy of the disk.
@@ -191,7 +216,9 @@ impl Disk for SharedDisk {
             recent.truncate(RECENT_WRITES - 1);
             recent.push_front(Write { file: file.to_owned(), offset: offset as usize, bytes: bytes.to_vec() });
         }
-        self.disk().write_at(file, offset, bytes)
+        self.disk().write_at(file, offset, bytes)?;
+        self.sample(if offset == 0 { Change::Header } else { Change::Append }, file);
+        Ok(())
     }
 
     fn sync(&mut self, file: &str) -> Result<(), DiskError> {
@@ -199,18 +226,26 @@ impl Disk for SharedDisk {
     }
 
     fn sync_directory(&mut self) -> Result<(), DiskError> {
-        self.disk().sync_directory()
+        self.disk().sync_directory()?;
+        if let Some(sampler) = self.sampler().as_mut().filter(|_| self.is_chunk_directory) {
+            sampler.unsynced_chunks.clear();
+        }
+        Ok(())
     }
 
     fn rename(&mut self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.disk().rename(from, to)
+        self.disk().rename(from, to)?;
+        self.sample(Change::Rename, to);
+        Ok(())
     }
 
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
-        self.disk().remove(file)
+        self.disk().remove(file)?;
+        self.sample(Change::Removal, file);
+        Ok(())
     }
 
     fn chunk_directory(&self) -> Option<Box<dyn Disk + Send>> {
-        Some(Box::new(self.clone()))
+        Some(Box::new(Self { is_chunk_directory: true, ..self.clone() }))
     }
 }

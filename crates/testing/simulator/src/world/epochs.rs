@@ -1,6 +1,6 @@
 //! Follows changes of membership as daemons and their owners do: starts newcomers, and stops or re-keys replicas that have left (R22).
 
-use crate::checks::{Checker, Situation};
+use crate::checks::{Blame, Checker, Situation};
 use crate::genesis::replica_key;
 use crate::world::World;
 use crate::world::event::Event;
@@ -93,6 +93,7 @@ impl World {
         let Some(running) = &mut node.running else { return };
         let old = std::mem::replace(&mut running.core, seat.clone());
         (running.throttle, running.is_ending, running.has_voted) = Default::default();
+        running.blame = Blame::default();
         self.situations.reach_if(seat.epoch().0 > old.epoch().0 + 1, Situation::SkippedEpoch);
         let end = chain.since(old.epoch())[0].end();
         *self.checkers.of(seat.epoch()).next_of(seat.id.0) = end.next().min(*self.checkers.of(old.epoch()).next_of(old.id.0));

@@ -1,6 +1,7 @@
 //! Simulates the daemon's executor and snapshot threads step by step.
 
 use crate::checks::{Invariant, Situation};
+use crate::faults::power::Durable;
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::event::Event;
@@ -224,6 +225,9 @@ impl World {
             }
         }
         FromExecutor::Snapshot(certificate.sequence).deliver(&mut running.replica, local);
+        self.check_power_failures(process, Durable::Snapshot(certificate.sequence.0));
+        let node = &mut self.processes[process as usize];
+        node.saved_snapshot = certificate.sequence.0;
         node.replay.saved(certificate.sequence);
         self.queue_command(process, Command::Own(ExecutorCommand::Saved(certificate.sequence)));
         self.drain_effects(process);

@@ -1,6 +1,6 @@
 //! Sends messages between replicas and delivers them, passing those of a Byzantine replica through its strategy.
 
-use crate::checks::Invariant;
+use crate::checks::{Invariant, Situation};
 use crate::world::World;
 use crate::world::describe::describe;
 use crate::world::event::Event;
@@ -148,17 +148,24 @@ impl World {
             Err(invalid) => {
                 self.checkers.of(seat.epoch()).refused(sender, message, &invalid);
                 self.expect_valid(from, || format!("{}: {invalid}", message.name()));
-                self.deliver_unverified(sender, to, message);
+                self.deliver_unverified(sender, to, message, false);
             }
         }
     }
 
     /// Passes most votes to the core without verifying them, as the daemon does (R33). Returns the core's verdict on such a vote.
-    fn deliver_unverified(&mut self, from: ReplicaId, to: u32, message: &Message) -> Option<Result<(), Rejection>> {
+    fn deliver_unverified(&mut self, from: ReplicaId, to: u32, message: &Message, is_valid: bool) -> Option<Result<(), Rejection>> {
         let vote = UnverifiedVote::of(message).filter(|_| !self.now.as_micros().is_multiple_of(7))?;
         let node = &mut self.processes[to as usize];
         let local = node.now(self.now);
-        let result = node.running.as_mut()?.replica.handle_vote(local, from, vote);
+        let running = node.running.as_mut()?;
+        let key = vote.key();
+        let result = running.replica.handle_vote(local, from, vote);
+        if node.correct && !is_valid {
+            self.situations.reach_if(result.is_ok(), Situation::InvalidVoteWaits);
+            self.situations.reach_if(key.signer != from, Situation::VoteInAnotherName);
+            running.blame.invalid_vote(from, key, result.is_ok(), &self.verdict);
+        }
         self.drain_effects(to);
         Some(result)
     }
@@ -184,7 +191,11 @@ impl World {
         if let (Message::Witness(witness), None) = (message, running.replica.retirement()) {
             checker.recovery_response_received(id, sender.0, witness);
         }
-        let result = self.deliver_unverified(sender, to, message).unwrap_or_else(|| self.deliver((from, sender), to, verified));
+        if let Some(running) = self.processes[to as usize].running.as_mut().filter(|_| is_observed) {
+            running.blame.valid_message(message, running.replica.low_watermark());
+        }
+        let result =
+            self.deliver_unverified(sender, to, message, true).unwrap_or_else(|| self.deliver((from, sender), to, verified));
         let checker = self.checkers.of(epoch);
         if let Some(replica) = self.processes[to as usize].replica().filter(|replica| is_observed && checker.is_current(replica)) {
             checker.expect_accused(id, &lies, replica);

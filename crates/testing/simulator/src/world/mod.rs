@@ -3,6 +3,7 @@
 mod clock;
 mod describe;
 pub mod disk;
+pub mod disk_samples;
 mod epochs;
 pub mod event;
 mod executor;

@@ -1,6 +1,6 @@
 //! The state of one simulated replica process: its disk, its clock and, while it runs, the daemon's real components.
 
-use crate::checks::Replay;
+use crate::checks::{Blame, Replay};
 use crate::plan::{Plan, ReplicaFault, TimeLie};
 use crate::service::TestService;
 use crate::world::disk::SharedDisk;
@@ -43,6 +43,8 @@ pub struct Process {
     pub wire_version: u16,
     /// The model of what a replay of its disk would reach.
     pub replay: Replay,
+    /// The sequence number of the last snapshot that it reported as durable, or 0.
+    pub saved_snapshot: u64,
     pub identity: Identity,
     pub disk: SharedDisk,
     pub running: Option<Box<Running>>,
@@ -101,6 +103,7 @@ pub struct Running {
     pub is_ending: bool,
     /// It has sent a vote in the core's epoch.
     pub has_voted: bool,
+    pub blame: Blame,
     pub writer: JournalWriter<SharedDisk>,
     /// The group of records that is being written. Later records wait for the next sync.
     pub syncing: Option<Unpersisted>,
@@ -162,6 +165,7 @@ impl Process {
             config,
             wire_version: *if plan.old_replicas.contains(&index) { WIRE_VERSIONS.start() } else { WIRE_VERSIONS.end() },
             replay: Replay::default(),
+            saved_snapshot: 0,
             identity,
             disk: SharedDisk::default(),
             running: None,
@@ -249,6 +253,8 @@ impl Process {
             self.disk.set_free_space(None);
             Journal::create(self.disk.clone(), &self.identity, &[self.index as u8; 32], plan.segment_bytes)
                 .expect("the disk is sound");
+            // An interrupted key generation leaves no journal to recover.
+            self.disk.take_samples();
             self.is_new = false;
         }
         let authenticator = self.config.authenticator.clone();
@@ -279,6 +285,7 @@ impl Process {
             executor: seat,
             is_ending: false,
             has_voted: false,
+            blame: Blame::default(),
             writer: JournalWriter::new(journal),
             syncing: None,
             blocked_on_disk: false,

@@ -1,6 +1,6 @@
 //! Shows a replica's journal records to the checker of the epoch to which each belongs.
 
-use crate::checks::{DurableGroup, Replay, split_by_epoch};
+use crate::checks::{DurableGroup, Replay, Situation, split_by_epoch};
 use crate::world::World;
 use pbft_message::{Epoch, codec};
 use pbft_protocol::agreement::{Action, Record, Retirement, Unpersisted};
@@ -46,6 +46,7 @@ impl World {
             if is_new && epoch == replica.chain().epoch() {
                 checker.recovery_started(id, replica.halted().map(Record::Halted).as_slice(), replica);
             } else if is_new {
+                self.situations.reach_if(node.is_learner, Situation::LearnerSkipsEpoch);
                 checker.epoch_skipped(id);
             }
             if node.correct {

@@ -1,6 +1,7 @@
 //! Starts and crashes replica processes, and simulates the daemon's consensus and journal threads step by step.
 
 use crate::checks::{DurableGroup, Invariant, Situation};
+use crate::faults::power::Durable;
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::event::Event;
@@ -31,6 +32,8 @@ impl World {
             node.disk.fail_after(operations);
         }
         let result = node.start(now, plan);
+        self.check_power_failures(process, Durable::Nothing);
+        self.situations.reach_if(matches!(result, Err(RecoveryError::Fetched(_))), Situation::TransferRemovalFails);
         self.trace.event(now, [5, u64::from(process), 0], &[], || {
             format!("{process} starts: {}", if result.is_ok() { "up" } else { "down" })
         });
@@ -149,6 +152,9 @@ impl World {
             }
             let effects = running.replica.poll_effects();
             let is_drained = effects.is_empty();
+            if is_drained {
+                running.blame.expect_reported(&self.verdict);
+            }
             let (immediate, unpersisted) = effects.split();
             let (view, has_diverged) = (running.replica.view(), running.replica.halted().is_some_and(Alarm::is_repairable));
             let may_execute = !has_diverged || node.is_repaired;
@@ -266,10 +272,11 @@ impl World {
 
     fn check_event(&mut self, process: u32, seat: &Seat, event: agreement::Event) {
         self.trace.note(self.now, || format!("      {process} reports {event:?}"));
-        let (node, checker) = (&self.processes[process as usize], self.checkers.of(seat.epoch()));
-        let Some(running) = node.running.as_ref().filter(|_| node.correct) else { return };
+        let (node, checker) = (&mut self.processes[process as usize], self.checkers.of(seat.epoch()));
+        let Some(running) = node.running.as_mut().filter(|_| node.correct) else { return };
         match event {
             agreement::Event::Alarm(alarm) => checker.alarm(seat.id.0, running.replica.view(), alarm),
+            agreement::Event::InvalidVote { peer, .. } => running.blame.report(peer, &self.verdict),
             agreement::Event::ViewChange { view, reason } => {
                 self.situations.reach_if(running.is_ending, Situation::ViewChangeWhileEpochEnds);
                 if reason == Reason::NoNewView {
@@ -311,6 +318,7 @@ impl World {
             }
         };
         self.check_write(process, &written, &actions);
+        self.check_power_failures(process, if written.records.is_empty() { Durable::Compaction } else { Durable::Records });
         self.trace.event(self.now, [7, u64::from(process), position.0], &[], || {
             format!(
                 "{process} has synced {} records{}",

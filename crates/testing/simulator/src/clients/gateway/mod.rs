@@ -6,12 +6,12 @@ pub(super) mod state;
 mod watch;
 
 pub(super) use commands::draw_range;
+pub use commands::{Latest, draw as draw_gateway_command};
 pub use state::{Gateways, SentCommand};
 
 use super::Purpose;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
-use commands::Latest;
 use contender::{Contender, Phase};
 use pbft_message::{Blob, ClientMessage, ReplicaId, codec};
 use pbft_services::kv::{Command, Query, Response};

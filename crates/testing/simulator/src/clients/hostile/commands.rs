@@ -38,6 +38,7 @@ pub fn draw(rng: &mut Rng, model: &Model, client: ClientId, clock: u64) -> Vec<C
         23..25 => Command::History { key: key(rng), through: u64::MAX },
         25..30 => Command::Propose { transaction: transaction(rng, joint_action), ttl: 3, sent: clock },
         30..34 => Command::Approve { id: proposal, digest: if rng.percent(90) { digest } else { Digest::ZERO } },
+        34 if rng.percent(30) => Command::JointWrites,
         34 => Command::JointWrite { id: proposal },
         35 if account > 0 && !model.access.accounts[account].needs_login => return enable_users(rng),
         _ => Command::Auth(auth(rng)),

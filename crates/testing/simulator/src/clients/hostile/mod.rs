@@ -3,6 +3,8 @@
 mod commands;
 mod probes;
 
+pub use commands::{draw as draw_hostile_commands, draw_login};
+
 use super::Purpose;
 use crate::world::World;
 

@@ -11,8 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The keys whose bits stand for all: the lowest, `k0` to `k9`, and the key that follows each of those.
 fn bits(contains: impl Fn(&[u8]) -> bool) -> u32 {
-    let keys = (b'0'..=b'9').flat_map(|digit| [vec![b'k', digit], vec![b'k', digit, 0]]).chain([vec![0]]);
-    keys.fold(0, |bits, key| bits << 1 | u32::from(contains(&key)))
+    let mut bits = 0;
+    for digit in b'0'..=b'9' {
+        bits = bits << 1 | u32::from(contains(&[b'k', digit]));
+        bits = bits << 1 | u32::from(contains(&[b'k', digit, 0]));
+    }
+    bits << 1 | u32::from(contains(&[0]))
 }
 
 pub fn interval_bits(keys: &Interval) -> u32 {

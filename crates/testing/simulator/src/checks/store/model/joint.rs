@@ -45,9 +45,7 @@ impl Model {
             }
             Command::JointWrite { id } => {
                 let proposal = self.proposals.get(&id)?;
-                let is_own = proposal.proposer.account == sender.account
-                    && (sender.is_root || proposal.proposer.author.user == sender.author.user);
-                (is_own || self.may_approve(sender, proposal)).then(|| (PENDING, self.approvers(proposal)))
+                self.may_see(sender, proposal).then(|| (PENDING, self.approvers(proposal)))
             }
             other => unreachable!("{other:?} does not concern a joint write"),
         }
@@ -68,6 +66,20 @@ impl Model {
         self.proposals.remove(&id);
         self.leases.remove(&id);
         Some((JointState::Ran { succeeded: matches!(results[0], ActionResult::Transaction { succeeded: true, .. }) }, approvers))
+    }
+
+    /// The joint writes that the sender may see, by account and id.
+    pub(super) fn visible_proposals(&self) -> Vec<LeaseId> {
+        let mut ids: Vec<LeaseId> = self.proposals.keys().copied().collect();
+        ids.retain(|id| self.sender.as_ref().is_some_and(|sender| self.may_see(sender, &self.proposals[id])));
+        ids.sort_by_key(|id| self.proposals[id].proposer.account);
+        ids
+    }
+
+    fn may_see(&self, sender: &Sender, proposal: &Proposal) -> bool {
+        let is_own =
+            proposal.proposer.account == sender.account && (sender.is_root || proposal.proposer.author.user == sender.author.user);
+        is_own || self.may_approve(sender, proposal)
     }
 
     fn may_propose(&self, Proposal { proposer, transaction, .. }: &Proposal) -> bool {

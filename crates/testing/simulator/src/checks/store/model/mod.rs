@@ -20,6 +20,8 @@ use std::rc::Rc;
 
 /// The bytes that the quota counts for a lease, and for an entry in addition to its value and twice its key.
 const OVERHEAD_BYTES: u64 = 128;
+/// A shorter time to live is raised to this many seconds.
+const MIN_TTL: u64 = 2;
 
 type Keys = BTreeMap<Blob, Entry>;
 
@@ -92,7 +94,7 @@ impl Model {
         select(&self.versions[revision as usize].keys, range)
     }
 
-    /// Runs a command. A lease's remaining time is reported as 0.
+    /// Runs a command. A lease's remaining time is reported as 0, and leases are listed by id.
     pub fn apply(&mut self, command: &Command) -> Result<Response, StoreError> {
         let (mut draft, mut results) = (self.draft(), Vec::new());
         let account = self.sender.as_ref().map_or(0, |sender| sender.account);
@@ -113,7 +115,7 @@ impl Model {
             Command::Grant { id, ttl, .. } => {
                 self.check_account(&draft, 1)?;
                 self.check_quota(self.usage(self.current()) + OVERHEAD_BYTES)?;
-                self.leases.insert(id, Lease { ttl, account });
+                self.leases.insert(id, Lease { ttl: ttl.max(MIN_TTL), account });
                 self.describe(id, false)?
             }
             Command::Renew { id, .. } => self.describe(id, false)?,
@@ -125,7 +127,9 @@ impl Model {
                 unguarded.for_each(|key| self.write(&mut draft, key, None));
                 ResponseBody::Done
             }
-            Command::Leases => ResponseBody::Leases(self.leases_of(account).collect()),
+            Command::Import(_) => return Err(StoreError::NotEmpty),
+            Command::JointWrites => ResponseBody::JointWrites(self.visible_proposals()),
+            Command::Leases | Command::LeasesByExpiry => ResponseBody::Leases(self.leases_of(account).collect()),
             Command::History { ref key, .. } => ResponseBody::History(self.history(key)),
             _ => unreachable!("no gateway sends {command:?}"),
         };

@@ -19,6 +19,10 @@ impl Model {
             Command::Action(action) => self.access.allows(sender, Keys::of_action(action)) && may_attach(action),
             Command::Transaction(all) => self.access.allows(sender, Keys::of_transactions(all)) && actions(all).all(may_attach),
             Command::Compact { .. } => account.may_compact && sender.is_root,
+            Command::Import(page) => {
+                let write = page.removed.iter().fold(0, |bits, key| bits | key_bit(key));
+                account.may_compact && sender.is_root && self.access.allows(sender, Keys { read: 0, write })
+            }
             Command::Grant { .. } => account.keys.write != 0,
             Command::Renew { id, .. } => may_use(*id),
             Command::Revoke { id } => {
@@ -26,7 +30,9 @@ impl Model {
                 is_own(*id) && has_keys(*id, sender.keys.write) && (is_proposer || sender.is_root)
             }
             Command::TimeToLive { id, keys } => is_own(*id) && (!keys || has_keys(*id, sender.keys.read)),
-            Command::Leases => sender.is_root || self.leases_of(sender.account).all(|id| has_keys(id, sender.keys.read)),
+            Command::Leases | Command::LeasesByExpiry => {
+                sender.is_root || self.leases_of(sender.account).all(|id| has_keys(id, sender.keys.read))
+            }
             Command::History { key, .. } => key_bit(key) & sender.keys.read != 0,
             Command::Auth(AuthCommand::User(name, UserCommand::Get)) if sender.author.user.as_ref() == Some(name) => true,
             Command::Auth(_) | Command::Approve { .. } => sender.is_root,

@@ -1,6 +1,6 @@
 //! Checks that the store refuses exactly what the model forbids, and follows the changes of rights (R28, R29).
 
-use super::{Oracle, SECOND};
+use super::Oracle;
 use crate::checks::invariant::Invariant;
 use crate::checks::situation::Situation;
 use crate::checks::store::model::access::{Keys, Sender};
@@ -15,7 +15,7 @@ use std::rc::Rc;
 impl Oracle {
     /// Applies edits that the operators have drawn for this revision of the policy.
     pub fn change_policy(&mut self, context: &Context, edits: &[u8]) {
-        let result = self.store.change_policy(context, edits, &mut |_| Ok(()));
+        let result = self.stores.call(|store| store.change_policy(context, edits, &mut |_| Ok(())));
         let (edits, access): (Vec<PolicyEdit>, _) = (codec::decode(edits).unwrap(), Rc::make_mut(&mut self.model.access));
         self.verdict.expect(result.is_ok(), Invariant::RightsHold, || format!("the store refuses {edits:?}"));
         access.revision += 1;
@@ -71,7 +71,7 @@ impl Oracle {
     fn follow_joint(&mut self, sender: &Sender, command: &Command, found: Result<Response, StoreError>) {
         let write = match &found {
             Ok(Response { body: ResponseBody::JointWrite(write), .. }) => Some(write),
-            Err(StoreError::ClockAhead) => return,
+            Err(StoreError::ClockAhead) => return self.follow_refused_stamp(command),
             _ => None,
         };
         let (id, digest) = write.map_or((LeaseId::MAX, Digest::ZERO), |write| (write.id, write.digest));
@@ -84,11 +84,11 @@ impl Oracle {
         });
         match (command, expected) {
             (Command::Propose { ttl, sent, .. }, Some((JointState::Pending { .. }, _))) => {
-                _ = self.promised.insert(id, sent + ttl * SECOND)
+                self.start_lease(id, *ttl, *sent);
             }
             (Command::Approve { .. }, Some((JointState::Ran { .. }, _))) => {
                 self.situations.reach(Situation::JointWriteApproved);
-                self.promised.remove(&id);
+                self.end_lease(id);
             }
             _ => {}
         }

@@ -1,38 +1,33 @@
 //! Computes the store's results for the reference model.
 //!
-//! The [`Model`] has no clock, so the oracle runs a real store beside it. From that store it takes only what depends on time: a
-//! lease's remaining time, the refusal of a stamp that is ahead, and the expiry of leases. It checks those against the promises of
-//! R25, and every other result against the model.
+//! The oracle runs real stores, and checks each of their results against the [`Model`] and the [`Deadlines`]. It also checks each
+//! expiry against the promise of R25, in the time of the correct replicas.
 
 mod access;
 
+use super::deadlines::{Deadlines, SECOND};
 use super::model::Model;
+use super::pair::StorePair;
 use crate::checks::invariant::Invariant;
 use crate::checks::situation::{Situation, Situations};
 use crate::checks::verdict::Verdict;
 use crate::genesis::{AUDITOR, client_entry};
-use crate::service::new_store;
 use pbft_message::{ClientId, Configuration, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context, Service};
-use pbft_services::kv::{
-    Command, Cursor, EventPage, KeyValueStore, KvError, KvResult, LeaseId, Operation, Query, Response, ResponseBody, StoreError,
-};
+use pbft_services::kv::{Command, Cursor, KvError, KvResult, LeaseId, Operation, Query, Response, ResponseBody, StoreError};
 use std::collections::BTreeMap;
 
-/// Microseconds per second.
-const SECOND: u64 = 1_000_000;
-/// The lead from which a sender's clock may be refused.
-const MAX_CLOCK_LEAD: u64 = 30 * SECOND;
+/// The number of batches after which a store is reopened.
+const REOPEN_INTERVAL: u64 = 16;
 /// Maximum number of steps in which the history is compacted at the end of a run.
 const MAX_COMPACTIONS: usize = 16;
 
 pub struct Oracle {
     pub model: Model,
-    store: KeyValueStore,
+    stores: StorePair,
     /// For each lease, the time on a correct replica's clock before which it must not expire.
     promised: BTreeMap<LeaseId, u64>,
-    /// The time from which the current batch counts leases: the proposed one, or in version 2 the agreed one.
-    batch_time: u64,
+    deadlines: Deadlines,
     /// The latest reading of any correct replica's clock.
     clock: u64,
     /// The client in whose name the oracle sends its own commands.
@@ -43,17 +38,23 @@ pub struct Oracle {
 
 impl Oracle {
     pub fn new(configuration: &Configuration, verdict: Verdict, situations: Situations) -> Self {
-        let genesis = configuration.genesis();
-        let (store, observer) = (new_store(&genesis.service), client_entry(AUDITOR).signing_key);
-        let (model, promised) = (Model::new(), BTreeMap::new());
-        let mut oracle = Self { model, store, promised, batch_time: 0, clock: 0, observer, verdict, situations };
+        let mut oracle = Self {
+            model: Model::new(),
+            stores: StorePair::new(&configuration.genesis().service, verdict.clone(), situations.clone()),
+            promised: BTreeMap::new(),
+            deadlines: Deadlines::new(situations.clone()),
+            clock: 0,
+            observer: client_entry(AUDITOR).signing_key,
+            verdict,
+            situations,
+        };
         oracle.configure(configuration.service_settings());
         oracle
     }
 
     pub fn configure(&mut self, settings: ServiceSettings) {
-        self.store.set_version(settings.version);
-        self.store.set_quota(settings.quota_bytes);
+        self.stores.call(|store| store.set_version(settings.version));
+        self.stores.call(|store| store.set_quota(settings.quota_bytes));
         self.model.configure(settings);
     }
 
@@ -63,24 +64,58 @@ impl Oracle {
 
     /// Starts a batch with its proposed and its agreed time. `clock` is the latest reading of any correct replica's clock.
     pub fn begin_batch(&mut self, sequence: SequenceNumber, proposed: u64, agreed: u64, clock: u64) {
-        self.store.observe_clock(ClockReading::Proposal { sequence, clock: proposed, agreed });
-        (self.batch_time, self.clock) = (if self.model.version() >= 3 { proposed } else { agreed }, clock);
+        self.check_next_report();
+        if sequence.0.is_multiple_of(REOPEN_INTERVAL) {
+            self.stores.reopen();
+            let events =
+                Query::Events(Cursor { revision: self.model.revision().saturating_sub(20).max(self.model.oldest_event), index: 0 });
+            self.stores.call(|store| store.query_as(self.observer, &events.encode()));
+        }
+        self.stores.call(|store| store.observe_clock(ClockReading::Proposal { sequence, clock: proposed, agreed }));
+        self.clock = clock;
+        if self.model.version() >= 3 {
+            self.deadlines.begin_proposal(sequence, proposed);
+        } else {
+            self.deadlines.batch_time = agreed;
+        }
+    }
+
+    fn check_next_report(&mut self) {
+        let found = self.stores.call(|store| store.next_deadline());
+        let expected = self.deadlines.next_report();
+        // Reports also drive the upkeep of the map.
+        let may_be_upkeep = self.model.version() >= 3 && found == Some(0);
+        self.verdict.expect(found == expected || may_be_upkeep, Invariant::LeasesExpire, || {
+            format!("the store wants clock reports from {found:?}; the model from {expected:?}")
+        });
+    }
+
+    /// Stops recording the situations that count only if a cluster reaches them.
+    pub fn leave_cluster(&mut self) {
+        self.situations = Situations::default();
     }
 
     pub fn observe_report(&mut self, report: ClockReading) {
-        self.store.observe_clock(report);
+        self.stores.call(|store| store.observe_clock(report));
+        self.deadlines.observe(report);
     }
 
-    /// Passes the certified clock to the store, and checks that no lease expires early.
+    /// Passes the certified clock to the store, and checks that exactly the due leases expire.
     pub fn advance_clock(&mut self, certified: u64, time: u64) {
-        let first = self.store.revision();
-        self.store.advance_clock(certified, time);
-        let mut expired: Vec<LeaseId> = self.promised.keys().copied().collect();
-        expired.retain(|id| self.has_ended(*id, time));
+        self.stores.call(|store| store.advance_clock(certified, time));
+        let expired = self.deadlines.advance(certified);
+        for id in self.promised.keys().copied().collect::<Vec<_>>() {
+            match (self.has_ended(id, time), expired.contains(&id)) {
+                (true, false) => {
+                    self.verdict.fail(Invariant::LeasesLast, || format!("lease {id} expires at {certified}, too early"))
+                }
+                (false, true) => {
+                    self.verdict.fail(Invariant::LeasesExpire, || format!("lease {id} is due at {certified}, but stays"))
+                }
+                _ => {}
+            }
+        }
         self.model.sender = None;
-        // The store may end leases in any order, so the model takes the order, and nothing else, from the store's events.
-        let order: Vec<_> = (first + 1..=self.store.revision()).map(|revision| self.lease_ended_by(revision)).collect();
-        expired.sort_by_key(|id| order.iter().position(|ended| *ended == Some(*id)));
         for id in expired {
             self.situations.reach(Situation::LeaseExpired);
             self.model.apply(&Command::Revoke { id }).expect("the model has every promised lease");
@@ -95,19 +130,12 @@ impl Oracle {
 
     fn has_ended(&mut self, id: LeaseId, time: u64) -> bool {
         let (context, command) = (self.observer_context(time), Command::TimeToLive { id, keys: false });
-        Response::decode(&self.store.execute(&context, &command.encode())) == Err(StoreError::LeaseNotFound)
-    }
-
-    /// The lease of the first key that a revision deleted.
-    fn lease_ended_by(&self, revision: u64) -> Option<LeaseId> {
-        let page = self.store.query_as(self.observer, &Query::Events(Cursor { revision, index: 0 }).encode())?;
-        let EventPage::Events(events) = codec::decode(&page).ok()? else { return None };
-        Some(events.first()?.previous.as_ref()?.lease)
+        Response::decode(&self.stores.call(|store| store.execute(&context, &command.encode()))) == Err(StoreError::LeaseNotFound)
     }
 
     /// Runs a client's operation, and returns the result that every correct replica must give.
     pub fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
-        let result = self.store.execute(context, operation);
+        let result = self.stores.call(|store| store.execute(context, operation));
         match Command::decode_as(operation).filter(|_| self.model.version() >= 2) {
             Some((login, command)) => self.follow_if_allowed((context.client, login), &command, Response::decode(&result)),
             None if !self.is_operation_allowed(context.client, operation, &result) => {}
@@ -123,19 +151,11 @@ impl Oracle {
         if self.model.version() < 2 || first > last {
             return;
         }
-        let context = self.observer_context(self.batch_time);
-        self.store.changed_chunks();
+        let context = self.observer_context(self.deadlines.batch_time);
+        self.stores.compare();
         for revision in (first..=last).step_by((last - first) as usize / MAX_COMPACTIONS + 1) {
-            let before = self.store.snapshot();
             self.execute(&context, &Command::Compact { revision }.encode());
-            let (reported, after) = (self.store.changed_chunks(), self.store.snapshot());
-            let missed =
-                (0..after.chunk_count()).find(|index| !reported.contains(index) && before.chunk(*index) != after.chunk(*index));
-            if let Some(chunk) = missed {
-                self.verdict.fail(Invariant::SameState, || {
-                    format!("the compaction to revision {revision} changes chunk {chunk} without reporting it")
-                });
-            }
+            self.stores.compare();
         }
     }
 
@@ -153,26 +173,54 @@ impl Oracle {
         });
     }
 
-    fn follow_command(&mut self, command: &Command, mut found: Result<Response, StoreError>) {
-        if let (Command::Grant { sent, .. } | Command::Renew { sent, .. }, Err(StoreError::ClockAhead)) = (command, &found) {
-            let lead = sent.saturating_sub(self.batch_time);
-            let detail = || format!("a stamp only {lead} µs ahead was refused");
-            return self.verdict.expect(lead >= MAX_CLOCK_LEAD, Invariant::AnswersAreRight, detail);
+    fn follow_refused_stamp(&mut self, command: &Command) {
+        let is_ahead = match command {
+            Command::Grant { sent, .. } | Command::Renew { sent, .. } | Command::Propose { sent, .. } => {
+                !self.deadlines.accept_stamp(*sent)
+            }
+            _ => false,
+        };
+        self.verdict.expect(is_ahead, Invariant::AnswersAreRight, || format!("{command:?} is refused, but is not too far ahead"));
+    }
+
+    fn start_lease(&mut self, id: LeaseId, ttl: u64, sent: u64) {
+        let is_near = self.deadlines.accept_stamp(sent);
+        self.verdict.expect(is_near, Invariant::AnswersAreRight, || format!("lease {id} accepts {sent}, which is too far ahead"));
+        self.deadlines.start(id, ttl, sent);
+        let promised = self.promised.entry(id).or_default();
+        *promised = (sent + ttl * SECOND).max(*promised);
+    }
+
+    fn end_lease(&mut self, id: LeaseId) {
+        self.deadlines.end(id);
+        self.promised.remove(&id);
+    }
+
+    /// Completes a response of the model with what depends on the deadlines.
+    fn add_times(&self, command: &Command, mut response: Response) -> Response {
+        match (command, &mut response.body) {
+            (Command::TimeToLive { .. }, ResponseBody::Lease(lease)) => lease.ttl = self.deadlines.seconds_left(lease.id),
+            (_, ResponseBody::Lease(lease)) => lease.ttl = lease.granted_ttl,
+            (Command::LeasesByExpiry, ResponseBody::Leases(ids)) => ids.sort_by_key(|id| self.deadlines.of(*id)),
+            _ => {}
         }
-        if let Ok(Response { body: ResponseBody::Lease(lease), .. }) = &mut found {
-            lease.ttl = 0;
+        response
+    }
+
+    fn follow_command(&mut self, command: &Command, found: Result<Response, StoreError>) {
+        if found == Err(StoreError::ClockAhead) {
+            return self.follow_refused_stamp(command);
         }
-        let expected = self.model.apply(command);
+        let expected = self.model.apply(command).map(|response| self.add_times(command, response));
         self.verdict.expect(found == expected, Invariant::AnswersAreRight, || {
             format!("{command:?} gave {found:?}; the model gives {expected:?}")
         });
         match (command, expected) {
             (Command::Grant { sent, .. } | Command::Renew { sent, .. }, Ok(Response { body: ResponseBody::Lease(lease), .. })) => {
-                let promised = self.promised.entry(lease.id).or_default();
-                *promised = (sent + lease.granted_ttl * SECOND).max(*promised);
-                self.situations.reach_if(self.batch_time + SECOND < *sent, Situation::RenewalAtFalseTime);
+                self.start_lease(lease.id, lease.granted_ttl, *sent);
+                self.situations.reach_if(self.deadlines.batch_time + SECOND < *sent, Situation::RenewalAtFalseTime);
             }
-            (Command::Revoke { id }, Ok(_)) => _ = self.promised.remove(id),
+            (Command::Revoke { id }, Ok(_)) => self.end_lease(*id),
             (Command::Renew { .. }, Err(StoreError::LeaseNotFound)) => self.situations.reach(Situation::LateRenewal),
             (_, Err(StoreError::NoSpace { .. })) => self.situations.reach(Situation::QuotaReached),
             _ => {}

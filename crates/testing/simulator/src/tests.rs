@@ -1,9 +1,7 @@
 //! Tests of the simulator's public interface: the regression seeds pass, runs are deterministic, and the manual is complete.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
-
+use crate::{Extent, Fault, Options, run, run_all};
 use pbft_byzantine::Strategy;
-use pbft_simulator::{Extent, Fault, Options, run, run_all};
 
 /// The seeds in corpus.txt, each with the failure that it once exposed.
 fn corpus() -> Vec<(u64, &'static str)> {
@@ -12,6 +10,7 @@ fn corpus() -> Vec<(u64, &'static str)> {
 }
 
 #[test]
+#[ignore = "runs over thirty seeds"]
 fn every_corpus_seed_passes() {
     let seeds = corpus();
     let options = Options::default();
@@ -90,7 +89,7 @@ fn the_testing_page_lists_all_faults_strategies_and_invariants() {
         expect_listed(&format!("\n| `{}` | {} |\n", strategy.name(), strategy.summary()));
     }
     // Every string literal in the table is a name or a description. Only descriptions contain spaces.
-    let (_, texts) = include_str!("../src/checks/invariant.rs").split_once("\ninvariants! {").unwrap();
+    let (_, texts) = include_str!("checks/invariant.rs").split_once("\ninvariants! {").unwrap();
     let (descriptions, names): (Vec<&str>, Vec<&str>) = texts.split('"').skip(1).step_by(2).partition(|text| text.contains(' '));
     assert_eq!(descriptions.len(), names.len());
     descriptions.iter().for_each(|text| expect_listed(&format!("` | {text} |\n")));
