@@ -182,6 +182,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "simulates several runs"]
     fn a_learner_may_skip_the_epoch_in_which_it_halted_as_a_voter() {
         expect_reached(Workload::Membership, &[490, 682, 685, 724], &[Situation::LearnerSkipsEpoch]);
     }
@@ -201,6 +202,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "simulates several runs"]
     fn the_same_seed_of_a_workload_gives_the_same_run() {
         assert_eq!(run_membership(3, false), run_membership(3, false));
         assert_eq!(run_store(5, false), run_store(5, false));

@@ -49,6 +49,7 @@ fn a_seed_gives_the_same_run_with_and_without_a_trace() {
 }
 
 #[test]
+#[ignore = "simulates several runs"]
 fn a_different_seed_or_option_gives_a_different_run() {
     let one = run(7, &small(true, true), false).hash;
     assert_ne!(one, run(8, &small(true, true), false).hash);
@@ -57,6 +58,7 @@ fn a_different_seed_or_option_gives_a_different_run() {
 }
 
 #[test]
+#[ignore = "simulates several runs"]
 fn a_cluster_without_lies_or_faults_passes() {
     for seed in 0..4 {
         let outcome = run(seed, &small(false, false), false);

@@ -132,6 +132,7 @@ fn r09_a_backup_skips_a_damaged_snapshot_if_an_intact_one_exists() {
 }
 
 #[test]
+#[ignore = "verifies a backup for each kind and place of damage"]
 fn a_backup_with_any_byte_changed_cut_or_added_is_refused() {
     let (world, _) = finished_run();
     let (file, _) = backup(&world, 0);

@@ -84,15 +84,15 @@ mod tests {
     use crate::run::{run_phases, start_all};
     use pbft_protocol::Bandwidth;
 
-    /// The first plan with four replicas and two clients on the slowest links that `matches`.
-    fn slow_plan(matches: impl Fn(&Plan) -> bool) -> Plan {
-        let options = Options { replicas: Some(4), ..Options::default() };
-        let mut plans = (0..).map(|seed| Plan::draw(seed, &options));
-        plans
-            .find(|plan| {
-                !plan.activities.needs_ticks() && plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2 && matches(plan)
-            })
-            .unwrap()
+    const FAULTLESS_SEED: u64 = 217;
+    const TRICKLER_SEED: u64 = 3355;
+
+    /// The plan of a seed, which must match and have four replicas and two clients on the slowest links.
+    fn slow_plan(seed: u64, matches: impl Fn(&Plan) -> bool) -> Plan {
+        let plan = Plan::draw(seed, &Options { replicas: Some(4), ..Options::default() });
+        let is_slow = !plan.activities.needs_ticks() && plan.min_bandwidth < Bandwidth::WAN && plan.clients == 2;
+        assert!(is_slow && matches(&plan), "seed {seed} now draws another kind of plan");
+        plan
     }
 
     fn world(plan: Plan) -> World {
@@ -102,14 +102,15 @@ mod tests {
 
     #[test]
     fn r24_slow_links_cause_no_view_change_and_few_copies() {
-        let mut world = world(slow_plan(Plan::is_faultless));
+        let mut world = world(slow_plan(FAULTLESS_SEED, Plan::is_faultless));
         run_phases(&mut world);
         assert_eq!((world.verdict.violation(), world.checker().highest_view()), (None, View(0)));
     }
 
     #[test]
     fn r24_wire_version_1_with_the_default_bandwidth_fails_both_checks() {
-        let plan = Plan { old_replicas: (0..4).collect(), min_bandwidth: Bandwidth::LAN, ..slow_plan(Plan::is_faultless) };
+        let plan =
+            Plan { old_replicas: (0..4).collect(), min_bandwidth: Bandwidth::LAN, ..slow_plan(FAULTLESS_SEED, Plan::is_faultless) };
         let mut world = world(plan);
         start_all(&mut world);
         world.heal();
@@ -123,7 +124,7 @@ mod tests {
     #[test]
     fn r24_a_trickling_primary_is_replaced() {
         let trickles = |plan: &Plan| plan.safety.is_zero() && plan.liars.get(&0) == Some(&Strategy::Trickler.into());
-        let mut world = world(slow_plan(trickles));
+        let mut world = world(slow_plan(TRICKLER_SEED, trickles));
         run_phases(&mut world);
         assert_eq!((world.verdict.violation(), world.checker().highest_view()), (None, View(1)));
     }
