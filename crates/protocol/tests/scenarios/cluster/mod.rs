@@ -225,7 +225,10 @@ impl Cluster {
             let Some(replica) = self.nodes[id as usize].replica.as_mut() else { return };
             let effects = replica.poll_effects();
             if effects.is_empty() {
-                assert_eq!(replica.check_invariants(), Ok(()), "replica {id}");
+                // A check after every step would take most of the tests' time.
+                if self.serial.is_multiple_of(32) {
+                    assert_eq!(replica.check_invariants(), Ok(()), "replica {id}");
+                }
                 break;
             }
             let (at_once, rest) = effects.split();

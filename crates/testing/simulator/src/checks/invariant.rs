@@ -127,6 +127,7 @@ invariants! {
     RightsHold, "rights-hold", "a client changes and learns exactly what the policy and its user's roles allow, by every path";
     ForgersAreBlamed, "forgers-are-blamed",
         "a replica reports the sender of each invalid vote that it must verify, and nobody else, and lets no more of its votes wait";
+    StateIsConsistent, "state-is-consistent", "the counters and indexes of the core and the store agree with their contents";
 }
 
 /// A violation of an invariant.

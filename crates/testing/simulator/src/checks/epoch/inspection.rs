@@ -8,6 +8,9 @@ use pbft_protocol::agreement::{Alarm, Replica};
 impl Checker {
     /// Runs the checks that are too expensive to run after every event.
     pub fn inspect(&mut self, id: u32, replica: &Replica) {
+        if let Err(broken) = replica.check_invariants() {
+            self.fail(Invariant::StateIsConsistent, || format!("replica {id}: {broken}"));
+        }
         for evidence in replica.evidence() {
             let accused = evidence.accused().0.0;
             let lies = !self.is_correct(accused);

@@ -67,6 +67,9 @@ impl StorePair {
     /// Compares the stores, and opens the second anew. This must happen between two batches.
     pub fn reopen(&mut self) {
         self.compare();
+        if let Err(broken) = self.call(|store| store.check_invariants()) {
+            self.verdict.fail(Invariant::StateIsConsistent, || format!("the store: {broken}"));
+        }
         self.situations.reach_if(self.original.unmigrated_entries() > 0, Situation::ReopenedDuringMigration);
         self.reopened = new_store(&self.parameters);
         if let Some(usage) = self.original.usage() {
