@@ -56,6 +56,16 @@ pub fn test_rng(seed: u64) -> Rng {
     Rng::new(seed)
 }
 
+/// Whether the tests run at their full length and load, as in `.ci/deep`.
+fn is_full_run() -> bool {
+    std::env::var_os("PBFT_TEST_FULL").is_some()
+}
+
+/// The number of rounds for a test that repeats a fault: `full` if `PBFT_TEST_FULL` is set, and otherwise two.
+pub fn rounds(full: usize) -> usize {
+    if is_full_run() { full } else { 2 }
+}
+
 /// A free loopback address, reserved until this process exits.
 pub fn free_port() -> SocketAddr {
     pbft_localnet::free_ports(1).unwrap()[0]

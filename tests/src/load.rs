@@ -1,7 +1,7 @@
 //! Background load for tests: clients that send random key-value requests and record the answers.
 
 use crate::commands::accepts_commands;
-use crate::{MAX_WAIT, Network};
+use crate::{MAX_WAIT, Network, is_full_run};
 use pbft_client::Client;
 use pbft_localnet::History;
 use pbft_random::Rng;
@@ -20,6 +20,10 @@ const CLIENTS: usize = 3;
 const IN_FLIGHT: usize = 2;
 /// The pause after each answer, which leaves CPU time for the replicas on a small machine.
 const PAUSE: Duration = Duration::from_millis(4);
+/// The further pause while the test waits for something other than answers. A full load would slow that down, and all other tests.
+const IDLE_PAUSE: Duration = Duration::from_millis(200);
+/// The answers for which the full rate outlasts a wait, so that the test's next step meets requests in flight.
+const EXTRA_ANSWERS: usize = 2 * CLIENTS * IN_FLIGHT;
 /// The number of keys. All clients share them, so they see each other's writes.
 const KEYS: u64 = 60;
 /// The share of requests that hold operations although the store accepts commands. Released programs still send them.
@@ -39,6 +43,8 @@ struct Shared {
     pause: RwLock<()>,
     history: History,
     answer_count: watch::Sender<usize>,
+    /// The count of answers up to which the clients send at their full rate.
+    full_rate_until: watch::Sender<usize>,
 }
 
 impl Load {
@@ -60,6 +66,7 @@ impl Load {
     pub async fn wait_for_answers(&mut self, more: usize) {
         let mut count = self.shared.answer_count.subscribe();
         let goal = *count.borrow() + more;
+        self.shared.full_rate_until.send_replace(goal + EXTRA_ANSWERS);
         if timeout(MAX_WAIT, count.wait_for(|count| *count >= goal)).await.is_err() {
             let failed = self.workers.iter().filter(|worker| worker.is_finished()).count();
             panic!("{} of {goal} requests were answered in time; {failed} workers failed", self.shared.history.count());
@@ -82,6 +89,7 @@ impl Load {
 }
 
 async fn send_requests(client: Client, shared: Arc<Shared>, mut random: Rng) {
+    let mut full_rate_until = shared.full_rate_until.subscribe();
     while !shared.stop.load(Ordering::Relaxed) {
         drop(shared.pause.read().await);
         let parts = 0..=random.below(3);
@@ -97,6 +105,10 @@ async fn send_requests(client: Client, shared: Arc<Shared>, mut random: Rng) {
         assert!(answer.revision().is_some(), "an operation failed: {answer:?}");
         shared.answer_count.send_modify(|count| *count += 1);
         sleep(PAUSE).await;
+        let is_wanted = |until: &usize| *shared.answer_count.borrow() < *until;
+        if !is_full_run() {
+            let _ = timeout(IDLE_PAUSE, full_rate_until.wait_for(is_wanted)).await;
+        }
     }
 }
 

@@ -1,5 +1,5 @@
 //! Runs every target over its corpus, mutations of it and random bytes, all from fixed seeds. This keeps the targets working
-//! between real fuzzing runs (see `fuzz/README.md`). A debug build runs a tenth of the mutations, and `.ci/deep searches` runs all.
+//! between real fuzzing runs (see `fuzz/README.md`). Only a tenth of the mutations run unless `PBFT_TEST_FULL` is set.
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
@@ -112,7 +112,7 @@ fn smoke(name: &str, iterations: u64) {
     let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let (_, run) = targets::TARGETS.into_iter().find(|(target, _)| *target == name).unwrap();
     let corpus = corpus(name);
-    let iterations = if cfg!(debug_assertions) { iterations / 10 } else { iterations };
+    let iterations = if std::env::var_os("PBFT_TEST_FULL").is_some() { iterations } else { iterations / 10 };
     let inputs = corpus.iter().cloned().chain((0..iterations).map(|seed| mutated(&corpus, seed)));
     for input in inputs {
         let guard = PrintOnPanic(&input);

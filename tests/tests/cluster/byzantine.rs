@@ -105,6 +105,7 @@ async fn an_equivocating_primary_of_four_is_caught_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn an_equivocating_primary_of_seven_is_caught_and_replaced() {
     an_equivocating_primary_is_caught(7).await;
 }

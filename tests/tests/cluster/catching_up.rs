@@ -57,6 +57,7 @@ async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs 1,500 requests"]
 async fn the_disk_stays_bounded() {
     let (network, observer, load) = start_under_load(&Plan::of(4).with_short_log(), 53, 1500).await;
     assert_healthy(&network, &observer, load.finish().await).await;

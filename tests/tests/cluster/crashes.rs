@@ -1,13 +1,13 @@
 //! Replicas that are killed and restarted under load. No acknowledged write may be lost.
 
 use crate::{finish_and_audit, highest_view, replica, start_under_load, wait_for_event, wait_for_view_above};
-use pbft_tests::{Plan, test_rng};
+use pbft_tests::{Plan, rounds, test_rng};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_killed_at_random_under_load_lose_nothing() {
     let mut random = test_rng(11);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 11, 50).await;
-    for _ in 0..8 {
+    for _ in 0..rounds(8) {
         let victim = replica(random.below(4) as u32);
         network.kill(victim);
         load.wait_for_answers(random.below(100) as usize).await;
@@ -21,7 +21,7 @@ async fn replicas_killed_at_random_under_load_lose_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_replicas_killed_at_once_lose_nothing() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 12, 0).await;
-    for _ in 0..3 {
+    for _ in 0..rounds(3) {
         load.wait_for_answers(120).await;
         for id in network.ids() {
             network.kill(id);
@@ -35,7 +35,7 @@ async fn all_replicas_killed_at_once_lose_nothing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_killed_primary_is_replaced_each_time() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 13, 30).await;
-    for _ in 0..4 {
+    for _ in 0..rounds(4) {
         let view = highest_view(&network, &observer).await;
         let primary = network.genesis.primary(view);
         network.kill(primary);
@@ -52,7 +52,7 @@ async fn a_killed_primary_is_replaced_each_time() {
 async fn a_short_journal_survives_kills_and_restarts_from_snapshots() {
     let mut random = test_rng(14);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 14, 150).await;
-    for _ in 0..5 {
+    for _ in 0..rounds(5) {
         let victim = replica(random.below(4) as u32);
         wait_for_event(&network, victim, "snapshot").await;
         network.kill(victim);

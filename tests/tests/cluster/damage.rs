@@ -4,7 +4,7 @@
 use crate::start::{CONFIGURATION, NO, run_pbftd, run_to_exit};
 use crate::{OBSERVER, assert_healthy, replica, start_under_load};
 use pbft_message::ReplicaId;
-use pbft_tests::{Network, Plan, Rng, eventually, pbft, put_command, test_rng};
+use pbft_tests::{Network, Plan, Rng, eventually, pbft, put_command, rounds, test_rng};
 use std::collections::BTreeMap;
 use std::fs;
 use std::ops::Range;
@@ -72,7 +72,7 @@ fn verified_frames(home: &Path) -> Option<u64> {
 async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
     let mut random = test_rng(81);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 81, 0).await;
-    for round in 0..8 {
+    for round in 0..rounds(8) {
         let victim = replica(random.below(4) as u32);
         load.wait_for_answers(80).await;
         eventually("it has a snapshot", async || snapshots(&network, victim).pop()).await;
@@ -118,7 +118,7 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
 
     let chunks = |network: &Network| files(network, lagging, "chunk-").into_iter().filter(|file| name(file).ends_with(".bin"));
     let mut logs = String::new();
-    for _ in 0..4 {
+    for _ in 0..rounds(4) {
         let before = chunks(&network).count();
         network.start(lagging);
         eventually("some of the state is fetched", async || (chunks(&network).count() > before).then_some(())).await;

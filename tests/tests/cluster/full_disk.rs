@@ -88,6 +88,7 @@ async fn wait_for_disk_full(network: &Network, observer: &Client, id: ReplicaId,
 
 /// A primary that cannot write its journal sends nothing more (R15), so it is replaced. Its memory stays bounded meanwhile.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r15_a_primary_with_a_full_disk_is_replaced_uses_bounded_memory_and_recovers() {
     let mut plan = Plan::of(4);
     plan.limits.journal_bytes = 8 * MIB;

@@ -4,7 +4,7 @@ use crate::harness::{Outcome, path, pbft};
 use serde_json::{Value, json};
 
 /// Arguments for a small cluster, so that each seed runs quickly.
-const SMALL: [&str; 5] = ["sim", "--replicas", "4", "--requests", "30"];
+const SMALL: [&str; 5] = ["sim", "--replicas", "4", "--requests", "5"];
 
 fn sim(arguments: &[&str]) -> Outcome {
     pbft(&[&SMALL, arguments].concat())

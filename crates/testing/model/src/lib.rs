@@ -46,7 +46,7 @@
 //!
 //! Replica states are interned and the core runs once per state and event, so hundreds of thousands of states take
 //! seconds. The deeper searches take minutes:
-//! `cargo test --profile simulation -p pbft-model -- --ignored --nocapture --test-threads 1`
+//! `cargo test --release -p pbft-model -- --ignored --nocapture --test-threads 1`
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 

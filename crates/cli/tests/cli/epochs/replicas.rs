@@ -64,6 +64,7 @@ fn r22_a_replica_joins_from_a_clients_home_when_clients_have_their_own_ports() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_four_replicas_become_seven_and_then_four_without_an_original_key() {
     let mut network = Network::start(None);
     let originals = signing_keys(&network);

@@ -1,4 +1,4 @@
-//! Searches too deep for the ordinary test run: `cargo test --profile simulation -p pbft-model -- --ignored --nocapture --test-threads 1`
+//! Searches too deep for the ordinary test run: `cargo test --release -p pbft-model -- --ignored --nocapture --test-threads 1`
 
 use pbft_model::*;
 

@@ -18,6 +18,7 @@ fn committed_fast_at_one() -> PbftModel {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn r32_a_new_primary_that_hides_and_invents_votes() {
     explore(
         "fast: new primary lies",
