@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Time that a query to all replicas waits for those that do not respond.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// The same for a first attempt, in which a running replica usually responds.
+/// The timeout of a query's first attempt, within which a running replica usually responds.
 const SHORT_QUERY_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The state that idle replicas agree on.

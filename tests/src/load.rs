@@ -66,11 +66,16 @@ impl Load {
     pub async fn wait_for_answers(&mut self, more: usize) {
         let mut count = self.shared.answer_count.subscribe();
         let goal = *count.borrow() + more;
-        self.shared.full_rate_until.send_replace(goal + EXTRA_ANSWERS);
+        self.shared.full_rate_until.send_modify(|until| *until = (goal + EXTRA_ANSWERS).max(*until));
         if timeout(MAX_WAIT, count.wait_for(|count| *count >= goal)).await.is_err() {
             let failed = self.workers.iter().filter(|worker| worker.is_finished()).count();
             panic!("{} of {goal} requests were answered in time; {failed} workers failed", self.shared.history.count());
         }
+    }
+
+    /// Sends at the full rate from now on, also while the test waits for something other than answers.
+    pub fn keep_full_rate(&self) {
+        self.shared.full_rate_until.send_replace(usize::MAX);
     }
 
     /// Holds back new requests until the guard is dropped.

@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_behind_the_log_window_catches_up_by_state_transfer() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 51, 40).await;
+    load.keep_full_rate();
     let lagging = replica(3);
     network.kill(lagging);
     let here = report_of(&network, &observer, replica(1)).await.stable_checkpoint;

@@ -11,6 +11,7 @@ async fn r31_a_change_turns_the_fast_path_on_and_the_doctor_names_who_prevents_i
     let (home, observer) = (network.client_home(DOCTOR), network.client(OBSERVER));
     let fast_path = async || diagnosis(&home).await["fast_path"].take();
     let mut load = Load::start(&network, 31);
+    load.keep_full_rate();
     load.wait_for_answers(20).await;
     assert_eq!(fast_path().await, Value::Null);
 

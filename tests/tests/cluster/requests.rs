@@ -7,7 +7,7 @@ use pbft_message::{
     Authenticator, Blobs, ClientId, ClientMessage, Domain, Parameters, ReplicaMessage, Request, RequestRefusal, Signed, Timestamp,
     codec, sign_request,
 };
-use pbft_services::kv::{KvResult, Operation, Response, StepResult, StoreError};
+use pbft_services::kv::{KvResult, Operation, Refusal, Response, StepResult};
 use pbft_tests::{Keys, Load, Network, Plan, RawPeer, eventually, frame, get_command, put_command};
 
 pub fn signed(network: &Network, keys: &Keys, timestamp: u64, operations: Vec<Vec<u8>>) -> Signed<Request> {
@@ -168,7 +168,7 @@ async fn operations_beyond_the_limits_of_the_store_are_refused_by_name() {
 
     let answer = client.request(vec![put_command([b'k'; 5_000], "value"), put_command("a key", "value")]).await.unwrap();
     let refusal = Response::decode(&answer.results[0]).unwrap_err();
-    assert!(matches!(&refusal, StoreError::TooLarge { limit, .. } if limit.contains("key")), "{refusal:?}");
+    assert_eq!(refusal.refusal(), Some(Refusal::KeyLength), "{refusal:?}");
     assert_eq!(Response::decode(&answer.results[1]).unwrap().revision, 3);
 }
 

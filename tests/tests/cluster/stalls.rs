@@ -28,6 +28,7 @@ async fn a_hung_journal_and_a_hung_snapshot_are_named_even_when_all_queues_are_f
 
     std::fs::write(&hang, "").unwrap();
     let load = Load::start(&network, 95);
+    load.keep_full_rate();
     let is_full = |metrics: &Samples| {
         metrics.of("pbft_queue_length{queue=\"core_replicas\"}") == metrics.of("pbft_queue_limit{queue=\"core_replicas\"}")
     };

@@ -19,6 +19,8 @@ struct Backup {
     replica: Replica,
     authenticator: Authenticator,
     now: Now,
+    /// The change that ends the epoch.
+    amendment: Amendment,
 }
 
 impl Backup {
@@ -28,7 +30,7 @@ impl Backup {
         let authenticator = Authenticator::new(Arc::new(Genesis { operators: vec![operator], ..(*base).clone() }));
         let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits: Limits::default() };
         let (now, signer) = (Now { monotonic: Duration::ZERO, wall: 1 }, authenticator.signer(ReplicaId(OWN), key(OWN.into())));
-        Self { replica: Replica::new(config, signer, now), authenticator, now }
+        Self { replica: Replica::new(config, signer, now), authenticator, now, amendment: Amendment::Quota { bytes: 1 << 20 } }
     }
 
     fn signer(&self, id: u32) -> Signer {
@@ -54,7 +56,7 @@ impl Backup {
     /// A hand-off that ends the epoch.
     fn hand_off(&self) -> HandOff {
         let quorum = [0, 1, 3].map(|id| (ReplicaId(id), key(id.into())));
-        hand_off(self.replica.chain().head(), Amendment::Quota { bytes: 1 << 20 }, END, &key(OPERATOR), quorum)
+        hand_off(self.replica.chain().head(), self.amendment.clone(), END, &key(OPERATOR), quorum)
     }
 
     fn switch(&mut self) {
@@ -97,4 +99,28 @@ fn r9_a_replica_halts_if_its_last_state_differs_from_the_hand_off() {
     };
     let certified = Backup::new().hand_off().certificate.digest;
     assert_eq!([certified, Digest::ZERO].map(alarm_after), [None, Some(Alarm::Diverged(END))]);
+}
+
+/// Recovery with the new keys would take a later record for one of the new epoch.
+#[test]
+fn r22_a_commit_that_becomes_durable_after_a_rotation_is_followed_by_no_record() {
+    let records_after_commit = |is_rotated: bool| {
+        let mut backup = Backup::new();
+        let keys = ReplicaEntry { signing_key: key(5000).public(), transport_key: key(5001).public() };
+        backup.amendment = Amendment::ReplaceReplica { replica: ReplicaId(OWN), keys, address: None };
+        let prepare = backup.almost_prepare();
+        backup.replica.handle_durable(backup.now, prepare);
+        for peer in [0, 1] {
+            let commit = Commit { view: View(0), sequence: VOID, digest: NULL_DIGEST, replica: ReplicaId(peer) };
+            backup.receive(peer, Message::Commit(backup.signer(peer).sign(commit).into_inner()));
+        }
+        let commit = backup.replica.poll_effects().split().1.position();
+        if is_rotated {
+            backup.switch();
+        }
+        backup.replica.handle_durable(backup.now, commit);
+        backup.replica.poll_effects().split().1.records().to_vec()
+    };
+    assert!(matches!(records_after_commit(false)[..], [Record::Committed(_)]));
+    assert_eq!(records_after_commit(true), []);
 }

@@ -170,9 +170,8 @@ mod tests {
         expect_reached(Workload::Any, COVERING_SEEDS, &wanted);
     }
 
-    /// In this seed, a replica's commit becomes durable just after the hand-off that rotates its keys.
     #[test]
-    fn r22_a_retired_replica_journals_no_more_of_its_epoch_and_restarts_with_new_keys() {
+    fn r22_a_retired_replica_restarts_with_new_keys() {
         expect_reached(Workload::Membership, &[860], &[Situation::KeysRotated]);
     }
 
