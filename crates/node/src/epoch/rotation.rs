@@ -35,7 +35,8 @@ pub async fn missed_rotation(home: &Home, shared: &Shared, endpoint: &Endpoint) 
 fn search_for(shared: &Shared, next_signing_key: PublicKey) -> Option<Search> {
     match &*shared.retirement.borrow() {
         None => Some(Search::Probe),
-        // It may be the only correct replica with the hand-off, which it can pass on only with its old keys.
+        // This replica may be the only correct one with the hand-off, and needs its old keys to pass that on. It therefore keeps
+        // them until a weak quorum has the hand-off.
         Some(retirement) if was_admitted(retirement.chain(), next_signing_key) => Some(Search::Confirm),
         Some(_) => None,
     }

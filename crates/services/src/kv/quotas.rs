@@ -7,11 +7,16 @@ use super::changes::Change;
 use super::refusal::Refusal;
 use super::state::{LEASE_BYTES, State, quota_bytes, stored_quota_bytes};
 use super::{AccountUsage, StoreError};
+use pbft_invariant::deduct;
 
 impl State {
     pub(super) fn account_usage(&self, id: AccountId) -> AccountUsage {
         let entry_bytes = match id {
-            DEFAULT_ID => self.entry_bytes.saturating_sub(self.account_bytes.values().sum()),
+            DEFAULT_ID => {
+                let mut rest = self.entry_bytes;
+                deduct(&mut rest, self.account_bytes.values().sum());
+                rest
+            }
             _ => self.account_bytes.get(&id).copied().unwrap_or(0),
         };
         let (policy, leases) = (self.access.policy(), self.leases.count_of(id) as u64);

@@ -27,6 +27,8 @@ pub(super) struct Rules {
     pub is_on_disk: bool,
     /// All work, also that of operations and of expiring leases, leaves a debt. Otherwise only commands are limited, per batch.
     pub has_debts: bool,
+    /// A scan at an earlier revision pays only for the part of the history that it passes.
+    pub scans_history_lazily: bool,
     /// Leases follow the primary's clock instead of the agreed time, and recover from clocks that ran ahead.
     pub corrects_clock: bool,
 }
@@ -47,6 +49,7 @@ impl StoreVersion {
             has_access_control: self >= Self::V3,
             is_on_disk: self >= Self::V3,
             has_debts: self >= Self::V3,
+            scans_history_lazily: self >= Self::V3,
             corrects_clock: self >= Self::V3,
         }
     }

@@ -1,6 +1,5 @@
 //! A bounded queue between the threads that log and the one that writes, so that a stalled reader blocks only the latter.
 
-use pbft_invariant::deduct;
 use std::collections::VecDeque;
 use std::io::{self, Write};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -30,7 +29,8 @@ struct State {
 impl State {
     fn pop(&mut self) -> Option<Vec<u8>> {
         let line = self.lines.pop_front()?;
-        deduct(&mut self.bytes, line.len());
+        // A panic from `deduct` would deadlock here, because the panic hook logs through this queue.
+        self.bytes = self.bytes.saturating_sub(line.len());
         Some(line)
     }
 

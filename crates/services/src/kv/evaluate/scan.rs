@@ -74,7 +74,7 @@ impl<'a> View<'a> {
             let changed = state.history.range(&bounds, revision);
             let affordable = changed.take_while(|_| work.afford(Task::Step) && work.afford(Task::Resolve));
             // Version 2 searches ahead for the next changed key, so even a short page may pay for the whole range.
-            Box::new(affordable.filter(|(_, entry)| entry.is_some() || state.rules().has_debts))
+            Box::new(affordable.filter(|(_, entry)| entry.is_some() || state.rules().scans_history_lazily))
         } else {
             Box::new(empty())
         };

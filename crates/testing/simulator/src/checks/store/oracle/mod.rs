@@ -14,7 +14,9 @@ use crate::checks::verdict::Verdict;
 use crate::genesis::{AUDITOR, client_entry};
 use pbft_message::{ClientId, Configuration, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context, Service};
-use pbft_services::kv::{Command, Cursor, KvError, KvResult, LeaseId, Operation, Query, Response, ResponseBody, StoreError};
+use pbft_services::kv::{
+    Command, Cursor, KvError, KvResult, LeaseId, Operation, Query, Refusal, Response, ResponseBody, StoreError,
+};
 use std::collections::BTreeMap;
 
 /// The number of batches after which a store is reopened.
@@ -164,7 +166,10 @@ impl Oracle {
         let expected =
             operation.as_ref().map_or(KvResult::Error(KvError::Malformed), |operation| self.model.apply_operation(operation));
         let mut found: Option<KvResult> = codec::decode(result).ok();
-        if let Some(KvResult::Error(KvError::TooLarge { limit, .. })) = &mut found {
+        if let Some(KvResult::Error(error)) = &mut found
+            && matches!(error.refusal(), Some(Refusal::StoreFull | Refusal::AccountFull))
+            && let KvError::TooLarge { limit, .. } = error
+        {
             self.situations.reach(Situation::QuotaReached);
             limit.clear();
         }
