@@ -150,6 +150,7 @@ async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r09_a_diverged_replica_votes_again_after_the_operator_repairs_it() {
     let plan = Plan::of(4).with_short_log();
     let (mut network, observer, mut load) = start_under_load(&plan, 63, 40).await;

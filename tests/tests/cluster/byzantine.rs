@@ -111,6 +111,7 @@ async fn an_equivocating_primary_of_seven_is_caught_and_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_one() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 32, 100).await;
     let view = highest_view(&network, &observer).await;

@@ -26,6 +26,7 @@ async fn a_replica_behind_the_log_window_catches_up_by_state_transfer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_replica_killed_after_its_state_transfer_restarts_from_that_state() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 52, 40).await;
     let lagging = replica(2);

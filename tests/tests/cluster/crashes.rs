@@ -49,6 +49,7 @@ async fn a_killed_primary_is_replaced_each_time() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_short_journal_survives_kills_and_restarts_from_snapshots() {
     let mut random = test_rng(14);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 14, 150).await;

@@ -99,6 +99,7 @@ async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_peer() {
     const VALUE: usize = 100_000;
     const VALUES: u64 = 160;

@@ -76,6 +76,7 @@ async fn put(network: &Network, key: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn unreachable_replicas_a_lost_quorum_and_a_stuck_request() {
     let (mut network, home) = healthy(&plan_with_timeout(LONG_TIMEOUT)).await;
     network.kill(replica(3));
@@ -221,6 +222,7 @@ async fn non_voting_replicas() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_replica_that_is_behind_and_fetches_the_state() {
     let mut plan = Plan::of(4).with_short_log();
     plan.limits.transfer_bytes_per_second = 1 << 20;

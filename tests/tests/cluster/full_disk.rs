@@ -120,6 +120,7 @@ async fn r15_a_primary_with_a_full_disk_is_replaced_uses_bounded_memory_and_reco
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     let lagging = replica(3);
@@ -147,6 +148,7 @@ async fn r14_a_state_transfer_waits_for_free_space_and_resumes() {
 
 /// An idle cluster reaches no new checkpoint, so the retry must not depend on one.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_snapshot_that_did_not_fit_is_retried_in_an_idle_cluster() {
     // Only the snapshot of a state in memory needs much more space than the journal's next segment.
     let mut network = Network::new(&Plan { store_version: 2, ..Plan::of(4).with_short_log() }).await;

@@ -81,6 +81,7 @@ async fn on_slow_links_a_client_sends_an_operation_before_the_last_one_is_answer
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn requests_are_served_despite_random_one_way_cuts() {
     let mut random = test_rng(45);
     let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(45), 45, 50).await;

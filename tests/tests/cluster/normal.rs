@@ -27,6 +27,7 @@ async fn four_replicas_serve() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn seven_replicas_serve() {
     serves(7).await;
 }

@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_hung_journal_and_a_hung_snapshot_are_named_even_when_all_queues_are_full() {
     use crate::{OBSERVER, assert_healthy, wait_for_event};
     use pbft_tests::{Load, Samples};

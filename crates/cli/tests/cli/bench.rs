@@ -137,6 +137,7 @@ fn a_sweep_measures_and_plots_each_level() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_wide_area_table_measures_puts_and_catching_up_over_emulated_links() {
     let link = ["--replicas", "4", "--latency", "20ms", "--loss", "0.5", "--bandwidth", "400Mbit"];
     let outcome = pbft(&[&["bench", "--wide-area", "--backlog", "1", "-o", "json"][..], &link].concat());

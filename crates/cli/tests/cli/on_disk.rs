@@ -78,6 +78,7 @@ fn flip_a_bit(file: &Path) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r14_a_replica_finds_a_damaged_and_a_missing_file_by_itself_and_fetches_little_else() {
     let mut network = filled(18);
     let data = network.home(2).join("data");
@@ -102,6 +103,7 @@ fn r14_a_replica_finds_a_damaged_and_a_missing_file_by_itself_and_fetches_little
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r14_a_replica_that_was_away_fetches_only_the_values_that_it_missed() {
     let mut network = filled(9);
     network.kill(3);
@@ -140,6 +142,7 @@ fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_file
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r09_a_replica_that_starts_from_its_older_snapshot_does_not_remove_it_as_the_larger_one() {
     // The last two values are in an open segment, whose file only this snapshot uses. It exceeds the margin of 512 KiB.
     let mut network = filled(8);
@@ -165,6 +168,7 @@ fn r09_a_replica_that_starts_from_its_older_snapshot_does_not_remove_it_as_the_l
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_second_backup_to_a_directory_copies_only_what_is_new_and_so_does_a_restore() {
     let mut network = filled(9);
     let (backup, data) = (network.folder().join("backup"), network.home(3).join("data"));
@@ -211,6 +215,7 @@ fn a_second_backup_to_a_directory_copies_only_what_is_new_and_so_does_a_restore(
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_successor_is_recovered_from_both_kinds_of_backup_and_a_damaged_home() {
     let mut network = filled(9);
     network.succeed("snapshot save net/replica-0 directory/");

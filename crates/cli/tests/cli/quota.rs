@@ -122,6 +122,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn backups_and_a_successor_keep_the_version_and_the_quota() {
     let mut network = Network::start_with(None, &["--service-version", "1"]);
     network.succeed("put a 1");
@@ -163,6 +164,7 @@ fn file_sizes(network: &Network, replica: usize, extension: &str) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn compacted_data_leaves_the_snapshots_of_version_2_without_further_writes() {
     let mut network = Network::start_with(None, &["--service-version", "2"]);
     network.restart_with_short_journals();

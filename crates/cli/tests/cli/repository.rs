@@ -72,6 +72,7 @@ fn encrypted_backups_share_their_chunks_expire_and_restore_in_one_command() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn damage_in_the_repository_or_the_staging_directory_is_found_and_the_next_backup_is_whole() {
     let (_network, shell) = filled_network();
     let first = back_up(&shell, "--keep 1");

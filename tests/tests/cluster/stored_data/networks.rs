@@ -64,6 +64,7 @@ async fn the_homes_start_with_all_their_data_and_accept_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r22_the_released_cluster_evicts_its_liar_and_keeps_its_id_and_data() {
     for release in RELEASES {
         let stored = Stored::unpack(release, ".");

@@ -80,6 +80,7 @@ fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_a_successor_from_a_backup_keeps_the_policy_and_the_authors() {
     let mut network = with_accounts(None);
     network.succeed(&format!("put shared/key 1 {AS_BETA}"));

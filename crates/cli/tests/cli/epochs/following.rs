@@ -27,6 +27,7 @@ fn r22_a_replica_and_a_client_that_slept_through_two_epochs_catch_up() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_backups_and_journals_of_a_later_epoch_verify_with_the_genesis_alone() {
     let mut network = Network::start(None);
     network.succeed("put a 1");

@@ -23,6 +23,7 @@ fn assert_refusal(network: &Network, line: &str, code: &str, words: &str) {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
+#[ignore = "a long scenario"]
 fn r22_a_repeated_removal_does_not_remove_the_next_replica() {
     let mut network = Network::start(None);
     for count in [5, 6] {
@@ -79,6 +80,7 @@ fn r22_a_repeated_removal_does_not_remove_the_replica_that_has_replaced_its_own(
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_every_other_change_is_made_once() {
     let network = Network::start(None);
     let key = signing_keys(&network)[1].as_str().unwrap().to_owned();

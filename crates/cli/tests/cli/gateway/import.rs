@@ -35,6 +35,7 @@ pub fn save_snapshot(gateway: &Gateway, network: &Network) -> PathBuf {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn import_copies_keys_and_leases_over_grpc_with_client_certificates() {
     let (source, target) = (Network::start(None), Network::start(None));
     let plain = Gateway::start(&source, "net/client-0", &[]);

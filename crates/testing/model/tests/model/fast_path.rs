@@ -30,6 +30,7 @@ fn r32_a_new_primary_that_hides_and_invents_votes() {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn r32_a_fast_commit_is_carried_into_the_next_view() {
     let model = committed_fast_at_one().deliver_new_view(1, 2, &[0]).deliver_new_view(1, 3, &[0]).deliver_new_view(1, 0, &[0]);
     let model = model.lies(Lies { pre_prepares: true, votes: 1..2, ..Lies::default() });

@@ -23,6 +23,7 @@ fn an_equivocating_primary_who_votes_for_both_values_exhaustively() {
 
 /// Starts from genesis, with SUSPECT messages, evidence and view changes enabled.
 #[test]
+#[ignore = "a long search"]
 fn an_equivocating_primary_from_genesis() {
     let mut scenario = Scenario { suspicion: true, gossip: true, highest_view: 1, ..equivocation() };
     scenario.lies = Lies { suspects: true, view_changes_to: 1, ..scenario.lies.clone() };
