@@ -105,7 +105,7 @@ fn memory(field: &str) -> u64 {
 
 #[test]
 #[ignore = "a measurement"]
-fn the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved() {
+fn measurement_of_the_longest_pause_of_execution_at_checkpoints_and_while_a_snapshot_is_saved() {
     let mut store = Store::new();
     let random = &mut Rng::new(1);
     let mut number = 0;

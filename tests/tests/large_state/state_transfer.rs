@@ -23,7 +23,7 @@ fn setting(name: &str, default: u64) -> u64 {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a measurement"]
-async fn a_replica_catches_up_while_the_cluster_serves() {
+async fn measurement_of_a_replica_that_catches_up_while_the_cluster_serves() {
     let mut plan = Plan::of(4);
     plan.limits.transfer_bytes_per_second = setting("PBFT_TRANSFER_MB", 32) << 20;
     let mut network = Network::started(&plan).await;

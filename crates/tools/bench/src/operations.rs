@@ -17,7 +17,7 @@ pub struct Operations {
 /// The encoding of operations and their results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// What the gateway and `Store` send.
+    /// The form that the gateway and `Store` send.
     Command,
     /// The only format of store version 1.
     Operation,

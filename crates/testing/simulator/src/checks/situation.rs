@@ -77,7 +77,7 @@ situations! {
     PowerFailsInSnapshot, "a copy of a disk loses power while a snapshot is saved";
     PowerFailsInCompaction, "a copy of a disk loses power while a journal segment is removed";
     InvalidVoteWaits, "a badly signed vote waits unverified";
-    VoteInAnotherName, "a replica receives a vote in the name of another than its sender";
+    VoteInAnotherName, "a replica receives a vote whose claimed signer is not its sender";
     TransferRemovalFails, "a disk fails while recovery removes a finished transfer";
     LearnerSkipsEpoch, "a learner skips an epoch";
 }

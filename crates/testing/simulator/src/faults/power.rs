@@ -12,7 +12,7 @@ use std::error::Error;
 
 type Checked = Result<(), Box<dyn Error>>;
 
-/// What a process has just reported as durable.
+/// The data that a process has just reported as durable.
 #[derive(Clone, Copy, Debug)]
 pub enum Durable {
     Nothing,
