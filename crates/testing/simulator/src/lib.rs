@@ -4,7 +4,7 @@
 //! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,
 //! `world` simulates the cluster, `clients` and `operators` use and change it, `faults` disturbs it, `checks` verifies invariants
 //! after each event, and `scenarios` tests the cluster once the faults have stopped. `twins` replaces random faults with enumerated
-//! partitions.
+//! partitions, and `delay` with an adversary that searches for the longest wait.
 
 #![allow(
     clippy::unwrap_used,
@@ -18,6 +18,7 @@
 mod campaign;
 mod checks;
 mod clients;
+mod delay;
 mod faults;
 mod genesis;
 mod operators;
@@ -33,6 +34,7 @@ mod world;
 
 pub use campaign::{Extent, Summary, run_all};
 pub use checks::{Invariant, Situation, Violation};
+pub use delay::{Delays, WorstSchedule, search_delay};
 pub use options::{Fault, Options, UnknownFault};
 pub use run::{Outcome, run, run_accounts, run_membership, run_store, run_with_situations};
 pub use twins::{Round, TwinsScenario, run_twins, scenario_count};

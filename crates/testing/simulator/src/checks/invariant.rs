@@ -128,6 +128,7 @@ invariants! {
     ForgersAreBlamed, "forgers-are-blamed",
         "a replica reports the sender of each invalid vote that it must verify, and nobody else, and lets no more of its votes wait";
     StateIsConsistent, "state-is-consistent", "the counters and indexes of the core and the store agree with their contents";
+    DelayIsBounded, "delay-is-bounded", "f liars delay no request and no read beyond the bound, even if they never stop lying";
 }
 
 /// A violation of an invariant.

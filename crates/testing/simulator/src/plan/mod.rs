@@ -4,6 +4,7 @@
 //! `seed ^ CONSTANT`, so that they do not shift the others.
 
 mod activities;
+mod calm;
 mod draw;
 mod time_lie;
 pub mod wide_area;

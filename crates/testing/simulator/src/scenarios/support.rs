@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Makes a client submit one request.
-    pub(super) fn submit_one(&mut self, client: u32) {
+    pub fn submit_one(&mut self, client: u32) {
         self.clients[client as usize].remaining += 1;
         self.submit(client);
     }

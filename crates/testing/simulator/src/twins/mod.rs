@@ -13,17 +13,15 @@ mod tests;
 
 pub use space::{Round, TwinsScenario, scenario_count};
 
-use crate::plan::{Activities, FaultWeights, NetworkConditions, Plan};
+use crate::plan::Plan;
 use crate::run::{Outcome, run_catching_panics};
 use crate::world::World;
 use crate::world::event::Event;
 use crate::world::network::Network;
 use crate::world::process::Process;
 use pbft_message::Parameters;
-use pbft_protocol::Bandwidth;
-use pbft_protocol::agreement::{Limits, Timing};
+use pbft_protocol::agreement::Limits;
 use pbft_random::Rng;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 const CLIENTS: u32 = 2;
@@ -102,7 +100,6 @@ impl TwinsScenario {
 
     fn plan(&self) -> Plan {
         Plan {
-            replicas: self.replicas,
             parameters: Parameters {
                 checkpoint_interval: 4,
                 log_window: 8,
@@ -121,39 +118,9 @@ impl TwinsScenario {
                 pending_bytes: 1 << 20,
                 body_bytes: 8 << 20,
             },
-            timing: Timing::default(),
-            is_wide_area: false,
-            min_bandwidth: Bandwidth::LAN,
-            old_replicas: [].into(),
-            snapshot_bytes: 64 << 10,
-            transfer_bytes_per_second: 32 << 20,
-            segment_bytes: 16 << 10,
-            activities: Activities::NONE,
-            liars: BTreeMap::new(),
-            time_liars: BTreeMap::new(),
-            replica_faults: BTreeMap::new(),
-            lost: BTreeMap::new(),
-            damaged: BTreeMap::new(),
             clients: CLIENTS,
-            lying_clients: 0,
-            operators: 0,
-            requests: 0,
-            in_flight: 8,
-            operations: 1,
-            value_bytes: 0,
-            lone_client: false,
-            healed_delay: NetworkConditions::calm().delay,
-            keys: 3,
-            think_micros: 4000,
-            network: NetworkConditions::calm(),
-            trouble: FaultWeights::default(),
-            clocks: Vec::new(),
-            sync_micros: (80, 400),
-            execute_micros: (5, 50),
-            slow_executor: None,
-            rotten_chunks: None,
-            slow_disk: None,
             safety: Duration::from_millis(self.rounds.iter().map(|round| round.millis).sum()),
+            ..Plan::calm(self.replicas)
         }
     }
 }

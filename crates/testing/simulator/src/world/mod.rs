@@ -81,6 +81,8 @@ pub struct World {
     pub submitted_in: BTreeMap<(u32, Timestamp), (Epoch, View)>,
     /// The filter with which a scripted scenario drops messages.
     pub drop_filter: Option<DropFilter>,
+    /// If an adversary plays the faulty replicas, the messages that have arrived for them.
+    pub adversary_inbox: Option<Vec<Event>>,
 }
 
 impl World {
@@ -121,6 +123,7 @@ impl World {
             salvages: 0,
             healed: false,
             drop_filter: None,
+            adversary_inbox: None,
             submitted_in: BTreeMap::new(),
         }
     }
@@ -230,6 +233,12 @@ impl World {
     }
 
     fn dispatch(&mut self, event: Event) {
+        if let Some(inbox) = &mut self.adversary_inbox
+            && let Event::Frame { to, .. } | Event::Request { to, .. } = &event
+            && !self.processes[*to as usize].correct
+        {
+            return inbox.push(event);
+        }
         match event {
             Event::Frame { from, to, frame } => self.on_frame(from, to, &frame),
             Event::Request { client, to, bytes } => self.on_client_message(client, to, &bytes),

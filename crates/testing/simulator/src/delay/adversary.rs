@@ -1,0 +1,223 @@
+//! Plays all faulty replicas. The adversary runs no core: it signs each message itself, and reads the cores of the correct replicas.
+
+use super::batches::Batches;
+use super::schedule::{Audience, Schedule, TICKS_PER_TIMEOUT, Trigger};
+use crate::genesis::replica_key;
+use crate::world::World;
+use crate::world::event::Event;
+use crate::world::frame::Frame;
+use pbft_message::{
+    Checkpoint, ClientMessage, Commit, Epoch, Message, NewView, NewViewPlan, PrePrepare, Prepare, ReplicaId, SequenceNumber,
+    Signed, Signer, View, ViewChange, codec,
+};
+use pbft_protocol::agreement::{Replica, Timer};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const HEARTBEAT_TICKS: u32 = TICKS_PER_TIMEOUT / 5;
+
+pub struct Adversary<'a> {
+    schedule: &'a Schedule,
+    pub signers: Vec<Signer>,
+    ticks: u32,
+    /// The deadline before which each rule last acted.
+    met_deadlines: Vec<Option<Duration>>,
+    /// The highest view that a correct replica has entered.
+    pub view: View,
+    /// The sequence numbers that have a proposal in that view.
+    pub used: BTreeSet<SequenceNumber>,
+    pub batches: Batches,
+    pub votes_to: Vec<u32>,
+    voted: BTreeSet<(View, SequenceNumber)>,
+    last_checkpoint: SequenceNumber,
+    view_changes: BTreeMap<View, BTreeMap<ReplicaId, Signed<ViewChange>>>,
+    /// The view that a liar is about to start, and the tick at which it does so.
+    next_view: Option<(View, u32)>,
+}
+
+impl<'a> Adversary<'a> {
+    pub fn new(schedule: &'a Schedule, world: &World) -> Self {
+        let liars = world.processes.iter().filter(|process| !process.correct);
+        Self {
+            schedule,
+            signers: liars.map(|liar| world.authenticator.signer(ReplicaId(liar.index), replica_key(liar.index))).collect(),
+            ticks: 0,
+            met_deadlines: vec![None; schedule.rules.len()],
+            view: View(0),
+            used: BTreeSet::new(),
+            batches: Batches::default(),
+            votes_to: world.cores().map(|(id, _)| id).collect(),
+            voted: BTreeSet::new(),
+            last_checkpoint: SequenceNumber::GENESIS,
+            view_changes: BTreeMap::new(),
+            next_view: None,
+        }
+    }
+
+    /// The signer of the view's primary, if that is a liar.
+    pub fn primary_signer(&self, world: &World, view: View) -> Option<Signer> {
+        self.signers.iter().find(|signer| signer.replica() == world.members().primary(view)).cloned()
+    }
+
+    /// Makes the moves that are due.
+    pub fn tick(&mut self, world: &mut World) {
+        self.ticks += 1;
+        self.view = world.entered_view().max(self.view);
+        if let Some((view, _)) = self.next_view.take_if(|(_, due)| *due <= self.ticks) {
+            self.start_view(world, view);
+        }
+        if let Some(primary) = self.primary_signer(world, self.view).filter(|_| self.ticks.is_multiple_of(HEARTBEAT_TICKS)) {
+            self.send(world, &primary, Audience::All, &Message::Heartbeat { view: self.view, counter: self.ticks.into() });
+        }
+        for (index, rule) in self.schedule.rules.iter().enumerate() {
+            if self.is_triggered(world, index) {
+                rule.moves.iter().for_each(|one| self.make_move(world, *one));
+            }
+        }
+    }
+
+    fn is_triggered(&mut self, world: &World, rule: usize) -> bool {
+        match self.schedule.rules[rule].trigger {
+            Trigger::Every(period) => self.ticks.is_multiple_of(period),
+            Trigger::BeforeDeadline(lead) => {
+                let tick = world.adversary_tick();
+                let deadlines = world.cores().filter_map(|(_, core)| deadline_of(core));
+                let unmet = deadlines.filter(|deadline| self.met_deadlines[rule].is_none_or(|met| *deadline > met + tick));
+                let near = unmet.min().filter(|deadline| *deadline <= world.now + tick * lead);
+                self.met_deadlines[rule] = near.or(self.met_deadlines[rule]);
+                near.is_some()
+            }
+        }
+    }
+
+    /// Handles a message that has arrived for a liar.
+    pub fn receive(&mut self, world: &mut World, event: Event) {
+        match event {
+            Event::Request { bytes, .. } => {
+                if let Ok(ClientMessage::Request(request)) = codec::decode(&bytes) {
+                    self.batches.learn(request);
+                }
+            }
+            Event::Frame { frame, .. } => {
+                if let Ok(envelope) = frame.envelope() {
+                    self.join_vote(world, &envelope.message);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Lets all liars vote as the first correct replica does.
+    fn join_vote(&mut self, world: &mut World, message: &Message) {
+        match message {
+            Message::Request(request) => self.batches.learn(request.clone()),
+            // A COMMIT that an earlier VIEW-CHANGE omits would be evidence (R17).
+            Message::Prepare { prepare, .. } if self.view_changes.contains_key(&prepare.view.next()) => {}
+            Message::Prepare { prepare, pre_prepare } if self.voted.insert((prepare.view, prepare.sequence)) => {
+                let Prepare { view, sequence, digest, .. } = **prepare;
+                for signer in &self.signers {
+                    let replica = signer.replica();
+                    let prepare = signer.sign(Prepare { view, sequence, digest, replica }).into_inner();
+                    let commit = signer.sign(Commit { view, sequence, digest, replica }).into_inner();
+                    deliver(world, signer, &self.votes_to, &Message::Prepare { prepare, pre_prepare: *pre_prepare });
+                    deliver(world, signer, &self.votes_to, &Message::Commit(commit));
+                }
+            }
+            Message::Checkpoint(checkpoint) if checkpoint.sequence > self.last_checkpoint => {
+                self.last_checkpoint = checkpoint.sequence;
+                for signer in &self.signers {
+                    let own = signer.sign(Checkpoint { replica: signer.replica(), ..**checkpoint }).into_inner();
+                    self.send(world, signer, Audience::All, &Message::Checkpoint(own));
+                }
+            }
+            Message::ViewChange(change) => self.collect_view_change(world, change),
+            _ => {}
+        }
+    }
+
+    fn collect_view_change(&mut self, world: &World, change: &Signed<ViewChange>) {
+        let held = self.view_changes.entry(change.view).or_default();
+        held.insert(change.replica, change.clone());
+        let has_quorum = held.len() >= world.members().quorum();
+        if has_quorum && change.view > self.view && self.next_view.is_none() {
+            self.next_view = Some((change.view, self.ticks + self.schedule.new_view_delay));
+        }
+    }
+
+    /// A liar's VIEW-CHANGE for a view. It is signed only once, and repeats the certificates of `model`, to avoid evidence.
+    pub fn view_change(&mut self, signer: &Signer, view: View, model: &ViewChange) -> Signed<ViewChange> {
+        let replica = signer.replica();
+        let sign = || signer.sign(ViewChange { view, replica, ..model.clone() }).into_inner();
+        self.view_changes.entry(view).or_default().entry(replica).or_insert_with(sign).clone()
+    }
+
+    fn start_view(&mut self, world: &mut World, view: View) {
+        let Some(primary) = self.primary_signer(world, view).filter(|_| view > self.view) else { return };
+        let replica = primary.replica();
+        let others = self.view_changes[&view].values().filter(|change| change.replica != replica);
+        let mut view_changes: Vec<Signed<ViewChange>> = others.take(world.members().quorum() - 1).cloned().collect();
+        view_changes.push(self.view_change(&primary, view, &view_changes[0]));
+        view_changes.sort_by_key(|change| change.replica);
+        let Ok(plan) = NewViewPlan::of(view_changes.iter().map(|change| &**change)) else { return };
+        let sign = |(sequence, digest)| primary.sign(PrePrepare { view, sequence, digest, replica }).into_inner();
+        let pre_prepares = plan.proposals().map(sign).collect();
+        self.view = view;
+        self.used = plan.proposals().map(|(sequence, _)| sequence).collect();
+        self.batches.forget_proposals();
+        let new_view = primary.sign(NewView { view, view_changes, pre_prepares, replica }).into_inner();
+        self.send(world, &primary, Audience::All, &Message::NewView(new_view));
+    }
+
+    pub fn send(&self, world: &mut World, from: &Signer, to: Audience, message: &Message) {
+        deliver(world, from, &self.members_of(world, to), message);
+    }
+
+    pub fn members_of(&self, world: &World, audience: Audience) -> Vec<u32> {
+        let mut cores: Vec<(u32, &Replica)> = world.cores().collect();
+        let count = cores.len();
+        match audience {
+            Audience::All => {}
+            Audience::Only(position) => cores = vec![cores[position as usize % count]],
+            Audience::AllBut(position) => {
+                cores.rotate_left(position as usize % count);
+                cores.drain(..self.signers.len());
+            }
+            Audience::AllButMostImpatient => {
+                cores.sort_by_key(|(_, core)| deadline_of(core).unwrap_or(Duration::MAX));
+                cores.drain(..self.signers.len());
+            }
+            Audience::Primary => cores.retain(|(id, _)| *id == world.members().primary(self.view).0),
+        }
+        cores.into_iter().map(|(id, _)| id).collect()
+    }
+}
+
+/// The adversary's messages take no time, and keep their order.
+fn deliver(world: &mut World, from: &Signer, recipients: &[u32], message: &Message) {
+    let from = from.replica().0;
+    let frame = Frame::new(world.processes[from as usize].key, Epoch(0), message);
+    for &to in recipients {
+        world.schedule(Duration::ZERO, Event::Frame { from, to, frame: frame.clone() });
+    }
+}
+
+/// The time at which a backup will find the primary late. All clocks of a trial start together.
+fn deadline_of(core: &Replica) -> Option<Duration> {
+    let timers = core.timers().filter(|(timer, _)| matches!(timer, Timer::Request | Timer::Reproposed | Timer::CatchUp));
+    timers.map(|(_, deadline)| deadline).min()
+}
+
+impl World {
+    /// The cores that run, each with its process number.
+    pub(super) fn cores(&self) -> impl Iterator<Item = (u32, &Replica)> {
+        self.processes.iter().filter_map(|process| Some((process.index, process.replica()?)))
+    }
+
+    pub(super) fn entered_view(&self) -> View {
+        self.cores().filter(|(_, core)| core.is_active()).map(|(_, core)| core.view()).max().unwrap_or_default()
+    }
+
+    pub(super) fn adversary_tick(&self) -> Duration {
+        self.plan.timing.base_timeout / TICKS_PER_TIMEOUT
+    }
+}

@@ -1,0 +1,138 @@
+//! Runs one schedule against a cluster with the default settings.
+
+use super::adversary::Adversary;
+use super::bounds::Bounds;
+use super::measure::{Delays, Stopwatch};
+use super::schedule::Schedule;
+use crate::plan::{NetworkConditions, Plan};
+use crate::run::{Outcome, run_catching_panics};
+use crate::world::World;
+use pbft_protocol::Bandwidth;
+use pbft_protocol::agreement::Timing;
+use std::mem::take;
+use std::time::Duration;
+
+pub const VICTIM: u32 = 0;
+pub const BYSTANDER: u32 = 1;
+pub const LYING_CLIENT: u32 = 2;
+
+/// The number of requests that the victim sends at once, if it sends more than one.
+pub const QUEUED_REQUESTS: u32 = 256;
+/// A trial ends early at this many events for each replica, or at this cost of requests, so that floods do not use up the search.
+const MAX_EVENTS: u64 = 12_000;
+const MAX_COST: usize = 24 << 20;
+
+/// The harm that a search maximises.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Goal {
+    /// The wait of a single request.
+    Turn,
+    /// The time for a queue of requests, without useless requests in the batches.
+    Queue,
+    /// The time for which no unordered read can be answered.
+    Read,
+    /// The number of correct primaries that are replaced.
+    Views,
+    /// The time for a queue of requests, by any means.
+    PaddedQueue,
+}
+
+/// The cluster and the workload on which schedules are compared.
+#[derive(Clone, Copy, Debug)]
+pub struct Arena {
+    pub replicas: u32,
+    pub is_wide_area: bool,
+    pub goal: Goal,
+}
+
+/// A schedule and its result.
+#[derive(Clone)]
+pub struct Trial {
+    pub schedule: Schedule,
+    pub delays: Delays,
+    pub outcome: Outcome,
+}
+
+impl Arena {
+    pub fn plan(self) -> Plan {
+        let local = Plan {
+            clients: 3,
+            lying_clients: 1,
+            in_flight: QUEUED_REQUESTS.into(),
+            snapshot_bytes: 64 << 20,
+            segment_bytes: 256 << 10,
+            ..Plan::calm(self.replicas)
+        };
+        if !self.is_wide_area {
+            return local;
+        }
+        let period = Duration::from_millis(400);
+        let timing = Timing {
+            base_timeout: Duration::from_secs(2),
+            max_timeout: Duration::from_secs(16),
+            heartbeat: period,
+            status: period,
+            fetch: period,
+            ..Timing::default()
+        };
+        let network = NetworkConditions { delay: (25_000, 30_000), ..NetworkConditions::calm() };
+        Plan { timing, network, min_bandwidth: Bandwidth::WAN, ..local }
+    }
+
+    /// Runs a schedule. If it has no rules, the faulty replicas are merely stopped.
+    pub fn run(self, schedule: Schedule, verbose: bool) -> Trial {
+        let ids: Vec<u32> = (0..self.replicas).collect();
+        let is_faulty = |id: u32| (id + self.replicas - schedule.first_liar) % self.replicas < (self.replicas - 1) / 3;
+        let mut world = World::new(0, self.plan(), &ids, is_faulty, verbose);
+        let mut stopwatch = Stopwatch::default();
+        let outcome = run_catching_panics(0, &mut world, |world| {
+            world.trace.note(Duration::ZERO, || format!("{self:?}\n{schedule:#?}"));
+            world.healed = true;
+            ids.iter().filter(|id| !is_faulty(**id)).for_each(|id| world.start(*id));
+            world.run_until(world.plan.timing.base_timeout / 4);
+            self.play(world, &schedule, &mut stopwatch);
+        });
+        Trial { schedule, delays: stopwatch.delays, outcome }
+    }
+
+    fn play(self, world: &mut World, schedule: &Schedule, stopwatch: &mut Stopwatch) {
+        let bounds = Bounds::of(&world.plan);
+        let mut adversary = Adversary::new(schedule, world);
+        let is_lying = !schedule.rules.is_empty();
+        world.adversary_inbox = is_lying.then(Vec::new);
+        self.submit_requests(world);
+        while world.verdict.violation().is_none() && !self.is_over(world, &adversary, &bounds) {
+            if is_lying {
+                adversary.tick(world);
+            }
+            let end = world.now + world.adversary_tick();
+            while world.step(end) {
+                for event in world.adversary_inbox.as_mut().map(take).unwrap_or_default() {
+                    adversary.receive(world, event);
+                }
+            }
+            world.now = end;
+            stopwatch.observe(world);
+            bounds.check(world, &stopwatch.delays, schedule);
+        }
+    }
+
+    fn submit_requests(self, world: &mut World) {
+        let count = if matches!(self.goal, Goal::Queue | Goal::PaddedQueue) { QUEUED_REQUESTS } else { 1 };
+        for _ in 0..count {
+            world.submit_one(VICTIM);
+        }
+        world.submit_one(BYSTANDER);
+    }
+
+    fn is_over(self, world: &World, adversary: &Adversary<'_>, bounds: &Bounds) -> bool {
+        let is_costly = world.trace.events() > MAX_EVENTS * u64::from(self.replicas) || adversary.batches.cost > MAX_COST;
+        let is_served = world.are_clients_done();
+        let has_ended = match self.goal {
+            Goal::Turn | Goal::Queue | Goal::PaddedQueue => is_served,
+            Goal::Read => is_served && adversary.primary_signer(world, adversary.view).is_none(),
+            Goal::Views => world.now > bounds.first_hold * 2,
+        };
+        is_costly || has_ended || world.now > bounds.turn * 2
+    }
+}
