@@ -66,7 +66,7 @@ pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
 pub use refusal::RequestRefusal;
-pub use report::{Awaited, Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport};
+pub use report::{Awaited, Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport, TimeoutCause, TimeoutReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart, StateReply};

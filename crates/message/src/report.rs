@@ -3,6 +3,7 @@
 use crate::{ReplicaId, SequenceNumber, View};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 use std::time::Duration;
 
 /// A replica's status, for operators.
@@ -145,4 +146,67 @@ pub struct FastPathReport {
     pub ordinary: u64,
     /// For each replica, the number of batches that were committed before its prepare had arrived.
     pub late: Vec<(ReplicaId, u64)>,
+}
+
+/// A replica's current timeout for the primary, and the reasons why it is raised. Times are in milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TimeoutReport {
+    /// The current timeout.
+    pub timeout: u64,
+    /// The configured minimum.
+    pub base_timeout: u64,
+    /// The limit up to which measured delays raise the timeout. View changes can double it further.
+    pub max_timeout: u64,
+    /// Empty if the timeout is not raised.
+    pub causes: Vec<TimeoutCause>,
+}
+
+impl TimeoutReport {
+    /// Whether the timeout is above `base_timeout`.
+    pub const fn is_raised(&self) -> bool {
+        self.timeout > self.base_timeout
+    }
+
+    /// Whether the timeout is above `max_timeout`.
+    pub const fn exceeds_max(&self) -> bool {
+        self.timeout > self.max_timeout
+    }
+}
+
+/// A reason for a raised timeout. Times are in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum TimeoutCause {
+    /// Lateness caused view changes. Holds the number of doublings.
+    ViewChanges(u32),
+    /// A recent sync of the journal took this long.
+    SlowDisk(u64),
+    /// The core's thread recently ran this late.
+    BusyCpu(u64),
+    /// A recent round trip to a quorum took this long.
+    SlowLinks(u64),
+}
+
+impl TimeoutCause {
+    /// The cause's stable name, for scripts.
+    pub const fn name(&self) -> &'static str {
+        match self {
+            Self::ViewChanges(_) => "view_changes",
+            Self::SlowDisk(_) => "slow_disk",
+            Self::BusyCpu(_) => "busy_cpu",
+            Self::SlowLinks(_) => "slow_links",
+        }
+    }
+}
+
+impl fmt::Display for TimeoutCause {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::ViewChanges(1) => write!(formatter, "view changes (1 doubling)"),
+            Self::ViewChanges(doublings) => write!(formatter, "view changes ({doublings} doublings)"),
+            Self::SlowDisk(time) => write!(formatter, "slow disk (a sync took {time} ms)"),
+            Self::BusyCpu(time) => write!(formatter, "busy CPU (the core ran {time} ms late)"),
+            Self::SlowLinks(time) => write!(formatter, "slow links (a round trip to a quorum took {time} ms)"),
+        }
+    }
 }
