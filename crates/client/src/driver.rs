@@ -339,9 +339,19 @@ impl Driver {
 
     fn on_timeout(&mut self) {
         self.drop_cancelled();
+        self.report_unreachable();
         self.session.handle_timeout(self.now());
         self.reads.handle_timeout(self.now());
         self.fetch_hand_offs();
+    }
+
+    /// A replica that was never reached causes no event. It is reported only at a timeout, so that first connections have time.
+    fn report_unreachable(&mut self) {
+        for replica in (0..).map(ReplicaId).take(self.members.count()) {
+            if self.members.key_of(replica).is_none_or(|key| !self.connections.contains_key(key)) {
+                self.session.handle_disconnected(replica);
+            }
+        }
     }
 
     /// Abandons the requests whose futures were dropped.

@@ -16,6 +16,7 @@ mod coalescer;
 mod epochs;
 mod read;
 mod receipt;
+mod routing;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +31,7 @@ use pbft_message::{
     Authenticator, Blob, Blobs, ClientId, ClientMessage, Genesis, LARGE_BODY_BYTES, Outcome, Parameters, ReplicaId, ReplicaMessage,
     Reply, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, View, codec,
 };
+use routing::Routing;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,8 +64,6 @@ const BUSY_MIN: Duration = Duration::from_millis(20);
 const TRANSIT_FACTOR: u32 = 3;
 /// A large request is repeated on a connection only after this many transmission times and `RETRY_MAX`, in case its reply was lost.
 const REPEAT_FACTOR: u32 = 8;
-/// The interval between samples. Backups can measure the primary only on requests that they have seen (R18).
-const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// One client's requests in flight.
 ///
@@ -83,8 +83,7 @@ pub struct Session {
     /// `None` if the caller signs the requests.
     key: Option<SecretKey>,
     last_timestamp: Timestamp,
-    /// The time of the last sample.
-    last_sample: Option<Duration>,
+    routing: Routing,
     /// This client's timestamps from the lowest one in flight or pinned upwards. With more than W (`requests_in_flight`) of them, the
     /// lowest could fall out of the replicas' window (R8).
     used_timestamps: BTreeSet<Timestamp>,
@@ -117,6 +116,8 @@ struct Outstanding {
     answers: Vec<(ReplicaId, Digest)>,
     /// The only replica that the request was sent to, or `None` once it has been broadcast.
     primary: Option<ReplicaId>,
+    /// The time of the first broadcast.
+    broadcast_at: Option<Duration>,
     /// The number of times that the timer was set.
     attempts: u32,
     /// The time of the next broadcast.
@@ -197,7 +198,7 @@ impl Session {
             client,
             key: None,
             last_timestamp: Timestamp(0),
-            last_sample: None,
+            routing: Routing::default(),
             used_timestamps: BTreeSet::new(),
             pinned: Vec::new(),
             views: BTreeMap::new(),
@@ -225,12 +226,13 @@ impl Session {
         let request = self.sign(timestamp, operations)?;
         self.genesis.parameters.check_request(&request).map_err(SubmitError::Refused)?;
         let primary = self.genesis.primary(self.view());
-        let is_due = self.last_sample.is_none_or(|last| now >= last.saturating_add(SAMPLE_INTERVAL));
+        let is_due = self.routing.is_sample_due(now);
         let is_quick = self.bandwidth.transmission_time(request.size()) <= LARGE_TRANSMISSION.saturating_mul(2);
         let is_sample = is_due && is_quick && request.size() <= MAX_SAMPLE_BYTES;
-        self.insert(now, request, (!is_sample).then_some(primary))?;
+        let goes_to_all = is_sample || self.disconnected.contains(&primary);
+        self.insert(now, request, (!goes_to_all).then_some(primary))?;
         if is_sample {
-            self.last_sample = Some(now);
+            self.routing.record_sample(now);
         }
         Ok(timestamp)
     }
@@ -284,7 +286,7 @@ impl Session {
         self.to_send.extend(ids);
     }
 
-    /// Reports that there is no connection to a replica, so that a large request does not wait for it.
+    /// Reports that there is no connection to a replica, so that requests go to the others if it is the primary.
     pub fn handle_disconnected(&mut self, replica: ReplicaId) {
         self.disconnected.insert(replica);
     }
@@ -305,6 +307,9 @@ impl Session {
             if is_reachable && outstanding.is_in_transit(now, longest) {
                 outstanding.deadline = now.saturating_add(RETRY_INITIAL);
                 continue;
+            }
+            if is_reachable && outstanding.transit.is_zero() {
+                self.routing.record_timeout(outstanding.since, now);
             }
             outstanding.send_to_all(&self.genesis, *id, now, &mut self.to_send);
             outstanding.set_timer(now, first);
@@ -393,6 +398,7 @@ impl Session {
             since: now,
             answers,
             primary,
+            broadcast_at: None,
             attempts: 0,
             deadline: now,
             busy,
@@ -420,8 +426,11 @@ impl Session {
         self.learn_view(from, reply.view);
         let Some(outstanding) = self.outstanding.get_mut(&id) else { return };
         if reply.request != outstanding.digest {
-            // The timestamp belongs to another request, so ours can never run (R8).
-            return self.on_refused(now, from, id, reply.view, RequestRefusal::TimestampReused);
+            // Ours can never run if the other request is recorded (R8). Any other refusal of that one says nothing about ours.
+            if !matches!(&reply.outcome, Outcome::Refused(refusal) if *refusal != RequestRefusal::ReadOnly) {
+                self.on_refused(now, from, id, reply.view, RequestRefusal::TimestampReused);
+            }
+            return;
         }
         // Everything but the view must match (R2). Client, timestamp and request digest were compared above.
         let answer = Digest::of("pbft reply", &[&codec::encode(&(reply.epoch, reply.sequence, &reply.outcome))]);
@@ -434,7 +443,12 @@ impl Session {
             Outcome::ExecutedResultGone => Err(RequestError::ResultGone(reply.sequence)),
         };
         let latency = now.saturating_sub(outstanding.since).min(MAX_ADAPTIVE_DELAY);
+        if let Some(at) = outstanding.broadcast_at {
+            self.routing.record_latency(now.saturating_sub(at).min(latency));
+        }
         if !outstanding.transit.is_zero() {
+            // Large requests are never samples.
+            self.routing.record_latency(latency);
             self.outstanding.range_mut(id..).for_each(|(_, behind)| behind.queued_until = now);
         }
         self.average_latency = self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
@@ -480,7 +494,7 @@ impl Session {
     /// that is merely in transit or queued adds load: every replica relays it to all others.
     fn first_delay(&self) -> Duration {
         RETRY_INITIAL
-            .max(self.average_latency.saturating_mul(3))
+            .max(self.average_latency.min(self.routing.watched_latency).saturating_mul(3))
             .min(MAX_ADAPTIVE_DELAY)
             .saturating_add(self.bandwidth.transmission_time(self.bytes_in_flight))
     }
@@ -507,8 +521,14 @@ impl Session {
     }
 
     fn learn_view(&mut self, from: ReplicaId, view: View) {
-        let highest = self.views.entry(from).or_default();
-        *highest = view.max(*highest);
+        if self.views.get(&from).is_some_and(|highest| *highest >= view) {
+            return;
+        }
+        let before = self.view();
+        self.views.insert(from, view);
+        if self.view() > before {
+            self.routing.forget_timeouts();
+        }
     }
 }
 
@@ -538,6 +558,7 @@ impl Outstanding {
 
     fn send_to_all(&mut self, genesis: &Genesis, id: RequestId, now: Duration, to_send: &mut BTreeSet<(RequestId, ReplicaId)>) {
         self.primary = None;
+        self.broadcast_at.get_or_insert(now);
         genesis.replica_ids().for_each(|replica| self.send_to(replica, id, now, to_send));
     }
 

@@ -117,7 +117,8 @@ impl Core {
         let mut cpu = if self.is_turn_short() { CpuClock::sample() } else { CpuClock::start() };
         self.handle_burst();
         let now = self.clock.now();
-        if self.replica.poll_timeout().is_some_and(|deadline| deadline <= now.monotonic) {
+        if let Some(deadline) = self.replica.poll_timeout().filter(|deadline| *deadline <= now.monotonic) {
+            self.replica.handle_stall(now, now.monotonic.saturating_sub(deadline));
             let expired = self.replica.timers().filter(|(_, deadline)| *deadline <= now.monotonic);
             expired.for_each(|(timer, _)| self.shared.meters.timers_expired.add(timer.name(), 1));
             self.replica.handle_timeout(now);

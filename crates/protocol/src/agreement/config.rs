@@ -25,7 +25,7 @@ impl Config {
 pub struct Timing {
     /// Time to wait for a watched request, a heartbeat or a new-view before suspecting the primary.
     pub base_timeout: Duration,
-    /// Upper limit of the timeout, which doubles with each failed view change.
+    /// The highest timeout to which measured delays lead. Repeated view changes can raise the timeout further.
     pub max_timeout: Duration,
     /// Interval between the primary's heartbeats.
     pub heartbeat: Duration,

@@ -3,7 +3,11 @@
 use super::alarm::Alarm;
 use super::config::Config;
 use super::epoch::state::Retirement;
+use super::liveness::backoff::Backoff;
+use super::liveness::local_delays::LocalDelays;
 use super::recovery::state::{NonVotingReason, Repair, VotingState};
+use super::requests::waits::RelayTime;
+use super::timers::{fraction, multiple};
 use crate::{Bandwidth, Now};
 use pbft_message::{Chain, Genesis, NEWEST_PROTOCOL, ReplicaId, Signer, View};
 use std::time::Duration;
@@ -12,7 +16,7 @@ use std::time::Duration;
 pub(super) const OFFERED_REQUEST_BYTES: usize = 1 << 10;
 
 /// The part of a replica's state that all handlers read. The driver sets the time and the bandwidth. Only view
-/// changes, checkpoints, recovery and epochs change the rest.
+/// changes, liveness, recovery and epochs change the rest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Context {
     pub config: Config,
@@ -23,27 +27,10 @@ pub(crate) struct Context {
     /// Whether `view` has been entered: by a new-view, or because it is the first of the epoch.
     pub active: bool,
     pub backoff: Backoff,
+    pub local_delays: LocalDelays,
     pub voting: VotingState,
     /// Set once a change has removed this replica's key (R22).
     pub retirement: Option<Retirement>,
-}
-
-/// The backoff of the timeout, which view changes raise and stable checkpoints lower (R10).
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Backoff {
-    attempts: u32,
-    /// Whether the view changed since the last stable checkpoint.
-    pub changed_since_stable: bool,
-}
-
-impl Backoff {
-    /// Halves the timeout at a stable checkpoint, if the view has not changed since the last one.
-    pub fn stable_checkpoint(&mut self) {
-        if !self.changed_since_stable {
-            self.attempts = self.attempts.saturating_sub(1);
-        }
-        self.changed_since_stable = false;
-    }
 }
 
 impl Context {
@@ -56,7 +43,8 @@ impl Context {
             signer,
             now,
             active: true,
-            backoff: Backoff::default(),
+            backoff: Backoff::new(now.monotonic),
+            local_delays: LocalDelays::default(),
             voting: VotingState::default(),
             retirement: None,
         }
@@ -120,20 +108,6 @@ impl Context {
         self.voting.halted.is_some_and(Alarm::is_repairable) && !matches!(self.voting.repair, Repair::Installed(_))
     }
 
-    /// The current timeout for the primary. It doubles with each failed view change, up to the maximum (R10).
-    pub fn timeout(&self) -> Duration {
-        let doublings = self.backoff.attempts.saturating_sub(1);
-        let timeout = self.config.timing.base_timeout.saturating_mul(1_u32.checked_shl(doublings).unwrap_or(u32::MAX));
-        timeout.min(self.config.timing.max_timeout)
-    }
-
-    /// Raises the backoff level, unless the timeout is at its maximum: then one quiet checkpoint suffices to lower it again.
-    pub fn back_off(&mut self) {
-        if self.timeout() < self.config.timing.max_timeout {
-            self.backoff.attempts = self.backoff.attempts.saturating_add(1);
-        }
-    }
-
     pub fn transmission_time(&self, bytes: usize) -> Duration {
         self.bandwidth.transmission_time(bytes)
     }
@@ -145,13 +119,11 @@ impl Context {
 
     /// The time that the primary may need to pull a request. Each faulty peer can offer it first and not deliver; the primary
     /// then waits for the next reminder.
-    pub fn relay_time(&self, bytes: usize) -> Duration {
-        if bytes < OFFERED_REQUEST_BYTES {
-            return Duration::ZERO;
-        }
-        let delivery = self.delivery_time(bytes);
-        let wasted_turn = delivery.saturating_add(self.timeout().checked_div(2).unwrap_or_default());
-        wasted_turn.saturating_mul(u32::try_from(self.genesis().max_faulty()).unwrap_or(u32::MAX)).saturating_add(delivery)
+    pub fn relay_time(&self) -> RelayTime {
+        let attempts = self.genesis().weak_quorum();
+        let reminders = multiple(fraction(self.timeout(), 2), self.genesis().max_faulty());
+        let pauses = multiple(self.delivery_time(0), attempts).saturating_add(reminders);
+        RelayTime { bandwidth: self.bandwidth, attempts, pauses }
     }
 
     /// The extra delay before retransmitting a large message: the time for all peers to send `bytes` to one replica, less a status

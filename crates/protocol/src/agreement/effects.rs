@@ -284,6 +284,11 @@ impl Output {
         self.deferred.clear();
     }
 
+    /// The position that the latest internal step waits for.
+    pub fn last_awaited(&self) -> Option<JournalPosition> {
+        self.deferred.back().map(|(position, _)| *position)
+    }
+
     pub fn next_durable(&mut self, position: JournalPosition) -> Option<Deferred> {
         let (due, _) = self.deferred.front()?;
         if *due > position {

@@ -32,9 +32,8 @@ impl Replica {
         if !self.context.active {
             return;
         }
-        if !self.context.is_primary() {
-            self.reset_primary_timer();
-        } else if self.context.is_voting() {
+        self.begin_watching();
+        if self.context.is_primary() && self.context.is_voting() {
             self.as_primary().open_view();
         }
     }
@@ -85,7 +84,12 @@ impl Replica {
             VerifiedMessage::NewView(new_view) => self.on_new_view(new_view),
             VerifiedMessage::Suspect { view } => self.view_changer().on_suspect(from, view),
             VerifiedMessage::Heartbeat { view, counter } => self.on_heartbeat(from, view, counter),
-            VerifiedMessage::Status(status) => self.responder().on_status(from, status),
+            VerifiedMessage::Status(status) => {
+                if status.asks.is_some() {
+                    self.context.backoff.peer_restarted(from);
+                }
+                self.responder().on_status(from, status)
+            }
             VerifiedMessage::Request(request) => self.relayer().on_relayed_request(request),
             VerifiedMessage::FetchBody { digest } => self.responder().on_fetch_body(from, digest),
             VerifiedMessage::Body(body) => self.on_body(body),
@@ -102,6 +106,7 @@ impl Replica {
     /// Reports that all records up to `position` are durable (R15).
     pub fn handle_durable(&mut self, now: Now, position: JournalPosition) {
         self.context.now = now;
+        self.context.local_delays.record_durable(now.monotonic, position, &self.context.config.timing);
         while let Some(deferred) = self.output.next_durable(position) {
             match deferred {
                 Deferred::Prepare(view, sequence) => {
@@ -193,11 +198,9 @@ impl Replica {
         if self.retirement().is_some() {
             return self.output.take(None, false);
         }
-        self.track_ending();
         self.as_primary().propose();
         self.relayer().relay_new_lowest();
-        self.monitor_primary();
-        self.track_committed();
+        self.watch_primary();
         self.timers.set_at_most(Timer::Status, self.context.now.monotonic.saturating_add(self.status_period()));
         let (base, adopt) = self.compactor().poll_compaction();
         self.output.take(base, adopt)
@@ -208,9 +211,7 @@ impl Replica {
         if self.retirement().is_some() {
             return None;
         }
-        let watched =
-            self.deadlines().watched_deadline().into_iter().chain(self.switch_deadline()).chain(self.fast_path.next_deadline());
-        self.timers.next().into_iter().chain(watched).chain(self.deadlines().probe_deadline()).min()
+        self.timers.next().into_iter().chain(self.switch_deadline()).chain(self.fast_path.next_deadline()).min()
     }
 
     /// Handles all expired timers.
@@ -219,15 +220,7 @@ impl Replica {
         if self.retirement().is_some() {
             return;
         }
-        if self.deadlines().watched_deadline().is_some_and(|deadline| deadline <= now.monotonic) {
-            let recently = now.monotonic.saturating_sub(self.context.timeout().checked_div(2).unwrap_or_default());
-            if self.waits_for_execution(recently) {
-                self.requests.postpone_timers(recently);
-                self.epochs.postpone_timer(recently);
-            } else {
-                self.on_primary_late(Reason::LateRequest);
-            }
-        }
+        self.watch_primary();
         self.send_delayed_commits();
         let mut expired = Vec::new();
         while let Some(timer) = self.timers.pop_expired(now.monotonic) {
@@ -241,10 +234,13 @@ impl Replica {
     fn on_timer(&mut self, timer: Timer) {
         match timer {
             Timer::Heartbeat => self.as_primary().send_heartbeat(),
-            Timer::PrimaryAlive => self.on_primary_late(Reason::NoHeartbeat),
-            Timer::Reproposed => self.on_reproposal_timeout(),
-            // `Request` and `Measure` are computed on demand. `CatchUp` matters only while it runs.
-            Timer::Request | Timer::Measure | Timer::CatchUp => {}
+            // `watch_primary` has acted on the deadlines of these.
+            Timer::PrimaryAlive | Timer::Request | Timer::Reproposed | Timer::CatchUp => {}
+            Timer::Measure => {
+                if self.watcher().should_relay() {
+                    self.relayer().relay_overdue();
+                }
+            }
             Timer::NewView => self.view_changer().leave_view(Reason::NoNewView),
             Timer::Resend => self.on_resend_timeout(),
             Timer::Status => self.on_status_timeout(),
@@ -285,11 +281,12 @@ impl Replica {
         self.repair_durable(sequence);
     }
 
-    /// Reports the round-trip time to `peer`. Without it, distant backups may find a correct primary slow on the fast path (R31).
+    /// Reports the round-trip time to `peer`. Without it, only view changes adapt the timeout to slow links (R10).
     pub fn handle_round_trip(&mut self, peer: ReplicaId, round_trip: Duration) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.round_trip = round_trip;
         }
+        self.context.local_delays.round_trip = self.peers.quorum_round_trip(self.context.genesis());
     }
 
     /// Reports the highest wire version that `peer` speaks. Until then it is assumed to be 1, and the peer is sent whole bodies.

@@ -35,7 +35,6 @@ impl Replica {
         let changes = &self.view_changes;
         ensure(changes.opened <= Some(self.view()), "no later view is open for proposals")?;
         ensure(changes.own.iter().all(|own| own.view <= self.view()), "the replica has left the views below its view-change")?;
-        ensure(changes.outstanding.iter().all(|sequence| *sequence > self.log.low()), "awaited re-proposals are above h")?;
         ensure(changes.received.iter().all(|(sender, change)| change.replica == *sender), "view-changes are filed by signer")
     }
 

@@ -2,6 +2,7 @@
 
 use super::checkpoint::compaction::Compactor;
 use super::evidence::accuse::Accuser;
+use super::liveness::watch::Watcher;
 use super::ordering::dispatch::Dispatcher;
 use super::ordering::memory::BodyMemory;
 use super::ordering::propose::Primary;
@@ -12,11 +13,9 @@ use super::replica::Replica;
 use super::requests::relay::Relayer;
 use super::status::lag::LagDetector;
 use super::status::respond::Responder;
-use super::transfer::deadlines::Deadlines;
 use super::transfer::receive::Downloader;
 use super::transfer::send::Sender;
 use super::view_change::leave_view::ViewChanger;
-use super::view_change::slow_primary::Prober;
 
 impl Replica {
     pub(super) fn relayer(&mut self) -> Relayer<'_> {
@@ -26,9 +25,36 @@ impl Replica {
 
     pub(super) fn as_primary(&mut self) -> Primary<'_> {
         let Self {
-            context, ordering, view_changes, peers, epochs, log, bodies, proposer, fast_path, requests, timers, output, ..
+            context,
+            ordering,
+            view_changes,
+            peers,
+            epochs,
+            log,
+            bodies,
+            proposer,
+            fast_path,
+            requests,
+            monitor,
+            timers,
+            output,
+            ..
         } = self;
-        Primary { context, ordering, view_changes, peers, epochs, log, bodies, proposer, fast_path, requests, timers, output }
+        Primary {
+            context,
+            ordering,
+            view_changes,
+            peers,
+            epochs,
+            log,
+            bodies,
+            proposer,
+            fast_path,
+            requests,
+            monitor,
+            timers,
+            output,
+        }
     }
 
     pub(super) fn voter(&mut self) -> Voter<'_> {
@@ -47,8 +73,8 @@ impl Replica {
     }
 
     pub(super) fn dispatcher(&mut self) -> Dispatcher<'_> {
-        let Self { context, log, bodies, checkpoints, ordering, requests, output, .. } = self;
-        Dispatcher { context, log, bodies, checkpoints, ordering, requests, output }
+        let Self { context, log, bodies, checkpoints, ordering, requests, monitor, output, .. } = self;
+        Dispatcher { context, log, bodies, checkpoints, ordering, requests, monitor, output }
     }
 
     pub(super) fn compactor(&mut self) -> Compactor<'_> {
@@ -61,9 +87,9 @@ impl Replica {
         ViewChanger { log, checkpoints, context, view_changes, peers, timers, output }
     }
 
-    pub(super) fn prober(&mut self) -> Prober<'_> {
-        let Self { context, log, bodies, ordering, requests, view_changes, peers, timers, monitor, output, .. } = self;
-        Prober { context, log, bodies, ordering, requests, view_changes, peers, timers, monitor, output }
+    pub(super) fn watcher(&mut self) -> Watcher<'_> {
+        let Self { log, bodies, ordering, requests, peers, epochs, context, monitor, timers, .. } = self;
+        Watcher { log, bodies, ordering, requests, peers, epochs, context, monitor, timers }
     }
 
     pub(super) fn responder(&mut self) -> Responder<'_> {
@@ -72,8 +98,8 @@ impl Replica {
     }
 
     pub(super) fn lag_detector(&mut self) -> LagDetector<'_> {
-        let Self { context, log, bodies, checkpoints, peers, ordering, requests, catch_up, output, .. } = self;
-        LagDetector { context, log, bodies, checkpoints, peers, ordering, requests, catch_up, output }
+        let Self { context, log, bodies, checkpoints, peers, ordering, requests, monitor, catch_up, output, .. } = self;
+        LagDetector { context, log, bodies, checkpoints, peers, ordering, requests, monitor, catch_up, output }
     }
 
     pub(super) fn sender(&mut self) -> Sender<'_> {
@@ -82,13 +108,8 @@ impl Replica {
     }
 
     pub(super) fn downloader(&mut self) -> Downloader<'_> {
-        let Self { context, log, ordering, requests, view_changes, bodies, flights, peers, timers, output, .. } = self;
-        Downloader { context, log, ordering, requests, view_changes, bodies, flights, peers, timers, output }
-    }
-
-    pub(super) fn deadlines(&self) -> Deadlines<'_> {
-        let Self { context, ordering, requests, monitor, flights, view_changes, epochs, timers, .. } = self;
-        Deadlines { context, ordering, requests, monitor, flights, view_changes, epochs, timers }
+        let Self { context, log, ordering, requests, view_changes, bodies, monitor, peers, timers, output, .. } = self;
+        Downloader { context, log, ordering, requests, view_changes, bodies, monitor, peers, timers, output }
     }
 
     pub(super) fn rollback_check(&self) -> RollbackCheck<'_> {
@@ -97,8 +118,20 @@ impl Replica {
     }
 
     pub(super) fn accuser(&mut self) -> Accuser<'_> {
-        let Self { log, ordering, checkpoints, equivocation_cache, context, view_changes, peers, evidence, timers, output, .. } =
-            self;
-        Accuser { log, ordering, checkpoints, equivocation_cache, context, view_changes, peers, evidence, timers, output }
+        let Self {
+            log,
+            ordering,
+            checkpoints,
+            equivocation_cache,
+            epochs,
+            context,
+            view_changes,
+            peers,
+            evidence,
+            timers,
+            output,
+            ..
+        } = self;
+        Accuser { log, ordering, checkpoints, equivocation_cache, epochs, context, view_changes, peers, evidence, timers, output }
     }
 }

@@ -8,10 +8,11 @@
 //!   `quorum - 1` matching prepares, a replica journals the certificate and sends COMMIT (R6). With a quorum of matching commits,
 //!   it passes the batch to the executor, in order (R7). If all replicas send PREPARE, it does so without the commits (R31).
 //! - `checkpoint`: a quorum of matching checkpoints advances the low watermark and frees the log below it (R9).
-//! - `view_change`: backups suspect a late or slow primary (R10, R18). Once a weak quorum does, they stop voting in the view and
+//! - `liveness`: backups measure how long the primary lets work wait, against a timeout that adapts to the cluster (R10, R18).
+//! - `view_change`: backups suspect a primary that is late. Once a weak quorum does, they stop voting in the view and
 //!   send VIEW-CHANGE (R11). With a quorum of those, the next primary sends NEW-VIEW (R12), and the backups enter its view (R13).
 //! - `status`: replicas exchange their progress and retransmit what a peer lacks (R23).
-//! - `transfer`: a large body is announced and sent once, and deadlines allow for its transmission time (R24).
+//! - `transfer`: a large body is announced and sent once (R24).
 //! - `recovery`: a restarted replica replays its journal, and checks it against the votes that its peers hold (R15, R16).
 //! - `evidence`: two contradictory messages of one signer are stored and broadcast once (R17).
 //! - `epoch`: an ordered change ends the epoch, and a hand-off starts the next one with other members (R22).
@@ -48,6 +49,7 @@ mod evidence;
 mod handlers;
 mod invariants;
 mod lend;
+mod liveness;
 mod ordering;
 mod reason;
 mod record;

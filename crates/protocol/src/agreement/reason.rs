@@ -6,7 +6,7 @@ pub enum Reason {
     /// A watched request was not ordered in time.
     #[error("a request is not ordered in time")]
     LateRequest,
-    /// The primary repeatedly delayed requests that it could have proposed (R18).
+    /// Many short delays have added up, or a proposal has not committed (R18).
     #[error("the primary is slow or unfair")]
     SlowPrimary,
     /// Neither a heartbeat nor a proposal arrived in time.

@@ -7,6 +7,7 @@ use super::context::Context;
 use super::effects::Output;
 use super::epoch::state::Epochs;
 use super::evidence::cache::EquivocationCache;
+use super::liveness::monitor::PrimaryMonitor;
 use super::ordering::fast_path::FastPath;
 use super::ordering::log::{Bodies, Log};
 use super::ordering::state::{Ordering, Proposer};
@@ -15,8 +16,6 @@ use super::requests::pool::RequestPool;
 use super::status::peer::Peers;
 use super::status::state::CatchUp;
 use super::timers::Timers;
-use super::transfer::flights::Flights;
-use super::view_change::monitor::PrimaryMonitor;
 use super::view_change::state::ViewChanges;
 use crate::execution::RequestWindow;
 use crate::{Bandwidth, Now};
@@ -31,7 +30,8 @@ use std::collections::BTreeMap;
 ///    [`handle_request`](Self::handle_request), [`handle_durable`](Self::handle_durable),
 ///    [`handle_executed`](Self::handle_executed), [`handle_installed`](Self::handle_installed),
 ///    [`handle_snapshot`](Self::handle_snapshot), [`handle_peer_up`](Self::handle_peer_up),
-///    [`handle_vote`](Self::handle_vote), [`handle_round_trip`](Self::handle_round_trip);
+///    [`handle_vote`](Self::handle_vote), [`handle_round_trip`](Self::handle_round_trip),
+///    [`handle_stall`](Self::handle_stall);
 /// 3. calls [`poll_effects`](Self::poll_effects), performs the immediate actions in order, writes the rest to the journal and
 ///    reports the durable position with `handle_durable`;
 /// 4. calls [`handle_timeout`](Self::handle_timeout) by the deadline from [`poll_timeout`](Self::poll_timeout).
@@ -47,7 +47,6 @@ pub struct Replica {
     pub(super) proposer: Proposer,
     pub(super) requests: RequestPool,
     pub(super) monitor: PrimaryMonitor,
-    pub(super) flights: Flights,
     pub(super) checkpoints: Checkpoints,
     pub(super) compaction: Compaction,
     pub(super) view_changes: ViewChanges,
@@ -72,7 +71,6 @@ impl Replica {
             proposer: Proposer::after(chain.start()),
             requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
             monitor: PrimaryMonitor::default(),
-            flights: Flights::default(),
             checkpoints: Checkpoints::starting_at(chain.start_certificate()),
             compaction: Compaction::default(),
             view_changes: ViewChanges::default(),
@@ -140,6 +138,7 @@ impl Replica {
     /// Sets the bandwidth from which deadlines and retransmission delays are computed. The default is [`Bandwidth::LAN`].
     pub fn set_min_bandwidth(&mut self, bandwidth: Bandwidth) {
         self.context.bandwidth = bandwidth;
+        self.requests.set_relay_time(self.context.relay_time());
     }
 
     /// The hand-offs that lead to this replica's epoch.

@@ -10,9 +10,9 @@ pub enum Timer {
     Heartbeat,
     /// Backup: the primary has been silent for too long (R10).
     PrimaryAlive,
-    /// The new view's re-proposals are not committed in time (R10).
+    /// Never runs: [`Request`](Self::Request) covers the re-proposals too.
     Reproposed,
-    /// The grace period in which a lagging replica catches up before it suspects the primary (R10).
+    /// Never runs: a lagging replica gets no grace period (R18).
     CatchUp,
     /// A quorum asked for the view, but its new-view has not arrived (R10).
     NewView,
@@ -26,9 +26,9 @@ pub enum Timer {
     Parked,
     /// Primary: pad the log to the next checkpoint (R9).
     IdleCheckpoint,
-    /// Backup: the oldest watched request is not ordered in time (R10). Computed from the request pool, never set.
+    /// Backup: a request or a sequence number has waited too long (R18).
     Request,
-    /// Backup: relay a waiting request and start measuring the primary (R18). Computed from the request pool, never set.
+    /// Backup: relay the overdue requests again (R18).
     Measure,
 }
 
@@ -91,8 +91,12 @@ impl Timers {
         self.0.remove(&timer);
     }
 
-    pub fn runs(&self, timer: Timer) -> bool {
-        self.0.contains_key(&timer)
+    /// Runs the timer only if there is a deadline that is still ahead.
+    pub fn set_if_ahead(&mut self, timer: Timer, deadline: Option<Duration>, now: Duration) {
+        match deadline {
+            Some(deadline) if deadline > now => self.set(timer, deadline),
+            _ => self.clear(timer),
+        }
     }
 
     pub fn running(&self) -> impl Iterator<Item = (Timer, Duration)> {
@@ -113,4 +117,14 @@ impl Timers {
 
 pub(super) fn micros(duration: Duration) -> u64 {
     u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+}
+
+/// The time divided by `divisor`.
+pub(super) fn fraction(time: Duration, divisor: u32) -> Duration {
+    time.checked_div(divisor).unwrap_or_default()
+}
+
+/// The time multiplied by `count`.
+pub(super) fn multiple(time: Duration, count: impl TryInto<u32>) -> Duration {
+    time.saturating_mul(count.try_into().unwrap_or(u32::MAX))
 }

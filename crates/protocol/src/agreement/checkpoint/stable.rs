@@ -140,12 +140,7 @@ impl Replica {
         let (inside, beyond): (BTreeMap<_, _>, BTreeMap<_, _>) =
             beyond.into_iter().partition(|(_, checkpoint)| checkpoint.sequence <= high);
         self.checkpoints.beyond = beyond;
-        self.view_changes.outstanding = self.view_changes.outstanding.split_off(&sequence.next());
-        self.context.backoff.stable_checkpoint();
         self.proposer.next_sequence = self.proposer.next_sequence.max(sequence.next());
-        if self.view_changes.outstanding.is_empty() {
-            self.timers.clear(Timer::Reproposed);
-        }
         self.output.at_once(Action::Stable(certificate));
         self.output.report(Event::StableCheckpoint { sequence });
         for checkpoint in inside.into_values() {

@@ -3,7 +3,6 @@
 //! Safety does not rest on this. A replica that has not executed the change votes beyond the end, and the executor ignores
 //! whatever is ordered there.
 
-use super::state::Ending;
 use crate::Now;
 use crate::agreement::replica::Replica;
 use pbft_message::SequenceNumber;
@@ -13,15 +12,9 @@ impl Replica {
     pub fn handle_end_of_epoch(&mut self, now: Now, end: SequenceNumber) {
         self.context.now = now;
         // The executor may still be in the previous epoch.
-        if end > self.context.chain().start() && self.epochs.ending.is_none() {
-            self.epochs.ending = Some(Ending { end, progress: (self.ordering.frontier, now.monotonic) });
-        }
-    }
-
-    /// Runs at every poll: restarts the timer when the frontier has moved.
-    pub(crate) fn track_ending(&mut self) {
-        if let Some(ending) = self.epochs.ending.as_mut().filter(|ending| ending.progress.0 != self.ordering.frontier) {
-            ending.progress = (self.ordering.frontier, self.context.now.monotonic);
+        if end > self.context.chain().start() && self.epochs.end.is_none() {
+            self.epochs.end = Some(end);
+            self.monitor.await_end(&self.context, end, self.ordering.frontier);
         }
     }
 }

@@ -11,21 +11,14 @@ const MAX_PAST_EVIDENCE: usize = 100;
 /// The state that concerns epochs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Epochs {
-    pub ending: Option<Ending>,
+    /// The end of the epoch, once the change is executed.
+    pub end: Option<SequenceNumber>,
     /// A longer chain, and the time at which to switch to it even if batches of this epoch are still missing.
     pub(super) next: Option<(Chain, Duration)>,
     /// The peers that have announced a hand-off.
     pub(super) informed: BTreeSet<ReplicaId>,
     /// One proof for each accused key, oldest first.
     pub past_evidence: Vec<PastEvidence>,
-}
-
-/// The end of the epoch, known since the change was executed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Ending {
-    pub end: SequenceNumber,
-    /// The frontier, and the time at which it last moved.
-    pub progress: (SequenceNumber, Duration),
 }
 
 /// The state of a replica whose key a change has removed.
@@ -52,7 +45,7 @@ impl Retirement {
 /// A proof from an earlier epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PastEvidence {
-    accused: PublicKey,
+    pub accused: PublicKey,
     pub epoch: Epoch,
     pub evidence: Verified<Evidence>,
 }
@@ -60,7 +53,7 @@ pub(crate) struct PastEvidence {
 impl Epochs {
     /// Whether `sequence` is known to be beyond the end of the epoch.
     pub fn is_void(&self, sequence: SequenceNumber) -> bool {
-        self.ending.is_some_and(|ending| sequence > ending.end)
+        self.end.is_some_and(|end| sequence > end)
     }
 
     /// Keeps a proof from an epoch of `chain`, unless there is one against the same key.
@@ -73,13 +66,6 @@ impl Epochs {
         self.past_evidence.push(PastEvidence { accused: accused.signing_key, epoch, evidence });
         if self.past_evidence.len() > MAX_PAST_EVIDENCE {
             self.past_evidence.remove(0);
-        }
-    }
-
-    /// Restarts the timer for the remaining sequence numbers no earlier than `from`.
-    pub fn postpone_timer(&mut self, from: Duration) {
-        if let Some(Ending { progress: (_, since), .. }) = &mut self.ending {
-            *since = from.max(*since);
         }
     }
 }

@@ -95,6 +95,8 @@ impl Replica {
         self.context.voting = VotingState { recovery, ..old.context.voting };
         (self.context.bandwidth, self.compaction, self.output) = (old.context.bandwidth, old.compaction, old.output);
         self.output.forget_deferred();
+        self.context.local_delays = old.context.local_delays;
+        self.context.backoff = old.context.backoff.in_next_epoch();
         self.view_changes.count = old.view_changes.count;
         self.ordering.executed = old.ordering.executed;
         self.ordering.dispatched = old.ordering.dispatched.max(old.ordering.executed);

@@ -5,6 +5,7 @@ use super::detect::Detector;
 use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Event, Output};
+use crate::agreement::epoch::state::Epochs;
 use crate::agreement::ordering::log::Log;
 use crate::agreement::ordering::state::Ordering;
 use crate::agreement::reason::Reason;
@@ -15,7 +16,10 @@ use crate::agreement::timers::Timers;
 use crate::agreement::view_change::leave_view::{ViewChanger, may_suspect};
 use crate::agreement::view_change::state::{Suspicion, ViewChanges};
 use pbft_crypto::Signature;
-use pbft_message::{Evidence, EvidenceKind, Message, NewView, PrePrepare, Prepare, Signed, Statement, Verified, ViewChange};
+use pbft_message::{
+    Evidence, EvidenceKind, Message, NewView, PrePrepare, Prepare, ReplicaId, Signed, Statement, Verified, ViewChange,
+};
+use std::collections::BTreeSet;
 
 /// Turns contradictions into evidence, and suspects a primary that is accused.
 pub(crate) struct Accuser<'a> {
@@ -23,6 +27,7 @@ pub(crate) struct Accuser<'a> {
     pub ordering: &'a Ordering,
     pub checkpoints: &'a Checkpoints,
     pub equivocation_cache: &'a EquivocationCache,
+    pub epochs: &'a Epochs,
     pub context: &'a mut Context,
     pub view_changes: &'a mut ViewChanges,
     pub peers: &'a mut Peers,
@@ -64,6 +69,7 @@ impl Accuser<'_> {
         self.output.record(Record::Evidence((*evidence).clone()));
         self.output.after(Action::Broadcast(Message::Evidence(evidence.into_inner())));
         self.output.after(Action::Tell(Event::Evidence { accused, kind }));
+        self.suspect_if_proven_faulty();
         Ok(())
     }
 
@@ -112,13 +118,24 @@ impl Accuser<'_> {
 
     /// Suspects the primary on grounds that arrived before its new-view, or while this replica was not voting (R10).
     pub fn suspect_if_proven_faulty(&mut self) {
-        let (primary, view) = (self.context.primary(), self.context.view);
-        if self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, view)) {
+        if self.is_primary_convicted() {
             self.view_changer().suspect(Suspicion::Proven(Reason::Evidence));
         }
         if self.view_changer().has_primary_left() {
             self.view_changer().suspect(Suspicion::Proven(Reason::PrimaryLeft));
         }
+    }
+
+    /// Whether there is evidence against the primary's key. If more than f replicas have lied at some time, only a lie in this view
+    /// counts, or none might be left to lead.
+    fn is_primary_convicted(&self) -> bool {
+        let primary = self.context.primary();
+        let earlier = self.epochs.past_evidence.iter().filter_map(|past| self.context.chain().head().replica_with(past.accused));
+        let convicted: BTreeSet<ReplicaId> = self.evidence.iter().map(|known| known.accused().0).chain(earlier).collect();
+        if convicted.len() <= self.context.genesis().max_faulty() {
+            return convicted.contains(&primary);
+        }
+        self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, self.context.view))
     }
 
     pub fn detector(&self) -> Detector<'_> {

@@ -4,7 +4,6 @@ use crate::agreement::alarm::Alarm;
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
-use crate::agreement::timers::Timer;
 use pbft_crypto::Digest;
 use pbft_message::{Batch, CommitCertificate, Evidence, NULL_DIGEST, Proposal, SequenceNumber, Statement, Verified};
 
@@ -51,17 +50,13 @@ impl Replica {
         self.fast_path.mark_journal(&self.context, &mut self.output);
         if let Some(slot) = self.log.slot(sequence) {
             self.fast_path.record(&self.context, slot, &certificate);
+            self.monitor.record_commit_latency(&self.context, slot);
         }
         self.bodies.journal(&digest, &mut self.output);
         self.output.record(Record::Committed((*certificate).clone()));
         self.ordering.insert(certificate, self.context.now.monotonic);
-        self.prober().measure_commit_latency(sequence);
         if !self.bodies.holds(&digest) {
             self.downloader().request_body(digest);
-        }
-        self.view_changes.outstanding.remove(&sequence);
-        if self.view_changes.outstanding.is_empty() {
-            self.timers.clear(Timer::Reproposed);
         }
         self.dispatcher().advance_frontier();
         self.dispatcher().dispatch();
@@ -133,13 +128,5 @@ impl Replica {
                 Err(Rejection::InvalidBatch)
             }
         }
-    }
-
-    /// Runs at every poll: ends the flights of committed proposals.
-    pub(crate) fn track_committed(&mut self) {
-        let now = self.context.now.monotonic;
-        let reproposed = (!self.view_changes.outstanding.is_empty()).then_some(self.monitor.began);
-        let oldest_wait = reproposed.or(self.requests.watched_since()).unwrap_or(now);
-        self.flights.advance(self.ordering.frontier, now, oldest_wait);
     }
 }

@@ -5,6 +5,7 @@ use super::state::Ordering;
 use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Output};
+use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::requests::pool::RequestPool;
 use crate::execution::Ordered;
 use pbft_crypto::Digest;
@@ -21,6 +22,7 @@ pub(crate) struct Dispatcher<'a> {
     pub checkpoints: &'a Checkpoints,
     pub ordering: &'a mut Ordering,
     pub requests: &'a mut RequestPool,
+    pub monitor: &'a mut PrimaryMonitor,
     pub output: &'a mut Output,
 }
 
@@ -34,7 +36,7 @@ impl Dispatcher<'_> {
                 return;
             }
             if let Some(batch) = self.bodies.get(&digest) {
-                self.requests.ordered(batch, self.context.now.monotonic);
+                self.monitor.record_batch(self.context, next, batch, self.requests);
             }
             self.ordering.frontier = next;
         }

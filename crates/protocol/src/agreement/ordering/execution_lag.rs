@@ -5,7 +5,7 @@
 //! therefore expects more of them, and keeps the next batches few and small.
 
 use super::propose::Primary;
-use super::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS, Ordering};
+use super::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS};
 use crate::agreement::context::Context;
 use crate::agreement::requests::pool::BatchLimits;
 use pbft_message::SequenceNumber;
@@ -33,7 +33,7 @@ impl Primary<'_> {
         self.ordering.executed < self.proposer.pace.slow_until
     }
 
-    /// The limits on the next batch. While execution is slow, it stops growing once the backups regard it as large (R18).
+    /// The limits on the next batch. While execution is slow, it stops growing once it is large.
     pub fn batch_limits(&self) -> BatchLimits {
         let (max_requests, max_bytes) =
             (self.context.config.limits.batch_requests, self.context.genesis().parameters.max_batch_bytes);
@@ -60,14 +60,6 @@ impl Primary<'_> {
         let last = self.log.slot(self.proposer.next_sequence.minus(1));
         last.is_none_or(|last| self.context.now.monotonic >= last.accepted_at.saturating_add(pause))
     }
-}
-
-/// Whether a correct primary may be waiting for its executor. A backup assumes so from half of the primary's limits on, because
-/// the primary's executor may be slower than its own.
-pub(crate) fn may_primary_wait_for_execution(context: &Context, ordering: &Ordering) -> bool {
-    let (batches, age) = ordering.execution_lag(context.now.monotonic);
-    batches >= context.config.limits.execution_lag.div_ceil(2)
-        || (batches > 0 && age.saturating_mul(2) >= max_execution_age(context))
 }
 
 fn max_execution_age(context: &Context) -> Duration {

@@ -8,9 +8,7 @@ use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::{Timer, micros};
 use pbft_crypto::Signature;
-use pbft_message::{
-    Commit, Evidence, LARGE_BODY_BYTES, PrePrepare, Prepare, Proposal, SequenceNumber, Signed, Statement, Verified, View,
-};
+use pbft_message::{Commit, Evidence, PrePrepare, Prepare, Proposal, SequenceNumber, Signed, Statement, Verified, View};
 use std::time::Duration;
 
 impl Replica {
@@ -85,8 +83,7 @@ impl Replica {
         }
         self.voter().send_prepare(&header);
         self.count_prepares(sequence);
-        self.measure_proposal(sequence);
-        self.track_accepted(sequence, self.bodies.size(&header.digest));
+        self.monitor.await_proposal(&self.context, sequence, self.bodies.size(&header.digest));
     }
 
     /// Whether a new proposal's time is too far ahead. It then stays parked: it is not rejected and causes no suspicion (R3).
@@ -158,14 +155,5 @@ impl Replica {
         }
         self.count_commits(&commit);
         Ok(())
-    }
-
-    /// Records an accepted proposal of `bytes`, which other backups may still be receiving.
-    fn track_accepted(&mut self, sequence: SequenceNumber, bytes: usize) {
-        let allowed = self.context.transmission_time(bytes);
-        if bytes >= LARGE_BODY_BYTES && sequence > self.ordering.frontier {
-            self.flights.begin(sequence, self.context.now.monotonic, allowed);
-        }
-        self.flights.correct(sequence, allowed);
     }
 }

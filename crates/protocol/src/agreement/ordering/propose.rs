@@ -8,6 +8,7 @@ use super::vote::Voter;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Deferred, Output};
 use crate::agreement::epoch::state::Epochs;
+use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::record::Record;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::status::peer::Peers;
@@ -38,6 +39,7 @@ pub(crate) struct Primary<'a> {
     pub proposer: &'a mut Proposer,
     pub fast_path: &'a mut FastPath,
     pub requests: &'a mut RequestPool,
+    pub monitor: &'a mut PrimaryMonitor,
     pub timers: &'a mut Timers,
     pub output: &'a mut Output,
 }
@@ -77,7 +79,7 @@ impl Primary<'_> {
         }
         // Padding after an idle period continues only until a request arrives. Padding to the end of an epoch always continues.
         let is_still_idle = self.proposer.padding_paused_at == Some(self.proposer.next_sequence.minus(1));
-        if self.epochs.ending.is_some() || (is_still_idle && !self.requests.has_unproposed()) {
+        if self.epochs.end.is_some() || (is_still_idle && !self.requests.has_unproposed()) {
             self.pad_to_checkpoint();
         }
     }
@@ -170,6 +172,7 @@ impl Primary<'_> {
             self.proposer.idle.record_batch(now, base, interval);
             self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
         }
+        self.monitor.await_proposal(self.context, sequence, bytes.len());
         self.sender().announce_proposal(&header, &bytes);
         self.output.at_once(Action::Broadcast(Message::PrePrepare { header: (*header).clone(), body: bytes }));
         self.bodies.journal(&digest, self.output);

@@ -71,7 +71,6 @@ impl Replica {
                 }
             }
             Checked::Committed(certificate) => {
-                self.view_changes.outstanding.remove(&certificate.sequence);
                 if certificate.sequence > self.ordering.executed {
                     self.ordering.insert(certificate, self.context.now.monotonic);
                     self.dispatcher().advance_frontier();
@@ -82,7 +81,6 @@ impl Replica {
             Checked::ViewChange(change) => {
                 self.context.view = change.view;
                 self.context.active = false;
-                self.context.back_off();
                 self.view_changes.received.insert(self.context.id(), change.clone());
                 self.view_changes.own = Some(change);
             }
@@ -144,7 +142,6 @@ impl Replica {
         let now = self.context.now.monotonic;
         // Restart the request timers: the primary is not to blame for the time that this replica was not listening.
         self.requests.requeue(now);
-        self.monitor.begin(now);
         if !self.context.active {
             self.timers.set(Timer::Resend, now);
         } else if self.context.is_primary() && self.view_changes.opened == Some(self.context.view) {
@@ -152,9 +149,6 @@ impl Replica {
             self.view_changer().leave_view(Reason::Restarted);
         } else {
             self.start();
-            if !self.view_changes.outstanding.is_empty() {
-                self.timers.set(Timer::Reproposed, now.saturating_add(self.context.timeout()));
-            }
             self.accuser().suspect_if_proven_faulty();
         }
         self.act_on_view_changes();

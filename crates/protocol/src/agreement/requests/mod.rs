@@ -5,3 +5,4 @@
 pub(super) mod delays;
 pub(super) mod pool;
 pub(super) mod relay;
+pub(super) mod waits;

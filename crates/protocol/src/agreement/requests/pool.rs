@@ -3,18 +3,18 @@
 mod invariants;
 
 use super::delays::{NotCompared, RequestDelays};
+use super::waits::{RelayTime, Waits};
 use crate::execution::{Admission, RequestWindow};
 use pbft_crypto::Digest;
 use pbft_invariant::deduct;
-use pbft_message::{Batch, ClientId, Domain, Genesis, Parameters, Request, RequestRefusal, Signed, Timestamp, Verified};
+use pbft_message::{
+    Batch, ClientId, Domain, Genesis, LARGE_BODY_BYTES, Parameters, Request, RequestRefusal, Signed, Timestamp, Verified,
+};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 /// Time that a client should wait before retrying a busy replica, in milliseconds.
 pub(super) const RETRY_AFTER_MS: u64 = 100;
-
-/// Number of clients examined to find the longest-waiting request.
-const MEASURED_CLIENTS: usize = 32;
 
 /// Maximum requests resent to the primary at a time.
 const MAX_REMINDERS: usize = 256;
@@ -39,8 +39,7 @@ pub(crate) struct RequestPool {
     round_robin: VecDeque<ClientId>,
     /// The total number of unproposed requests.
     unproposed: usize,
-    /// The start of the timer for each client's lowest watched request, oldest first (R10).
-    watched: BTreeSet<(Duration, ClientId)>,
+    waits: Waits,
     /// Clients that had a direct request removed. Their next one may need to be broadcast (R2).
     advanced: BTreeSet<ClientId>,
     count: usize,
@@ -63,8 +62,6 @@ struct ClientQueue {
     unproposed: BTreeSet<Timestamp>,
     /// The watched requests that came directly from the client, and whether each has been broadcast.
     direct: BTreeMap<Timestamp, bool>,
-    /// The lowest watched request, and the time at which it became the lowest (R10).
-    lowest_watched: Option<(Timestamp, Duration)>,
     /// The watched request last resent to the primary, and the time of that.
     reminded: Option<(Timestamp, Duration)>,
     /// The time at which the client began to wait, or at which one of its requests was last ordered.
@@ -72,6 +69,10 @@ struct ClientQueue {
 }
 
 impl ClientQueue {
+    fn lowest_watched(&self) -> Option<&Pending> {
+        self.requests.values().find(|pending| pending.watched)
+    }
+
     /// Whether the client is at its limit. It may have `max` requests in flight, plus as many proposed ones, which other replicas
     /// may have answered before they are committed here.
     fn is_full(&self, max: usize) -> bool {
@@ -129,7 +130,7 @@ impl RequestPool {
             waiting: BTreeMap::new(),
             round_robin: VecDeque::new(),
             unproposed: 0,
-            watched: BTreeSet::new(),
+            waits: Waits::default(),
             advanced: BTreeSet::new(),
             count: 0,
             bytes: 0,
@@ -177,6 +178,7 @@ impl RequestPool {
             Admission::New => {}
         }
         let digest = request.digest(domain);
+        let is_large = request.size() >= LARGE_BODY_BYTES;
         if let Some(known) = self.waiting.get_mut(&client).and_then(|waiting| waiting.requests.get_mut(&timestamp)) {
             if known.digest != digest {
                 // Either request may still be executed, so only the client table can refuse one for good (R8).
@@ -185,7 +187,7 @@ impl RequestPool {
             let newly_watched = watch && !known.watched;
             known.watched |= newly_watched;
             if newly_watched {
-                self.watch_lowest(client, now);
+                self.watch(client, timestamp, is_large, now);
                 return Ok(Admitted::Watched);
             }
             return Ok(Admitted::Waiting);
@@ -213,10 +215,13 @@ impl RequestPool {
         self.unproposed = self.unproposed.saturating_add(1);
         waiting.requests.insert(timestamp, Pending { request, digest, since: now, watched: watch, reserved: is_busy });
         if let Some(displaced) = displaced {
-            self.remove(client, displaced, now);
+            self.take(client, displaced);
+            if !watch {
+                self.restart_wait(client, now);
+            }
         }
         if watch {
-            self.watch_lowest(client, now);
+            self.watch(client, timestamp, is_large, now);
             return Ok(Admitted::Watched);
         }
         Ok(Admitted::Waiting)
@@ -276,18 +281,6 @@ impl RequestPool {
         batch
     }
 
-    /// The request that has waited longest to be proposed, and the start of its wait (R18). Considers only the next
-    /// `MEASURED_CLIENTS` clients, and only the lowest request of each, which is proposed first.
-    pub fn longest_unproposed(&self) -> Option<(&Verified<Signed<Request>>, Duration)> {
-        let waiting = self.round_robin.iter().take(MEASURED_CLIENTS).filter_map(|client| self.waiting.get(client));
-        let lowest = waiting.filter_map(|waiting| {
-            let pending = waiting.requests.get(waiting.unproposed.first()?)?;
-            let since = waiting.lowest_watched.map_or(pending.since, |(_, since)| since.max(pending.since));
-            Some((&pending.request, since))
-        });
-        lowest.min_by_key(|(_, since)| *since)
-    }
-
     /// Returns the request if it is waiting.
     pub fn get(&self, client: ClientId, timestamp: Timestamp) -> Option<&Verified<Signed<Request>>> {
         self.waiting.get(&client)?.requests.get(&timestamp).map(|pending| &pending.request)
@@ -304,14 +297,8 @@ impl RequestPool {
         is_usable && self.get(client, timestamp).is_none()
     }
 
-    /// Returns the request if it is waiting and not yet proposed.
-    pub fn unproposed(&self, client: ClientId, timestamp: Timestamp) -> Option<&Verified<Signed<Request>>> {
-        let waiting = self.waiting.get(&client).filter(|waiting| waiting.unproposed.contains(&timestamp))?;
-        waiting.requests.get(&timestamp).map(|pending| &pending.request)
-    }
-
-    pub fn is_unproposed(&self, client: ClientId, timestamp: Timestamp) -> bool {
-        self.unproposed(client, timestamp).is_some()
+    pub fn is_direct(&self, client: ClientId, timestamp: Timestamp) -> bool {
+        self.waiting.get(&client).is_some_and(|waiting| waiting.direct.contains_key(&timestamp))
     }
 
     pub fn has_unproposed(&self) -> bool {
@@ -331,15 +318,21 @@ impl RequestPool {
     /// Marks a batch's requests as ordered and removes them. The batch and all earlier ones must be committed (R10).
     pub fn ordered(&mut self, batch: &Batch, now: Duration) {
         for request in batch.requests() {
-            if self.windows.get_mut(&request.client).is_some_and(|window| window.insert(request.timestamp)) {
-                self.restart_timer_if_lower(request.client, request.timestamp, now);
-            }
-            if let Some(since) = self.remove(request.client, request.timestamp, now) {
-                self.delays.0.committed.add(now.saturating_sub(since));
-            }
-            self.forget_too_old(request.client, now);
-            self.waiting.entry(request.client).and_modify(|waiting| waiting.unserved_since = now);
+            self.mark_ordered(request, now);
         }
+    }
+
+    /// Does the same for one request, and returns whether it is ordered for the first time. A replay is no turn for its client.
+    pub fn mark_ordered(&mut self, request: &Request, now: Duration) -> bool {
+        let is_new = self.windows.get_mut(&request.client).is_some_and(|window| window.insert(request.timestamp));
+        if let Some(since) = self.remove(request.client, request.timestamp, now) {
+            self.delays.0.committed.add(now.saturating_sub(since));
+        } else if is_new {
+            self.count_turn(request.client, request.timestamp, now);
+        }
+        self.forget_too_old(request.client, now);
+        self.waiting.entry(request.client).and_modify(|waiting| waiting.unserved_since = now);
+        is_new
     }
 
     /// Removes the client's requests that have fallen below its window: they can never be executed (R10).
@@ -378,8 +371,15 @@ impl RequestPool {
         }
     }
 
-    /// Removes a request, and returns its time of arrival.
+    /// Removes a request that is ordered or never will be, and returns its time of arrival.
     fn remove(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) -> Option<Duration> {
+        let since = self.take(client, timestamp)?;
+        self.count_turn(client, timestamp, now);
+        Some(since)
+    }
+
+    /// Removes a request without ending its client's wait.
+    fn take(&mut self, client: ClientId, timestamp: Timestamp) -> Option<Duration> {
         let waiting = self.waiting.get_mut(&client)?;
         let pending = waiting.requests.remove(&timestamp)?;
         deduct(&mut self.count, 1);
@@ -393,79 +393,68 @@ impl RequestPool {
         if waiting.direct.remove(&timestamp).is_some() {
             self.advanced.insert(client);
         }
-        if waiting.lowest_watched.is_some_and(|(lowest, _)| lowest == timestamp) {
-            self.watch_lowest(client, now);
-        }
         if self.waiting.get(&client).is_some_and(|waiting| waiting.requests.is_empty()) {
             self.waiting.remove(&client);
         }
         Some(pending.since)
     }
 
-    /// Starts the client's timer when its lowest watched request changes (R10). With a timer per client, a primary cannot hide
-    /// censorship by serving others, and a client that sends ever lower timestamps harms only itself.
-    fn watch_lowest(&mut self, client: ClientId, now: Duration) {
-        let Some(waiting) = self.waiting.get_mut(&client) else { return };
-        let lowest = waiting.requests.iter().find(|(_, pending)| pending.watched).map(|(timestamp, _)| *timestamp);
-        if waiting.lowest_watched.map(|(timestamp, _)| timestamp) == lowest {
-            return;
-        }
-        if let Some((_, since)) = waiting.lowest_watched.take() {
-            self.watched.remove(&(since, client));
-        }
-        if let Some(timestamp) = lowest {
-            waiting.lowest_watched = Some((timestamp, now));
-            self.watched.insert((now, client));
+    /// Starts the client's wait. A lower request does not restart it, or a faulty replica could gain time by relaying requests in
+    /// descending order. A large one does, because it cancels the transfer of the request that was timed (R24).
+    fn watch(&mut self, client: ClientId, timestamp: Timestamp, is_large: bool, now: Duration) {
+        if self.waits.of(client).is_none_or(|wait| is_large && timestamp < wait.timestamp) {
+            self.restart_wait(client, now);
         }
     }
 
-    /// Restarts the client's timer when a request below its lowest watched one is ordered. The watched request has only now
-    /// become the lowest: backups do not know all requests waiting at the primary (R10).
-    fn restart_timer_if_lower(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) {
-        let lowest = self.waiting.get_mut(&client).and_then(|waiting| waiting.lowest_watched.as_mut());
-        if let Some((_, since)) = lowest.filter(|(lowest, _)| timestamp < *lowest) {
-            self.watched.remove(&(*since, client));
-            self.watched.insert((now, client));
-            *since = now;
+    fn count_turn(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) {
+        if self.waits.of(client).is_some_and(|wait| wait.is_ended_by(client, timestamp)) {
+            self.restart_wait(client, now);
         }
+    }
+
+    fn restart_wait(&mut self, client: ClientId, now: Duration) {
+        match self.waiting.get(&client).and_then(ClientQueue::lowest_watched) {
+            Some(lowest) => self.waits.start(&lowest.request, lowest.since, now),
+            None => self.waits.end(client),
+        }
+    }
+
+    pub const fn waits(&self) -> &Waits {
+        &self.waits
+    }
+
+    pub const fn set_relay_time(&mut self, time: RelayTime) {
+        self.waits.relay_time = time;
     }
 
     /// Returns the lowest watched requests that have waited longer than `interval`, each at most once per `interval`. The primary
     /// may have missed or refused them.
     pub fn reminders(&mut self, now: Duration, interval: Duration) -> Vec<Verified<Signed<Request>>> {
         let since = now.saturating_sub(interval);
-        let late: Vec<ClientId> =
-            self.watched.iter().take_while(|(at, _)| *at < since).map(|(_, client)| *client).take(MAX_REMINDERS).collect();
         let mut requests = Vec::new();
-        for client in late {
-            let Some(waiting) = self.waiting.get_mut(&client) else { continue };
-            let Some((timestamp, _)) = waiting.lowest_watched else { continue };
-            if waiting.reminded.is_some_and(|(known, at)| known == timestamp && at >= since) {
+        for wait in self.waits.iter().filter(|wait| wait.since < since).take(MAX_REMINDERS) {
+            let Some(waiting) = self.waiting.get_mut(&wait.client) else { continue };
+            let Some(request) = waiting.lowest_watched().map(|lowest| lowest.request.clone()) else { continue };
+            if waiting.reminded.is_some_and(|(known, at)| known == request.timestamp && at >= since) {
                 continue;
             }
-            waiting.reminded = Some((timestamp, now));
-            requests.extend(waiting.requests.get(&timestamp).map(|pending| pending.request.clone()));
+            waiting.reminded = Some((request.timestamp, now));
+            requests.push(request);
         }
         requests
     }
 
-    /// The start of the oldest running request timer.
+    /// The unproposed requests of the clients whose wait was due before this time, the longest wait first.
+    pub fn unproposed_due_before(&self, time: Duration) -> Vec<Verified<Signed<Request>>> {
+        let queues = self.waits.iter().filter(|wait| wait.due < time).filter_map(|wait| self.waiting.get(&wait.client));
+        let unproposed = queues.flat_map(|queue| queue.unproposed.iter().filter_map(|timestamp| queue.requests.get(timestamp)));
+        unproposed.take(MAX_REMINDERS).map(|pending| pending.request.clone()).collect()
+    }
+
+    /// The start of the longest wait.
     pub fn watched_since(&self) -> Option<Duration> {
-        self.watched.first().map(|(since, _)| *since)
-    }
-
-    /// The start of the oldest running request timer, and the size of its request.
-    pub fn oldest_watched(&self) -> Option<(Duration, usize)> {
-        let (since, client) = *self.watched.first()?;
-        let lowest = self.waiting.get(&client).and_then(|waiting| waiting.lowest_watched);
-        Some((since, lowest.and_then(|(timestamp, _)| self.get(client, timestamp)).map_or(0, |request| request.size())))
-    }
-
-    /// Moves the start of every request timer forward to at least `from`.
-    pub fn postpone_timers(&mut self, from: Duration) {
-        self.watched = self.watched.iter().map(|(since, client)| (from.max(*since), *client)).collect();
-        let lowest = self.waiting.values_mut().filter_map(|waiting| waiting.lowest_watched.as_mut());
-        lowest.for_each(|(_, since)| *since = from.max(*since));
+        self.waits.longest().map(|wait| wait.since)
     }
 
     /// For a new view, marks every waiting request as unproposed and watched, and restarts its timer (R10).
@@ -476,11 +465,12 @@ impl RequestPool {
         clients.sort_unstable();
         self.round_robin = clients.into_iter().map(|(_, client)| client).collect();
         self.unproposed = self.count;
-        self.watched = self.waiting.keys().map(|client| (now, *client)).collect();
         for waiting in self.waiting.values_mut() {
             waiting.unproposed = waiting.requests.keys().copied().collect();
             waiting.requests.values_mut().for_each(|pending| pending.watched = true);
-            waiting.lowest_watched = waiting.requests.keys().next().map(|lowest| (*lowest, now));
+            if let Some(lowest) = waiting.lowest_watched() {
+                self.waits.start(&lowest.request, now, now);
+            }
             waiting.reminded = None;
         }
     }

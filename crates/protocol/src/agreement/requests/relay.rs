@@ -6,7 +6,7 @@ use crate::agreement::effects::{Action, Output};
 use crate::agreement::rejection::Rejection;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::transfer::send::Sender;
-use pbft_message::{Request, RequestRefusal, Signed, Verified};
+use pbft_message::{LARGE_BODY_BYTES, Request, RequestRefusal, Signed, Verified};
 
 /// The size limit of a clock report, in bytes (R25).
 const MAX_REPORT_BYTES: usize = 256;
@@ -42,6 +42,8 @@ impl Relayer<'_> {
         match admitted {
             Admitted::Ordered => self.output.at_once(Action::Answer(client, timestamp)),
             Admitted::Watched => self.relay(request.into_inner()),
+            // A faulty peer may have relayed it first, and to this replica alone.
+            Admitted::Waiting if watch && !self.requests.is_direct(client, timestamp) => self.relay(request.into_inner()),
             Admitted::Waiting => {}
         }
         Ok(())
@@ -72,18 +74,36 @@ impl Relayer<'_> {
         }
     }
 
-    /// Handles a request relayed by another replica. It is watched, but not relayed again (R2).
+    /// Handles a request relayed by another replica. A backup passes it on, or a faulty one could make the primary late
+    /// for a request that it never got (R2).
     pub fn on_relayed_request(&mut self, request: Verified<Signed<Request>>) -> Result<(), Rejection> {
         self.check_report_size(&request).map_err(|_| Rejection::RequestNotTaken)?;
         let watch = !self.context.is_active_primary();
         let result = self.requests.add(
-            request,
+            request.clone(),
             self.context.config.authenticator.request_domain(),
             self.context.now.monotonic,
             watch,
             Source::Relay,
         );
+        if result == Ok(Admitted::Watched) && self.context.active {
+            let primary = self.context.primary();
+            self.sender().relay_to(primary, request.into_inner());
+        }
         result.map(|_| ()).map_err(|_| Rejection::RequestNotTaken)
+    }
+
+    /// Relays the overdue requests to the primary again. The other backups are offered the oldest, so that they time it too (R18).
+    pub fn relay_overdue(&mut self) {
+        let primary = self.context.primary();
+        let overdue = self.requests.unproposed_due_before(self.context.now.monotonic.saturating_sub(self.context.tolerance()));
+        if let Some(oldest) = overdue.first() {
+            self.sender().offer_to_backups(oldest);
+        }
+        // Large requests are left to the reminders, because the primary pulls them one at a time (R24).
+        for request in overdue.into_iter().filter(|request| request.size() < LARGE_BODY_BYTES) {
+            self.sender().relay_to(primary, request.into_inner());
+        }
     }
 
     pub fn relay_waiting(&mut self) {

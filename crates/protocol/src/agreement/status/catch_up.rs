@@ -95,10 +95,11 @@ impl Replica {
             && !self.peers.are_ahead(self.log.low(), self.context.genesis())
     }
 
-    /// Offers a request to the other backups if the primary will be late in half a timeout, so as not to suspect it alone (R2).
+    /// Offers an overdue request to the other backups, so as not to suspect the primary alone (R2).
     fn offer_to_backups_if_late(&mut self, request: &Signed<Request>) {
-        let soon = self.context.now.monotonic.saturating_add(self.context.timeout().checked_div(2).unwrap_or_default());
-        if self.deadlines().request_deadline().is_some_and(|deadline| deadline <= soon) {
+        let due = self.requests.waits().of(request.client).map(|wait| wait.due);
+        let allowed = self.context.tolerance().saturating_add(self.context.transmission_time(request.size()));
+        if due.is_some_and(|due| due.saturating_add(allowed) <= self.context.now.monotonic) {
             self.sender().offer_to_backups(request);
         }
     }

@@ -6,6 +6,7 @@ use crate::agreement::alarm::Alarm;
 use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Event, Output};
+use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::ordering::dispatch::Dispatcher;
 use crate::agreement::ordering::log::{Bodies, Log};
 use crate::agreement::ordering::state::Ordering;
@@ -21,6 +22,7 @@ pub(crate) struct LagDetector<'a> {
     pub peers: &'a Peers,
     pub ordering: &'a mut Ordering,
     pub requests: &'a mut RequestPool,
+    pub monitor: &'a mut PrimaryMonitor,
     pub catch_up: &'a mut CatchUp,
     pub output: &'a mut Output,
 }
@@ -89,7 +91,7 @@ impl LagDetector<'_> {
     }
 
     fn dispatcher(&mut self) -> Dispatcher<'_> {
-        let Self { context, log, bodies, checkpoints, ordering, requests, output, .. } = self;
-        Dispatcher { context, log, bodies, checkpoints, ordering, requests, output }
+        let Self { context, log, bodies, checkpoints, ordering, requests, monitor, output, .. } = self;
+        Dispatcher { context, log, bodies, checkpoints, ordering, requests, monitor, output }
     }
 }

@@ -29,7 +29,7 @@ pub struct Progress {
     pub high_watermark: SequenceNumber,
     /// The checkpoint whose state is being fetched (R14).
     pub transferring: Option<SequenceNumber>,
-    /// The current timeout for the primary, which failed view changes double (R10).
+    /// The current timeout for the primary, which local delays and failed views raise (R10).
     pub timeout: Duration,
     /// The step that agreement is waiting for.
     pub awaited: Option<Awaited>,
@@ -85,9 +85,7 @@ impl Replica {
 
     /// The running timers and their deadlines, on the monotonic clock.
     pub fn timers(&self) -> impl Iterator<Item = (Timer, Duration)> {
-        let request = self.deadlines().watched_deadline().map(|deadline| (Timer::Request, deadline));
-        let measure = self.deadlines().probe_deadline().map(|deadline| (Timer::Measure, deadline));
-        self.timers.running().chain(request).chain(measure)
+        self.timers.running()
     }
 
     /// The waiting times of the requests that this replica has seen (R18).

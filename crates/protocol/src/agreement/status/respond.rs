@@ -5,14 +5,13 @@ use super::peer::Peers;
 use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Event, Output};
+use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::ordering::log::{Bodies, Log};
 use crate::agreement::ordering::state::Ordering;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::transfer::send::Sender;
-use crate::agreement::view_change::monitor::PrimaryMonitor;
 use crate::agreement::view_change::state::ViewChanges;
-use crate::agreement::view_change::stranded::Follow;
 use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, RecoveryResponse, ReplicaId, SequenceNumber, StatementKind, Status};
 use std::time::Duration;
 
@@ -91,7 +90,7 @@ impl Responder<'_> {
         self.output.at_once(Action::Send(to, Message::NewView((**new_view).clone())));
     }
 
-    /// Asks for a view change on behalf of a peer whose status shows it waiting in the next view, at a limited rate (R10). This
+    /// Asks for a view change on behalf of a peer whose status shows it waiting in the next view, once the hold is over (R10). This
     /// SUSPECT counts only at other replicas: a faulty peer that tells just this one must not strand it in turn.
     fn follow_if_stranded(&mut self, from: ReplicaId, status: &Status) {
         let view = self.context.view.next();
@@ -101,10 +100,16 @@ impl Responder<'_> {
             return;
         }
         let Some(peer) = self.peers.get_mut(&from) else { return };
-        match peer.strandings.observe(view, self.context.now.monotonic, &self.context.config.timing) {
-            Follow::NotYet => return,
-            Follow::Start => self.output.report(Event::PeerStranded { peer: from, view }),
-            Follow::Repeat => {}
+        let now = self.context.now.monotonic;
+        let timing = &self.context.config.timing;
+        peer.stranded.take_if(|(earlier, _)| *earlier != view);
+        let (_, since) = *peer.stranded.get_or_insert((view, now));
+        // In an ordinary view change, some replica is always the first to leave.
+        if now.saturating_sub(since) < timing.base_timeout || !self.context.backoff.has_hold_passed(now, timing) {
+            return;
+        }
+        if peer.followed_to.replace(view) != Some(view) {
+            self.output.report(Event::PeerStranded { peer: from, view });
         }
         self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view }));
     }
@@ -176,7 +181,7 @@ impl Responder<'_> {
     fn retransmit_delay(&self) -> Duration {
         let min = self.context.config.timing.status.checked_div(2).unwrap_or_default();
         let max = self.context.config.timing.base_timeout.checked_div(4).unwrap_or_default();
-        self.monitor.commit_latency().saturating_mul(2).min(max).max(min)
+        self.monitor.commit_latency.saturating_mul(2).min(max).max(min)
     }
 
     /// The sequence number after which the next answer starts. It skips batches sent to the peer recently.

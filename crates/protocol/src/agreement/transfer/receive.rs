@@ -1,10 +1,10 @@
 //! The receiving side: pulls each offered body from one peer at a time, and cancels those that are no longer needed (R24).
 
 use super::downloads::Download;
-use super::flights::Flights;
 use super::send::Sender;
 use crate::agreement::context::Context;
 use crate::agreement::effects::Output;
+use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::ordering::log::{Bodies, Log};
 use crate::agreement::ordering::state::Ordering;
 use crate::agreement::rejection::Rejection;
@@ -23,7 +23,7 @@ pub(crate) struct Downloader<'a> {
     pub requests: &'a RequestPool,
     pub view_changes: &'a ViewChanges,
     pub bodies: &'a mut Bodies,
-    pub flights: &'a mut Flights,
+    pub monitor: &'a mut PrimaryMonitor,
     pub peers: &'a mut Peers,
     pub timers: &'a mut Timers,
     pub output: &'a mut Output,
@@ -39,7 +39,7 @@ impl Downloader<'_> {
     ) -> Result<(), Rejection> {
         let item = Item::Proposal(view, sequence);
         self.check_notice(from, Some(item), body)?;
-        self.flights.announce(sequence, self.context.now.monotonic, self.context.transmission_time(body.bytes()));
+        self.monitor.await_proposal(self.context, sequence, body.bytes());
         self.expect(from, Some(item), body)
     }
 
@@ -81,15 +81,15 @@ impl Downloader<'_> {
 
     pub fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, None, body)?;
-        let now = self.context.now.monotonic;
         if self.promised_batch(&body.digest).any(|(sender, other)| sender != from && other.body == body) {
             self.sender().notify(from, Notice::Cancel(body.digest));
             return Err(Rejection::Duplicate);
         }
         // A re-proposal has no announcement of its own.
         let is_parked = |sequence: &SequenceNumber| self.proposed_digest(*sequence) == Some(body.digest);
-        if let Some(sequence) = self.view_changes.outstanding.iter().copied().find(is_parked) {
-            self.flights.begin(sequence, now, self.context.transmission_time(body.bytes()));
+        let first = self.log.slots().map(|(sequence, _)| sequence).find(is_parked);
+        if let Some(sequence) = first.filter(|sequence| *sequence <= self.view_changes.reproposed_through) {
+            self.monitor.await_proposal(self.context, sequence, body.bytes());
         }
         self.expect(from, None, body)
     }

@@ -4,6 +4,7 @@ use super::state::{Suspicion, ViewChanges};
 use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Deferred, Event, Output};
+use crate::agreement::liveness::backoff::EndedView;
 use crate::agreement::ordering::log::Log;
 use crate::agreement::reason::Reason;
 use crate::agreement::record::Record;
@@ -94,17 +95,14 @@ impl ViewChanger<'_> {
         if !self.context.is_voting() || target <= self.context.view {
             return;
         }
+        self.back_off(reason);
         self.context.view = target;
         self.context.active = false;
-        self.context.back_off();
-        self.context.backoff.changed_since_stable = true;
         let changes = &mut self.view_changes;
         changes.suspicion = None;
         changes.built = None;
-        changes.outstanding.clear();
         changes.count = changes.count.saturating_add(1);
-        for timer in
-            [Timer::Heartbeat, Timer::PrimaryAlive, Timer::Reproposed, Timer::CatchUp, Timer::NewView, Timer::IdleCheckpoint]
+        for timer in [Timer::Heartbeat, Timer::PrimaryAlive, Timer::Request, Timer::Measure, Timer::NewView, Timer::IdleCheckpoint]
         {
             self.timers.clear(timer);
         }
@@ -124,6 +122,27 @@ impl ViewChanger<'_> {
         self.output.after(Action::Broadcast(Message::ViewChange(change)));
         self.schedule_resend();
         self.output.report(Event::ViewChange { view: target, reason });
+    }
+
+    /// Tells the backoff that the view ends, unless the reason shows that no timeout was too short (R10).
+    fn back_off(&mut self, reason: Reason) {
+        let context = &mut *self.context;
+        let is_explained = matches!(
+            reason,
+            Reason::Evidence | Reason::FalseNewView | Reason::PrimaryLeft | Reason::Restarted | Reason::HandedOver
+        );
+        // The primary may have left because this replica follows a stranded peer.
+        let follows = self.peers.values().any(|peer| peer.followed_to == Some(context.view.next()));
+        if is_explained && !follows {
+            return;
+        }
+        let view = EndedView {
+            primary: context.primary(),
+            was_entered: context.active,
+            at: context.now.monotonic,
+            timeout: context.timeout(),
+        };
+        context.backoff.end_view(view, context.config.genesis().max_faulty(), &context.config.timing);
     }
 
     /// The last prepare that this replica signed at each sequence number. One that is not durable yet will still be sent (R32).

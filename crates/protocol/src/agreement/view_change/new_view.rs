@@ -11,7 +11,6 @@ use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::pool::Source;
 use crate::agreement::timers::Timer;
-use crate::agreement::transfer::flights::Flights;
 use pbft_crypto::Digest;
 use pbft_message::{
     Evidence, Message, NewView, NewViewPlan, PrePrepare, SequenceNumber, Signed, Statement, TooManyFaults, Verified, View,
@@ -151,18 +150,14 @@ impl Replica {
         let longest = self.context.config.timing.base_timeout.checked_div(4).unwrap_or_default();
         let pause = self.context.retransmit_pause(new_view.size()).min(longest);
         self.peers.values_mut().for_each(|peer| peer.new_view_until = now.saturating_add(pause));
-        for timer in [Timer::NewView, Timer::Resend, Timer::CatchUp, Timer::Reproposed] {
+        for timer in [Timer::NewView, Timer::Resend, Timer::PrimaryAlive, Timer::Request, Timer::Measure] {
             self.timers.clear(timer);
-        }
-        if !self.view_changes.outstanding.is_empty() {
-            self.timers.set(Timer::Reproposed, now.saturating_add(self.context.timeout()));
         }
         if self.context.is_primary() {
             self.timers.set(Timer::Heartbeat, now);
             self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.context.config.timing.idle_checkpoint));
-        } else {
-            self.reset_primary_timer();
         }
+        self.begin_watching();
         self.timers.set(Timer::Status, now);
         self.output.report(Event::ViewEntered { view: self.context.view, primary: self.context.primary() });
         self.accuser().suspect_if_proven_faulty();
@@ -182,10 +177,7 @@ impl Replica {
         let max = new_view.pre_prepares.last().map_or(min, |header| header.sequence);
         self.drop_old_proposals(new_view);
         self.requests.requeue(self.context.now.monotonic);
-        self.monitor.begin(self.context.now.monotonic);
-        self.flights = Flights::default();
         self.view_changes.suspicion = None;
-        self.view_changes.grace = None;
         self.view_changes.built = None;
         self.view_changes.own = None;
         self.view_changes.fetched_candidates.clear();
@@ -195,7 +187,6 @@ impl Replica {
         self.view_changes.reproposed_through = max;
         self.proposer.next_sequence = max.max(self.log.low()).next();
         self.proposer.padding_paused_at = None;
-        self.view_changes.outstanding.clear();
         for peer in self.peers.values_mut() {
             peer.heartbeat = 0;
         }
@@ -203,9 +194,6 @@ impl Replica {
             let (sequence, digest) = (header.sequence, header.digest);
             let Some(slot) = self.log.slot_mut(sequence) else { continue };
             slot.header = Some(Header { signed: header, accepted: false });
-            if self.ordering.committed(sequence).is_none() {
-                self.view_changes.outstanding.insert(sequence);
-            }
             if let Some(batch) = self.bodies.get(&digest) {
                 self.requests.proposed(batch, self.context.now.monotonic);
             }

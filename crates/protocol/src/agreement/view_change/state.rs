@@ -3,8 +3,7 @@
 use crate::agreement::reason::Reason;
 use pbft_crypto::Digest;
 use pbft_message::{Genesis, NewView, NewViewPlan, ReplicaId, SequenceNumber, Signed, Verified, View, ViewChange};
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeMap;
 
 /// The view-change messages held, and the state of the current view.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,24 +23,10 @@ pub(crate) struct ViewChanges {
     pub opened: Option<View>,
     /// This replica's suspicion of the current primary.
     pub suspicion: Option<Suspicion>,
-    /// The re-proposed sequence numbers (O) that are not committed yet.
-    pub outstanding: BTreeSet<SequenceNumber>,
     /// The last re-proposed sequence number.
     pub reproposed_through: SequenceNumber,
-    /// The latest catch-up grace period in this view (R10).
-    pub(super) grace: Option<CatchUpGrace>,
     /// The total number of view changes that this replica has started.
     pub count: u64,
-}
-
-/// A grace period in which a lagging replica catches up instead of suspecting the primary, and the situation at its start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct CatchUpGrace {
-    pub(super) at: Duration,
-    /// The highest sequence number known to be committed or stable.
-    pub(super) newest: SequenceNumber,
-    /// The highest sequence number that a weak quorum had reported as executed.
-    pub(super) others: SequenceNumber,
 }
 
 /// A suspicion of the primary.

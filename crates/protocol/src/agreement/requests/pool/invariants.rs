@@ -16,8 +16,8 @@ impl RequestPool {
         let unserved = self.waiting.iter().filter(|(_, queue)| !queue.unproposed.is_empty());
         ensure_equal("the clients that wait for a turn", in_turn, unserved.map(|(client, _)| client).collect())?;
 
-        let timers = self.waiting.iter().filter_map(|(client, queue)| queue.lowest_watched.map(|(_, since)| (since, *client)));
-        ensure_equal("the request timers", &self.watched, &timers.collect())?;
+        let watched = self.waiting.iter().filter(|(_, queue)| queue.lowest_watched().is_some());
+        self.waits.check_invariants(watched.map(|(client, _)| client).collect())?;
         queues().try_for_each(ClientQueue::check_invariants)
     }
 }
@@ -25,8 +25,6 @@ impl RequestPool {
 impl ClientQueue {
     fn check_invariants(&self) -> Checked {
         ensure(!self.requests.is_empty(), "a client's queue has requests")?;
-        ensure(self.unproposed.iter().all(|timestamp| self.requests.contains_key(timestamp)), "unproposed requests are held")?;
-        let lowest = self.requests.iter().find(|(_, pending)| pending.watched).map(|(timestamp, _)| *timestamp);
-        ensure_equal("a client's lowest watched request", self.lowest_watched.map(|(timestamp, _)| timestamp), lowest)
+        ensure(self.unproposed.iter().all(|timestamp| self.requests.contains_key(timestamp)), "unproposed requests are held")
     }
 }

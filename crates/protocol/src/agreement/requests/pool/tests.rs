@@ -150,8 +150,6 @@ fn r10_requests_in_a_proposal_are_not_proposed_again() {
     fixture.add_all(&[(0, 1), (0, 2), (1, 1), (2, 1)]);
     fixture.requests.proposed(&fixture.batch(&[(0, 1), (1, 1), (1, 7)]), ms(1));
     assert_eq!(fixture.waiting().0, 2);
-    assert!(!fixture.requests.is_unproposed(fixture.id(0), Timestamp(1)));
-    assert!(fixture.requests.is_unproposed(fixture.id(0), Timestamp(2)));
     assert_eq!(fixture.next_batch(10), [(0, 2), (2, 1)]);
 }
 
@@ -210,20 +208,6 @@ fn r19_a_relayed_request_displaces_a_higher_one_from_the_reserved_entry() {
 }
 
 #[test]
-fn r18_the_lowest_request_of_each_client_is_measured() {
-    let mut fixture = Fixture::new();
-    for (timestamp, at) in [(2, 5), (1, 7)] {
-        let request = fixture.request(0, timestamp, b"");
-        fixture.add(&request, at, false).unwrap();
-    }
-    let measured = |fixture: &Fixture| fixture.requests.longest_unproposed().map(|(request, since)| (request.timestamp.0, since));
-    assert_eq!(measured(&fixture), Some((1, ms(7))));
-    let request = fixture.request(1, 9, b"");
-    fixture.add(&request, 6, false).unwrap();
-    assert_eq!(measured(&fixture), Some((9, ms(6))));
-}
-
-#[test]
 fn r10_a_waiting_request_can_become_watched() {
     let mut fixture = Fixture::new();
     let request = fixture.request(0, 1, b"");
@@ -245,7 +229,7 @@ fn r10_the_timer_follows_the_lowest_watched_request() {
         let request = fixture.request(0, timestamp, &[0; 10]);
         fixture.add(&request, at, true).unwrap();
     }
-    assert_eq!(fixture.requests.watched_since(), Some(ms(2)), "the lowest is not watched");
+    assert_eq!(fixture.requests.watched_since(), Some(ms(1)), "the arrival of a lower request is no turn");
     fixture.requests.ordered(&fixture.batch(&[(0, 2)]), ms(5));
     assert_eq!(fixture.requests.watched_since(), Some(ms(5)));
     fixture.requests.ordered(&fixture.batch(&[(0, 3)]), ms(6));

@@ -1,0 +1,121 @@
+//! Doubles the timeout while correct primaries keep being replaced, and halves it once half would suffice (R10).
+//!
+//! A replica is *strained* while half of its timeout would be too short. Only a view that ends under strain counts against the
+//! timeout, and only a period without strain lowers it. The *hold* sets the pace of both lowering and following stranded peers.
+
+use crate::agreement::config::Timing;
+use crate::agreement::timers::fraction;
+use pbft_message::ReplicaId;
+use std::time::Duration;
+
+/// The shortest and the longest hold, in base timeouts.
+const MIN_HOLD: u32 = 16;
+const MAX_HOLD: u32 = 2048;
+const HOLD_FACTOR: u32 = 4;
+/// A view that lasts this many base timeouts restores the shortest hold.
+const RESET_HOLD_AFTER: u32 = 4 * MAX_HOLD;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Backoff {
+    level: Level,
+    /// The primary whose replacement changed the level last, and the level before that.
+    last_replaced: Option<(ReplicaId, Level)>,
+    view_began: Duration,
+    strained_at: Option<Duration>,
+    calm_since: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Level {
+    doublings: u32,
+    /// The views that have failed since the last doubling.
+    failures: usize,
+    /// The hold, in base timeouts.
+    hold: u32,
+}
+
+/// A view that ends although its primary has neither resigned nor been proven faulty.
+#[derive(Clone, Copy)]
+pub(crate) struct EndedView {
+    pub primary: ReplicaId,
+    pub was_entered: bool,
+    pub at: Duration,
+    pub timeout: Duration,
+}
+
+impl Backoff {
+    pub const fn new(now: Duration) -> Self {
+        let level = Level { doublings: 0, failures: 0, hold: MIN_HOLD };
+        Self { level, last_replaced: None, view_began: now, strained_at: None, calm_since: now }
+    }
+
+    /// Replica ids change with the epoch, but the cluster's speed does not.
+    pub const fn in_next_epoch(self) -> Self {
+        Self { last_replaced: None, ..self }
+    }
+
+    pub const fn doublings(&self) -> u32 {
+        self.level.doublings
+    }
+
+    pub const fn scale(&self, time: Duration) -> Duration {
+        time.saturating_mul(2_u32.saturating_pow(self.level.doublings))
+    }
+
+    /// The time without strain that undoes one doubling.
+    pub fn calm_period(&self, timing: &Timing) -> Duration {
+        fraction(timing.base_timeout.saturating_mul(self.level.hold), 2)
+    }
+
+    pub fn has_hold_passed(&self, now: Duration, timing: &Timing) -> bool {
+        now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(self.level.hold)
+    }
+
+    pub const fn begin_view(&mut self, now: Duration) {
+        self.view_began = now;
+        self.calm_since = now;
+        self.strained_at = None;
+    }
+
+    /// Among f + 1 failed views, one had a correct primary, so the timeout was too short.
+    pub fn end_view(&mut self, view: EndedView, max_faulty: usize, timing: &Timing) {
+        self.last_replaced = Some((view.primary, self.level));
+        if view.was_entered && view.at.saturating_sub(self.view_began) >= self.calm_period(timing) {
+            self.level.hold = self.level.hold.saturating_mul(HOLD_FACTOR).min(MAX_HOLD);
+        }
+        let is_strained = self.strained_at.is_some_and(|at| view.at.saturating_sub(at) <= view.timeout);
+        if is_strained || !view.was_entered {
+            self.level.failures = self.level.failures.saturating_add(1);
+        }
+        if self.level.failures > max_faulty {
+            self.level.failures = 0;
+            self.level.doublings = self.level.doublings.saturating_add(1);
+        }
+    }
+
+    /// Takes back the last view change if its primary turns out to have crashed: a longer timeout would not have helped.
+    pub fn peer_restarted(&mut self, peer: ReplicaId) {
+        if let Some((_, before)) = self.last_replaced.take_if(|(primary, _)| *primary == peer) {
+            self.level = before;
+        }
+    }
+
+    pub const fn record_strain(&mut self, now: Duration) {
+        self.strained_at = Some(now);
+        self.calm_since = now;
+    }
+
+    pub fn record_calm(&mut self, now: Duration, max_faulty: usize, timing: &Timing) {
+        if now.saturating_sub(self.calm_since) < self.calm_period(timing) {
+            return;
+        }
+        self.calm_since = now;
+        self.last_replaced = None;
+        // If halving was a mistake, a single failed view corrects it.
+        self.level.failures = if self.level.doublings > 0 { max_faulty } else { 0 };
+        self.level.doublings = self.level.doublings.saturating_sub(1);
+        if now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(RESET_HOLD_AFTER) {
+            self.level.hold = MIN_HOLD;
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The time that committed work pays towards the primary's debt (R18).
+//!
+//! A correct primary serves clients in turn. Work that jumps the queue pays nothing, so serving one client cannot hide that
+//! another waits.
+
+use super::timeout::BATCHES_AHEAD;
+use crate::agreement::context::Context;
+use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::requests::waits::Wait;
+use crate::agreement::timers::{fraction, multiple};
+use pbft_message::{Batch, ClientId};
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+/// This many operations pay one timeout.
+const OPERATIONS_PER_TIMEOUT: u32 = 512;
+/// The most operations that one request counts for.
+const MAX_OPERATIONS: usize = 64;
+/// With a lower `limits.batch_requests`, each operation counts for more, because it takes more of an agreement.
+const USUAL_BATCH_REQUESTS: usize = 1024;
+/// The most requests that one client gets in a round: its turn, and another if the round spans two batches.
+const MAX_TURNS: u8 = 2;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Payments {
+    /// The payments since the debt was last updated.
+    pub(super) unsettled: Duration,
+    /// Whether the latest batch had a request that paid nothing.
+    pub(super) was_unfair: bool,
+    /// The times at which the latest batches passed the frontier, oldest first.
+    recent_batches: VecDeque<Duration>,
+    /// The wait that is being passed over, and the number of requests that each client has had ahead of it.
+    passed_over: Option<Wait>,
+    turns: BTreeMap<ClientId, u8>,
+}
+
+impl Payments {
+    /// Marks the requests of the batch at the frontier as ordered, and collects what they pay.
+    pub fn collect(&mut self, context: &Context, batch: &Batch, requests: &mut RequestPool) {
+        let now = context.now.monotonic;
+        let weight = USUAL_BATCH_REQUESTS.div_ceil(context.config.limits.batch_requests.max(1));
+        let first_ahead = self.recent_batches.front().filter(|_| self.recent_batches.len() == BATCHES_AHEAD);
+        // The pipeline may have been full when a later request reached the primary.
+        let due_before = first_ahead.map_or(Duration::ZERO, |at| at.saturating_sub(context.tolerance()));
+        let mut operations: usize = 0;
+        let mut bytes: usize = 0;
+        self.was_unfair = false;
+        for request in batch.requests() {
+            let longest = requests.waits().longest().filter(|wait| wait.due < due_before);
+            let is_new = requests.mark_ordered(request, now);
+            let is_fair = match longest {
+                None => true,
+                Some(_) if !is_new => false,
+                Some(wait) if wait.is_ended_by(request.client, request.timestamp) => {
+                    self.passed_over = None;
+                    true
+                }
+                Some(wait) => self.count_turn(wait, request.client) <= MAX_TURNS,
+            };
+            if !is_fair {
+                self.was_unfair = true;
+                continue;
+            }
+            bytes = bytes.saturating_add(request.size());
+            if is_new {
+                operations = operations.saturating_add(request.operations.len().saturating_mul(weight).min(MAX_OPERATIONS));
+            }
+        }
+        let for_operations = multiple(fraction(context.timeout(), OPERATIONS_PER_TIMEOUT), operations);
+        self.unsettled = self.unsettled.saturating_add(for_operations).saturating_add(context.time_for_bytes(bytes));
+    }
+
+    /// Counts a batch that the primary has filled itself, unlike a re-proposal.
+    pub fn count_batch(&mut self, now: Duration) {
+        if self.recent_batches.len() == BATCHES_AHEAD {
+            self.recent_batches.pop_front();
+        }
+        self.recent_batches.push_back(now);
+    }
+
+    /// Returns the number of requests that `client` has now had ahead of the wait.
+    fn count_turn(&mut self, wait: Wait, client: ClientId) -> u8 {
+        if self.passed_over.replace(wait) != Some(wait) {
+            self.turns.clear();
+        }
+        let turns = self.turns.entry(client).or_default();
+        *turns = turns.saturating_add(1);
+        *turns
+    }
+}

@@ -1,0 +1,94 @@
+//! The current timeout, and the times that follow from it (R10, R18).
+
+use crate::Now;
+use crate::agreement::context::Context;
+use crate::agreement::replica::Replica;
+use crate::agreement::timers::{fraction, multiple};
+use pbft_message::{TimeoutCause, TimeoutReport};
+use std::time::Duration;
+
+/// A request needs up to this many rounds of messages and syncs: two for the batch ahead of it, and two for its own.
+const ROUNDS: u32 = 4;
+/// The tolerance includes the timeout divided by this.
+const TOLERANCE_DIVISOR: u32 = 8;
+/// Each sequence number in flight may take the timeout divided by this.
+const SLOT_DIVISOR: u32 = 128;
+const CEILING_TIMEOUTS: u32 = 8;
+/// The number of batches that a request may wait for: the default pipeline, and its own.
+pub(super) const BATCHES_AHEAD: usize = 5;
+
+impl Context {
+    /// The current timeout for the primary, T.
+    pub fn timeout(&self) -> Duration {
+        self.backoff.scale(self.measured_timeout())
+    }
+
+    /// The timeout without its backoff.
+    pub(super) fn measured_timeout(&self) -> Duration {
+        let timing = &self.config.timing;
+        self.local_delays.peak().saturating_mul(ROUNDS).min(timing.max_timeout).max(timing.base_timeout)
+    }
+
+    /// The time after which a wait that is due becomes overdue, under this timeout.
+    pub(super) fn tolerance_under(&self, timeout: Duration) -> Duration {
+        let rounds = self.local_delays.usual().saturating_mul(ROUNDS);
+        fraction(timeout, TOLERANCE_DIVISOR).saturating_add(rounds).min(timeout.saturating_mul(2))
+    }
+
+    pub fn tolerance(&self) -> Duration {
+        self.tolerance_under(self.timeout())
+    }
+
+    pub(super) fn time_for_slots(&self, slots: impl TryInto<u32>) -> Duration {
+        multiple(fraction(self.timeout(), SLOT_DIVISOR), slots)
+    }
+
+    /// The transmission time, which doubles with the timeout in case the links are slower than configured.
+    pub(super) fn time_for_bytes(&self, bytes: usize) -> Duration {
+        self.backoff.scale(self.transmission_time(bytes))
+    }
+
+    pub(super) fn time_for_largest_batch(&self) -> Duration {
+        self.time_for_bytes(self.genesis().parameters.max_batch_bytes)
+    }
+
+    /// The longest wait, whatever else the primary orders meanwhile: C.
+    pub(super) fn ceiling(&self) -> Duration {
+        self.timeout().saturating_mul(CEILING_TIMEOUTS).saturating_add(multiple(self.time_for_largest_batch(), BATCHES_AHEAD))
+    }
+}
+
+impl Replica {
+    /// Reports that the driver is this late for the deadline from [`poll_timeout`](Self::poll_timeout), because its thread did not
+    /// run or was busy. The replica then does not blame that time on the primary (R18), and may raise its timeout (R10).
+    pub fn handle_stall(&mut self, now: Now, stall: Duration) {
+        self.context.now = now;
+        self.context.local_delays.stall.record(stall, &self.context.config.timing);
+        self.monitor.skip(stall, now.monotonic);
+    }
+
+    /// The current timeout, and the reasons why it is above the base timeout.
+    pub fn timeout_report(&self) -> TimeoutReport {
+        let Context { config, backoff, local_delays, .. } = &self.context;
+        let raising = |delay: Duration| {
+            let needed = delay.saturating_mul(ROUNDS).min(config.timing.max_timeout);
+            (needed > config.timing.base_timeout).then(|| millis(delay))
+        };
+        let causes = [
+            (backoff.doublings() > 0).then(|| TimeoutCause::ViewChanges(backoff.doublings())),
+            raising(local_delays.sync.peak()).map(TimeoutCause::SlowDisk),
+            raising(local_delays.stall.peak()).map(TimeoutCause::BusyCpu),
+            raising(local_delays.round_trip).map(TimeoutCause::SlowLinks),
+        ];
+        TimeoutReport {
+            timeout: millis(self.context.timeout()),
+            base_timeout: millis(config.timing.base_timeout),
+            max_timeout: millis(config.timing.max_timeout),
+            causes: causes.into_iter().flatten().collect(),
+        }
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
