@@ -18,7 +18,7 @@ use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, Executed, ExternalSigner};
 use pbft_message::{
     Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, FastPathReport, LinkReport, ReplicaId,
-    ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, Timestamp,
+    ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, TimeoutReport, Timestamp,
 };
 use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig};
 use pbft_protocol::Bandwidth;
@@ -297,6 +297,19 @@ impl Client {
             _ => None,
         };
         self.gather(|query| ClientMessage::FastPath { query }, extract, QueryWait::Fixed(time)).await
+    }
+
+    /// Each replica's unverified report on its timeout. It waits like [`prompt_reports`](Self::prompt_reports), and omits replicas
+    /// that are starting or predate wire version 7.
+    pub async fn timeout_reports(&self, time: Duration) -> BTreeMap<ReplicaId, TimeoutReport> {
+        let extract = |message| match message {
+            ReplicaMessage::Timeout { report, .. } => Some(report),
+            _ => None,
+        };
+        let wait = QueryWait::Scaled { max: time, quorum: self.members().quorum() };
+        let mut reports = self.gather(|query| ClientMessage::Timeout { query }, extract, wait).await;
+        reports.retain(|_, report| *report != TimeoutReport::default());
+        reports
     }
 
     /// The evidence held by each replica that answered in time. It is unverified: check it with

@@ -432,6 +432,7 @@ impl Driver {
             | ReplicaMessage::Evidence { query, .. }
             | ReplicaMessage::Links { query, .. }
             | ReplicaMessage::FastPath { query, .. }
+            | ReplicaMessage::Timeout { query, .. }
             | ReplicaMessage::Addresses { query, .. }
             | ReplicaMessage::Ready { query, .. }
             | ReplicaMessage::PastEvidence { query, .. }

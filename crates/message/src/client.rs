@@ -3,7 +3,7 @@
 use crate::{
     ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence,
     FAST_PATH_VERSION, FastPathReport, HandOff, LinkReport, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer,
-    ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, View,
+    ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, TIMEOUT_VERSION, TimeoutReport, Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -95,6 +95,11 @@ pub enum ClientMessage {
         /// A query id, echoed in the answer.
         query: u64,
     },
+    /// Asks for the replica's timeout, and the reasons why it is raised.
+    Timeout {
+        /// A query id, echoed in the answer.
+        query: u64,
+    },
 }
 
 impl ClientMessage {
@@ -108,6 +113,7 @@ impl ClientMessage {
             Self::Read(_) => READ_VERSION,
             Self::Addresses { .. } => ADDRESS_VERSION,
             Self::FastPath { .. } => FAST_PATH_VERSION,
+            Self::Timeout { .. } => TIMEOUT_VERSION,
             _ => 1,
         }
     }
@@ -216,6 +222,13 @@ pub enum ReplicaMessage {
         query: u64,
         /// The report.
         report: FastPathReport,
+    },
+    /// Answer to [`ClientMessage::Timeout`].
+    Timeout {
+        /// The query id.
+        query: u64,
+        /// The report. It has the default value while the replica starts.
+        report: TimeoutReport,
     },
 }
 

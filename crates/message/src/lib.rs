@@ -74,7 +74,7 @@ pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
     ADDRESS_VERSION, EPOCH_VERSION, FAST_PATH_PROTOCOL, FAST_PATH_VERSION, NEWEST_PROTOCOL, QUERY_VERSION, READ_VERSION,
-    RECEIPT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
+    RECEIPT_VERSION, TIMEOUT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};
 

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 7 } else { 6 };
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 8 } else { 7 };
 
 /// The wire version that introduced notices and transfers.
 pub const TRANSFER_VERSION: u16 = 2;
@@ -19,6 +19,8 @@ pub const RECEIPT_VERSION: u16 = 5;
 pub const ADDRESS_VERSION: u16 = 6;
 /// The wire version of the builds that know the fast path. Only they may be replicas in an epoch that has it (R31).
 pub const FAST_PATH_VERSION: u16 = 6;
+/// The wire version that adds the query for a replica's timeout.
+pub const TIMEOUT_VERSION: u16 = 7;
 
 /// The protocol version that adds the fast path (R31).
 pub const FAST_PATH_PROTOCOL: u16 = 2;

@@ -91,7 +91,7 @@ impl Message {
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
-            Self::Note => 7,
+            Self::Note => 8,
             Self::HandOffs(_) | Self::FetchHandOffs => EPOCH_VERSION,
             Self::Notice(_) | Self::Certified(_) => TRANSFER_VERSION,
             _ => 1,

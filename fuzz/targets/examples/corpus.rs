@@ -10,7 +10,7 @@ use pbft_fuzz_targets::{hand_offs, proposals, receipts};
 use pbft_message::{
     Blob, Blobs, ChunkPiece, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, FetchState, Hello, Message,
     NULL_DIGEST, Outcome, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart, StateReply,
-    Status, View, ViewChange, batch_digest, codec,
+    Status, TimeoutCause, TimeoutReport, View, ViewChange, batch_digest, codec,
 };
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::{Command, Compare, Expected, KeyRange, KvResult, Operation, Put, Range, RangeEnd, Relation, Step, Target};
@@ -165,6 +165,8 @@ fn others() -> Vec<Vec<u8>> {
         failure: vec![Step::range("a", RangeEnd::before("z"), 2)],
     };
     let hand_off = chain().hand_offs().first().unwrap();
+    let causes = vec![TimeoutCause::SlowDisk(700), TimeoutCause::ViewChanges(1)];
+    let report = TimeoutReport { timeout: 5_600, base_timeout: 500, max_timeout: 4_000, causes };
     let encoded: Vec<Vec<u8>> = vec![
         bytes(&ClientMessage::Request(request)),
         bytes(&ClientMessage::RequestStatus { query: 1, client, timestamp }),
@@ -184,6 +186,7 @@ fn others() -> Vec<Vec<u8>> {
         bytes(hand_off),
         ClusterOperation::Apply { action: ClusterAction::Change(Box::new(hand_off.change.clone())), ready: vec![] }.encode(),
         bytes(&receipts::genuine(Epoch(0))),
+        bytes(&ReplicaMessage::Timeout { query: 1, report }),
     ];
     encoded
 }

@@ -33,7 +33,8 @@ pub async fn diagnosis(home: &Path) -> Value {
     let text = String::from_utf8(output.stdout).unwrap();
     let diagnosis: Value =
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text} {}", String::from_utf8_lossy(&output.stderr)));
-    let is_healthy = diagnosis["findings"].as_array().unwrap().is_empty();
+    // A busy machine raises timeouts, which is only a note.
+    let is_healthy = diagnosis["findings"].as_array().unwrap().iter().all(|finding| finding["code"] == "TimeoutRaised");
     assert_eq!(output.status.code(), Some(i32::from(!is_healthy)), "{diagnosis}");
     assert_eq!(diagnosis["severity"] == "ok", is_healthy, "{diagnosis}");
     diagnosis

@@ -16,8 +16,8 @@ const RECHECK_DELAY: Duration = Duration::from_secs(1);
 /// Diagnose a cluster and suggest fixes.
 ///
 /// Checks for missing or lagging replicas, loss of quorum, stalled ordering, clock skew, mixed versions, low disk space, a
-/// store near its quota, evidence of misbehaviour, timers that are too short for the round trips, and wrong keys or addresses. It also
-/// says how many recent batches committed in one round of votes, and which replicas prevented that.
+/// store near its quota, evidence of misbehaviour, timers that are too short for the round trips, raised timeouts, and wrong keys
+/// or addresses. It also says how many recent batches committed in one round of votes, and which replicas prevented that.
 ///
 /// A problem is reported only if it is still present a second later. Findings rely on the replicas' own reports, which a
 /// faulty replica can falsify. With a replica's home, only that replica is examined in full; for the others, only whether it

@@ -199,7 +199,8 @@ fn a_replicas_home_shows_its_view(network: &Network) {
     assert!(own["pid"].is_u64() && own["executed"].as_u64() > Some(0) && peer.get("pid").is_none(), "{found}");
     eventually("replica 1 to find nothing wrong with the others", || {
         let (_, found) = network.json(&["doctor", "--home", path(&home)]);
-        found["findings"].as_array().unwrap().iter().all(|finding| finding["code"] == "DiskFills").then_some(())
+        let mut findings = found["findings"].as_array().unwrap().iter();
+        findings.all(|finding| finding["code"] == "DiskFills" || finding["code"] == "TimeoutRaised").then_some(())
     });
     assert_error(network.json(&["get", "a", "--home", path(&home)]), 3, "Configuration");
 }

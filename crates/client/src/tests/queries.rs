@@ -2,10 +2,11 @@
 
 use super::cluster::{Cluster, LONG};
 use crate::ClientError;
+use crate::legacy::answer_of_older_build;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Blobs, ClientMessage, Condition, Outcome, ReplicaId, ReplicaMessage, ReplicaReport, RequestState, SequenceNumber, Timestamp,
-    View,
+    Blobs, ClientMessage, Condition, Outcome, ReplicaId, ReplicaMessage, ReplicaReport, RequestState, SequenceNumber, TimeoutCause,
+    TimeoutReport, Timestamp, View,
 };
 use std::cell::OnceCell;
 use std::pin::pin;
@@ -147,4 +148,25 @@ async fn prompt_reports_wait_for_a_slow_quorum_but_not_for_a_silent_replica() {
     }
     let expected: Vec<_> = (0..4).map(|id| (ReplicaId(id), (id != 3).then(|| report(id)))).collect();
     assert_eq!(timeout(LONG, pending).await.unwrap().unwrap(), expected);
+}
+
+#[tokio::test]
+async fn timeout_reports_omit_the_answer_that_stands_in_for_an_older_build() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let pending = tokio::spawn(async move { client.timeout_reports(LONG).await });
+    let raised = TimeoutReport { timeout: 800, base_timeout: 500, max_timeout: 4_000, causes: vec![TimeoutCause::SlowDisk(200)] };
+    let mut queries = Vec::new();
+    for _ in 0..4 {
+        queries.push(cluster.message().await);
+    }
+    for (at, message) in queries {
+        assert_eq!(message.wire_version(), 7);
+        let ClientMessage::Timeout { query } = message else { panic!("{message:?}") };
+        let answer = match at {
+            2 => ReplicaMessage::Timeout { query, report: raised.clone() },
+            _ => answer_of_older_build(&message).unwrap(),
+        };
+        cluster.send(at, &answer);
+    }
+    assert_eq!(Vec::from_iter(pending.await.unwrap()), [(ReplicaId(2), raised)]);
 }

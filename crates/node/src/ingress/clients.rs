@@ -109,6 +109,7 @@ impl ClientIngress {
                 }
                 Ok(ClientMessage::Links { query }) => context.queries.links(connection, query),
                 Ok(ClientMessage::FastPath { query }) => context.queries.fast_path(connection, query),
+                Ok(ClientMessage::Timeout { query }) => context.queries.timeout(connection, query),
                 Ok(ClientMessage::Addresses { query }) => {
                     self.charge_answer(peer, context.queries.addresses(connection, query), now)
                 }

@@ -32,6 +32,11 @@ impl Queries {
         self.sender.answer(connection, &ReplicaMessage::FastPath { query, report: self.inspector.fast_path_report() });
     }
 
+    /// Sends this replica's timeout report.
+    pub fn timeout(&self, connection: ConnectionId, query: u64) {
+        self.sender.answer(connection, &ReplicaMessage::Timeout { query, report: self.inspector.timeout_report() });
+    }
+
     /// Sends the addresses at which this replica reaches the others. Returns their size in bytes.
     pub fn addresses(&self, connection: ConnectionId, query: u64) -> usize {
         self.send(connection, &ReplicaMessage::Addresses { query, addresses: self.inspector.addresses.clone() })

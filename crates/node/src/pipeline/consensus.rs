@@ -8,7 +8,7 @@ use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
 use crate::shared::{ReplicaStatus, Shared, StatusDetails};
 use crate::telemetry::cpu::CpuClock;
-use crate::telemetry::log::events::log_event;
+use crate::telemetry::log::events::{log_event, log_timeout};
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ClientId, ReplicaId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
@@ -370,6 +370,8 @@ impl Core {
         if details.as_ref().is_some_and(|before| now.saturating_sub(before.at) < DETAILS_INTERVAL) {
             return;
         }
+        let timeout = self.replica.timeout_report();
+        log_timeout(details.as_ref().map(|before| &before.timeout), &timeout);
         *details = Some(StatusDetails {
             at: now,
             executed_at: self.last_execution.at,
@@ -383,6 +385,7 @@ impl Core {
             delays: *self.replica.delays(),
             recent_fast_path: self.replica.recent_fast_path(),
             total_fast_path: self.replica.total_fast_path(),
+            timeout,
         });
     }
 }

@@ -70,11 +70,12 @@ impl From<ConfigFile> for ReplicaConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimingConfig {
-    /// Time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
-    /// Safe: at least 250ms.
+    /// Minimum time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
+    /// Measured delays and view changes raise the timeout from this value. Safe: at least 250ms.
     #[serde(with = "duration")]
     pub base_timeout: Duration,
-    /// Upper limit of the timeout, which doubles with each failed view change. Safe: at least 2s.
+    /// Limit up to which a slow disk, a busy CPU or slow links raise the timeout. Repeated view changes can double the timeout
+    /// beyond it, and the replica then logs a warning. Safe: at least 2s.
     #[serde(with = "duration")]
     pub max_timeout: Duration,
     /// Interval between the primary's heartbeats. Must be less than half of `base_timeout`. Safe: at least 20ms.

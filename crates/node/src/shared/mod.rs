@@ -15,7 +15,7 @@ use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
 use crate::shared::watchdog::Watchdog;
 use pbft_crypto::Digest;
-use pbft_message::{Epoch, Evidence, FastPathReport, Lie, ReplicaId, SequenceNumber, Status, View};
+use pbft_message::{Epoch, Evidence, FastPathReport, Lie, ReplicaId, SequenceNumber, Status, TimeoutReport, View};
 use pbft_protocol::agreement::{
     Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Retirement, Timer,
 };
@@ -113,6 +113,7 @@ pub struct StatusDetails {
     pub delays: RequestDelays,
     pub recent_fast_path: FastPathReport,
     pub total_fast_path: FastPathReport,
+    pub timeout: TimeoutReport,
 }
 
 impl Shared {

@@ -4,7 +4,7 @@ use crate::clock::millis;
 use crate::shared::StatusDetails;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
-use pbft_message::{Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport};
+use pbft_message::{Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport, TimeoutReport};
 use pbft_network::{DialProblem, KEY_USED_TWICE, OWN_KEY_USED_TWICE};
 use pbft_protocol::agreement::NonVotingReason;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -49,6 +49,11 @@ impl Inspector {
     /// The paths on which the most recent batches committed.
     pub fn fast_path_report(&self) -> FastPathReport {
         self.shared.details().as_ref().map(|details| details.recent_fast_path.clone()).unwrap_or_default()
+    }
+
+    /// The timeout for the primary, and the reasons why it is raised.
+    pub fn timeout_report(&self) -> TimeoutReport {
+        self.shared.details().as_ref().map(|details| details.timeout.clone()).unwrap_or_default()
     }
 
     /// Collects the replica's health, progress, timers and view of its peers.

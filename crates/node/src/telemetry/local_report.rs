@@ -3,7 +3,7 @@
 use crate::telemetry::healthcheck::get;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
-use pbft_message::{FastPathReport, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, View};
+use pbft_message::{FastPathReport, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport, View};
 use pbft_protocol::agreement::PeerProgress;
 use pbft_protocol::service::Usage;
 use serde::de::DeserializeOwned;
@@ -36,6 +36,9 @@ struct Document<T> {
     #[serde(flatten)]
     rest: T,
     fast_path: FastPathReport,
+    /// Absent before release 0.1.3.
+    #[serde(default)]
+    timeout: TimeoutReport,
 }
 
 /// The last status that a peer sent.
@@ -67,6 +70,11 @@ pub fn local_fast_path_report(address: SocketAddr) -> io::Result<FastPathReport>
     fetch(address).map(|document: Document<()>| document.fast_path)
 }
 
+/// Fetches that replica's report on its timeout. A replica that is starting or runs release 0.1.2 gives the default value.
+pub fn local_timeout_report(address: SocketAddr) -> io::Result<TimeoutReport> {
+    fetch(address).map(|document: Document<()>| document.timeout)
+}
+
 fn fetch<T: DeserializeOwned>(address: SocketAddr) -> io::Result<T> {
     match get(address, "/report")? {
         (true, body) => Ok(serde_json::from_str(&body)?),
@@ -87,7 +95,7 @@ pub(super) fn page(inspector: &Inspector) -> String {
         hand_offs: inspector.chain().hand_offs().to_vec(),
         usage: inspector.shared.meters.usage.get(),
     };
-    let document = Document { rest, fast_path: inspector.fast_path_report() };
+    let document = Document { rest, fast_path: inspector.fast_path_report(), timeout: inspector.timeout_report() };
     // Serialization cannot fail: all keys are strings.
     serde_json::to_string(&document).unwrap_or_default() + "\n"
 }
@@ -103,4 +111,17 @@ fn peer_status(peer: &PeerProgress) -> Option<PeerStatus> {
         votes: status.votes,
         recovering: status.asks.is_some(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_document_without_a_timeout_is_still_read() {
+        let text = r#"{"lies": [], "fast_path": {"fast": 3, "ordinary": 0, "late": []}}"#;
+        let document: Document<()> = serde_json::from_str(text).unwrap();
+        assert_eq!(document.fast_path.fast, 3);
+        assert_eq!(document.timeout, TimeoutReport::default());
+    }
 }

@@ -162,6 +162,7 @@ mod tests {
         StatusDetails {
             recent_fast_path,
             total_fast_path,
+            timeout: Default::default(),
             at: NOW,
             executed_at: Duration::ZERO,
             status: Status {

@@ -3,7 +3,7 @@
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
 use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::observer::{NOT_VOTING, Reports};
+use pbft_toolkit::observer::{NOT_VOTING, RaisedTimeout, RaisedTimeouts, Reports};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,6 +42,8 @@ pub struct ReplicaStatus {
     pub reachable: bool,
     #[serde(flatten)]
     pub report: Option<Report>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub raised_timeout: Option<RaisedTimeout>,
 }
 
 /// A replica's unverified report.
@@ -82,6 +84,7 @@ impl StatusDocument {
         chain: &Chain,
         names: &Names,
         reports: &Reports,
+        raised_timeouts: &RaisedTimeouts,
         seen_by: Option<ReplicaId>,
         proven_faulty: BTreeSet<ReplicaId>,
         problem: Option<(&'static str, String)>,
@@ -92,6 +95,7 @@ impl StatusDocument {
             organisation: names.of_replica(genesis, id),
             reachable: reports.contains_key(&id),
             report: reports.get(&id).map(|report| Report::new(report, genesis, seen_by.is_none_or(|own| own == id))),
+            raised_timeout: raised_timeouts.get(&id).cloned(),
         };
         Self {
             ok: problem.is_none(),
@@ -183,7 +187,7 @@ mod tests {
 
     #[test]
     fn a_replica_status_serialises_with_its_json_keys() {
-        let status = ReplicaStatus { replica: 2, organisation: None, reachable: false, report: None };
+        let status = ReplicaStatus { replica: 2, organisation: None, reachable: false, report: None, raised_timeout: None };
         assert_eq!(serde_json::to_value(&status).unwrap(), serde_json::json!({ "replica": 2, "reachable": false }));
         let report = ReplicaReport { refused: vec![("TooOld".to_owned(), 2)], ..report(1, 64, 64, 7) };
         let json = |is_own| serde_json::to_value(Report::new(&report, &healthy().genesis, is_own)).unwrap();

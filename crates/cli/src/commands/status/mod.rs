@@ -9,7 +9,7 @@ use pbft_node::{ExitCode, escape};
 use pbft_toolkit::ceremony::{Names, with_name};
 use pbft_toolkit::doctor::observation::is_voting;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::observer::{NOT_VOTING, Observer, ObserverOptions, Reports, accused, seen_by_note};
+use pbft_toolkit::observer::{NOT_VOTING, Observer, ObserverOptions, QUERY_TIMEOUT, Reports, accused, seen_by_note};
 use pbft_toolkit::output::{print_stderr, print_table, print_text};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -22,6 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Each row is the replica's own report: role, view, last executed sequence number, stable checkpoint and its state root.
 /// `evidence` counts the proofs that it holds against any replica; they are verified, and a replica that lied is named.
 /// `refused` counts its refusals by reason. With a replica's home, the other rows show what that replica last heard.
+/// A note below the table names each replica that has raised its timeout, and gives the reason.
 ///
 /// The exit code is 5 if fewer than a quorum of replicas are reachable and voting.
 #[derive(clap::Args)]
@@ -49,8 +50,12 @@ impl Status {
             Err(failure) if failure.exit == ExitCode::Refused => return Err(failure),
             _ => {} // show the available reports even without a quorum
         }
+        let query_timeout = observer.timeout.max(QUERY_TIMEOUT);
+        let mut raised_timeouts;
         let (reports, mut problem) = loop {
-            let reports = observer.reports().await.map(|reports| {
+            let (reports, raised) = tokio::join!(observer.reports(), observer.raised_timeouts(query_timeout));
+            raised_timeouts = raised;
+            let reports = reports.map(|reports| {
                 let problem = problem(&reports, &observer.members(), self.wait_stable);
                 (reports, problem)
             });
@@ -69,7 +74,7 @@ impl Status {
         let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
         let faulty = accused(&observer.lies(&reports).await);
         let names = Names::of_home(&self.options.client.home);
-        Ok((StatusDocument::new(&observer.chain(), &names, &reports, observer.seen_by(), faulty, problem), code))
+        Ok((StatusDocument::new(&observer.chain(), &names, &reports, &raised_timeouts, observer.seen_by(), faulty, problem), code))
     }
 }
 
@@ -102,6 +107,9 @@ fn show(document: &StatusDocument) {
     for status in &document.replicas {
         if let Some(alarm) = status.report.as_ref().and_then(|report| report.details.as_ref()?.alarm.as_ref()) {
             print_text(&format!("replica {} stopped voting: {}", label(status), escape(alarm)));
+        }
+        if let Some(raised) = &status.raised_timeout {
+            print_text(&format!("replica {} {raised}", label(status)));
         }
     }
     if let Some(replica) = document.seen_by {

@@ -2,6 +2,7 @@
 
 use crate::shared::Shared;
 use crate::shared::refusals::Source;
+use pbft_message::TimeoutReport;
 use pbft_protocol::agreement::Event;
 
 /// Logs an event and updates its counter.
@@ -64,6 +65,41 @@ pub fn log_event(event: &Event, shared: &Shared) {
         Event::Alarm(alarm) => {
             meters.alarms.add(alarm.name(), 1);
             tracing::error!(event = "alarm", alarm = alarm.name(), view = in_view, "{alarm}");
+        }
+    }
+}
+
+/// Warns once each time that the timeout rises above `timing.max_timeout`.
+pub fn log_timeout(before: Option<&TimeoutReport>, report: &TimeoutReport) {
+    if !has_passed_max(before, report) {
+        return;
+    }
+    let names: Vec<&str> = report.causes.iter().map(|cause| cause.name()).collect();
+    let causes = names.join(",");
+    tracing::warn!(
+        event = "timeout_above_max",
+        timeout_ms = report.timeout,
+        max_timeout_ms = report.max_timeout,
+        %causes,
+        "view changes have raised the timeout above timing.max_timeout: run pbft doctor"
+    );
+}
+
+fn has_passed_max(before: Option<&TimeoutReport>, report: &TimeoutReport) -> bool {
+    report.exceeds_max() && !before.is_some_and(TimeoutReport::exceeds_max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_step_that_passes_the_maximum_is_logged() {
+        let report = |timeout| TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, causes: Vec::new() };
+        assert!(has_passed_max(None, &report(8_000)));
+        assert!(has_passed_max(Some(&report(4_000)), &report(8_000)));
+        for (before, after) in [(2_000, 4_000), (8_000, 8_000), (8_000, 16_000), (8_000, 4_000)] {
+            assert!(!has_passed_max(Some(&report(before)), &report(after)), "from {before} to {after}");
         }
     }
 }

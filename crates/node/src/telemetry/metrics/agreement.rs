@@ -47,7 +47,7 @@ fn view(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails)
     let reasons = Reason::ALL.map(|reason| (vec![("reason", reason.name())], u32::from(progress.suspicion == Some(reason))));
     writer.gauges("pbft_suspects_primary", "1 for the reason why the replica suspects its primary.", reasons)?;
     let timeout = progress.timeout.as_secs_f64();
-    writer.gauge("pbft_view_timeout_seconds", "Current timeout for the primary; doubles with each failed view change.", timeout)
+    writer.gauge("pbft_view_timeout_seconds", "Current timeout for the primary; local delays and view changes raise it.", timeout)
 }
 
 fn sequence_numbers(writer: &mut Writer<'_>, details: &StatusDetails) -> Result {

@@ -4,6 +4,7 @@
 
 use super::finding::Finding;
 use super::observation::Observation;
+use crate::observer::RaisedTimeout;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,6 +31,7 @@ pub fn healthy() -> Observation {
         addresses,
         reports,
         links: BTreeMap::new(),
+        raised_timeouts: BTreeMap::new(),
         quota: None,
         used_bytes: BTreeMap::new(),
         unrestricted_accounts: BTreeMap::new(),
@@ -94,6 +96,11 @@ pub fn unready(replica: u32, name: &str) -> Observation {
         condition.unready = Some((name.to_owned(), format!("{name}: in words")));
     }
     observed
+}
+
+/// The raised timeout, if any, of a replica with the default settings.
+pub fn raised_timeout(timeout: u64, causes: &[TimeoutCause]) -> Option<RaisedTimeout> {
+    RaisedTimeout::of(&TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, causes: causes.to_vec() })
 }
 
 pub fn codes(findings: &[Finding]) -> Vec<(&'static str, Option<u32>)> {

@@ -15,6 +15,7 @@ mod operators;
 mod progress;
 mod quota;
 mod round_trips;
+mod timeouts;
 mod voting;
 
 pub use fast_path::FastPathUse;
@@ -28,7 +29,8 @@ use std::time::Duration;
 
 /// The findings of one observation.
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
-    let (reports, links) = tokio::join!(observer.reports(), observer.link_reports(link_timeout));
+    let (reports, links, raised_timeouts) =
+        tokio::join!(observer.reports(), observer.link_reports(link_timeout), observer.raised_timeouts(link_timeout));
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
     let sizes_and_times = async {
@@ -54,6 +56,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         seen_by: observer.seen_by(),
         reports,
         links,
+        raised_timeouts,
         quota,
         used_bytes,
         agreed_times,
@@ -70,6 +73,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         execution::find,
         links::find,
         round_trips::find,
+        timeouts::find,
         clocks::find,
         hosts::find,
         quota::find,

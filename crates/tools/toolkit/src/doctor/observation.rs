@@ -1,6 +1,6 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
-use crate::observer::{MAX_SILENCE_MS, accused};
+use crate::observer::{MAX_SILENCE_MS, RaisedTimeouts, accused};
 use pbft_message::{Genesis, Lie, LinkReport, PeerReport, ReplicaId, ReplicaReport};
 use pbft_network::DialProblem;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ pub struct Observation {
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
     /// Link reports of the replicas that gave one.
     pub links: BTreeMap<ReplicaId, LinkReport>,
+    pub raised_timeouts: RaisedTimeouts,
     /// The quota of the current epoch, if the service has one.
     pub quota: Option<u64>,
     /// The bytes that count towards it, according to each replica that answered.

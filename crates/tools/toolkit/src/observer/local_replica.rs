@@ -3,8 +3,10 @@
 use crate::client_home::{known_chain, local_chain};
 use crate::failure::Failure;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport};
-use pbft_node::{ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_report};
+use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport, TimeoutReport};
+use pbft_node::{
+    ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_report, local_timeout_report,
+};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -60,6 +62,12 @@ impl LocalReplica {
     pub async fn fetch_fast_path(&self) -> Option<FastPathReport> {
         let address = self.config.http_address();
         tokio::task::spawn_blocking(move || local_fast_path_report(address)).await.ok()?.ok()
+    }
+
+    /// Fetches the replica's report on its timeout.
+    pub async fn fetch_timeout(&self) -> Option<TimeoutReport> {
+        let address = self.config.http_address();
+        tokio::task::spawn_blocking(move || local_timeout_report(address)).await.ok()?.ok()
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.

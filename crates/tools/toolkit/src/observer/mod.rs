@@ -1,8 +1,10 @@
 //! The source of the reports that `pbft status`, `top` and `doctor` show: every replica, or one replica's view of the others.
 
 mod local_replica;
+mod raised_timeout;
 
 pub use local_replica::{MAX_SILENCE_MS, NOT_VOTING, Reports};
+pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
 use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
 use crate::evidence::Proof;
@@ -212,6 +214,20 @@ impl Observer {
             Source::Client(client) => client.fast_path_reports(time).await,
             Source::Replica(replica) => replica.fetch_fast_path().await.map(|report| (replica.id(), report)).into_iter().collect(),
         }
+    }
+
+    /// Collects the timeouts that are raised. Run it beside [`reports`](Self::reports), because both wait for missing replicas.
+    pub async fn raised_timeouts(&self, time: Duration) -> RaisedTimeouts {
+        let reports = match &self.source {
+            Source::Client(client) => client.timeout_reports(time).await,
+            Source::Replica(replica) => {
+                // The replica's id may have changed with the epoch.
+                let Ok(local) = replica.fetch().await else { return RaisedTimeouts::new() };
+                let Some(report) = replica.fetch_timeout().await else { return RaisedTimeouts::new() };
+                BTreeMap::from([(local.report.replica, report)])
+            }
+        };
+        reports.into_iter().filter_map(|(id, report)| Some((id, RaisedTimeout::of(&report)?))).collect()
     }
 
     /// Collects the replicas' claims of the key-value store's size, until a quorum has answered.
