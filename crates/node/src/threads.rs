@@ -191,6 +191,8 @@ pub fn start<S: Service>(
     };
     let mut execution = ExecutionStage::new(executor, others, fetched, home.config.limits.transfer_bytes_per_second);
     execution.set_min_bandwidth(bandwidth);
+    // Clients must be admitted by the time that the replica reports itself ready.
+    sender.authorise(execution.authorised());
     let (service_queries, query_server) = QueryServer::new();
     let (reads, read_server) = ReadServer::new();
     let (attestation_queries, attestations) = AttestationServer::new(home.signing_key.clone(), shared.clone());

@@ -55,7 +55,6 @@ impl<S: Service> ExecutionThread<S> {
     /// Runs until a stop is requested or the core exits.
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
-        self.sender.authorise(self.execution.authorised());
         let mut turns = QuestionTurns::default();
         let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
         loop {
