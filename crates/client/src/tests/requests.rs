@@ -254,7 +254,8 @@ async fn only_a_request_that_may_have_been_sent_has_a_timestamp_in_its_error() {
     cluster.stop().await;
     wait_until("the client disconnects", || client.connected().is_empty()).await;
     let error = pending.await.unwrap_err();
-    let ClientError::NoQuorum { timestamp, connected: 0, refused: 0, .. } = error else { panic!("{error:?}") };
+    // A new dial may be refused, by a replica that is still closing or by another test's that has taken its port.
+    let ClientError::NoQuorum { timestamp, connected: 0, .. } = error else { panic!("{error:?}") };
     assert_eq!(timestamp, Some(request.timestamp));
 }
 
@@ -300,4 +301,17 @@ async fn an_address_for_each_replica_is_needed() {
     let config = ClientConfig::new(genesis(256), signing, transport, [""; 0]);
     let error = Client::connect(config).err().expect("refused");
     assert!(matches!(error, ClientError::AddressCount { found: 0, expected: 4 }), "{error:?}");
+}
+
+#[tokio::test]
+async fn r02_after_one_timeout_requests_no_longer_wait_for_a_primary_that_never_connects() {
+    let (mut cluster, client) = Cluster::start(&[1, 2, 3], 256).await;
+    let pending = request(&client);
+    let (replica, first) = cluster.request().await;
+    while cluster.request().await.0 != replica {}
+    complete(&cluster, [1, 2], &first, pending, b"done").await;
+    // A retry is always broadcast at once, so it would overtake a request that waits for its timeout.
+    let retried = Timestamp(u64::MAX / 4);
+    tokio::spawn(async move { tokio::join!(biased; client.request(put()), client.retry(retried, put())) });
+    assert!(next_request_except(&mut cluster, first.timestamp).await.timestamp < retried);
 }

@@ -6,8 +6,6 @@ use super::epoch::state::Retirement;
 use super::liveness::backoff::Backoff;
 use super::liveness::local_delays::LocalDelays;
 use super::recovery::state::{NonVotingReason, Repair, VotingState};
-use super::requests::waits::RelayTime;
-use super::timers::{fraction, multiple};
 use crate::{Bandwidth, Now};
 use pbft_message::{Chain, Genesis, NEWEST_PROTOCOL, ReplicaId, Signer, View};
 use std::time::Duration;
@@ -115,15 +113,6 @@ impl Context {
     /// The time that a peer has to deliver `bytes`: a quarter of the base timeout for the round trip, and their transmission time.
     pub fn delivery_time(&self, bytes: usize) -> Duration {
         self.config.timing.base_timeout.checked_div(4).unwrap_or_default().saturating_add(self.transmission_time(bytes))
-    }
-
-    /// The time that the primary may need to pull a request. Each faulty peer can offer it first and not deliver; the primary
-    /// then waits for the next reminder.
-    pub fn relay_time(&self) -> RelayTime {
-        let attempts = self.genesis().weak_quorum();
-        let reminders = multiple(fraction(self.timeout(), 2), self.genesis().max_faulty());
-        let pauses = multiple(self.delivery_time(0), attempts).saturating_add(reminders);
-        RelayTime { bandwidth: self.bandwidth, attempts, pauses }
     }
 
     /// The extra delay before retransmitting a large message: the time for all peers to send `bytes` to one replica, less a status

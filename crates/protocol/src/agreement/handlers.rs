@@ -237,9 +237,8 @@ impl Replica {
             // `watch_primary` has acted on the deadlines of these.
             Timer::PrimaryAlive | Timer::Request | Timer::Reproposed | Timer::CatchUp => {}
             Timer::Measure => {
-                if self.watcher().should_relay() {
-                    self.relayer().relay_overdue();
-                }
+                let per_client = self.watcher().relays_per_client();
+                self.relayer().relay_overdue(per_client);
             }
             Timer::NewView => self.view_changer().leave_view(Reason::NoNewView),
             Timer::Resend => self.on_resend_timeout(),

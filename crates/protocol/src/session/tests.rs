@@ -3,6 +3,7 @@
 #![allow(clippy::arithmetic_side_effects)]
 
 mod large_requests;
+mod lying_primary;
 
 use super::*;
 use pbft_crypto::PublicKey;
@@ -26,7 +27,7 @@ fn ms(millis: u64) -> Duration {
 /// next requests go to the primary only.
 fn session(n: u8) -> Session {
     let mut session = fresh_session(n);
-    session.last_sample = Some(Duration::ZERO);
+    session.routing.record_sample(Duration::ZERO);
     session
 }
 
@@ -351,12 +352,12 @@ fn r02_the_timer_of_a_completed_request_fires_at_most_once_and_sends_nothing() {
 
 #[test]
 fn r02_the_first_retry_delay_adapts_to_latency() {
-    let mut session = session(4);
+    let mut session = fresh_session(4);
     let mut now = ms(0);
     let mut first_delay = |idle, latency| {
         now += ms(idle);
-        session.last_sample = Some(now);
-        let request = submit(&mut session, now);
+        session.submit(now, WALL, vec![Blob::from(&b"put"[..])]).unwrap();
+        let request = sent(&mut session).remove(0).1;
         let due = session.poll_timeout().unwrap().saturating_sub(now);
         now += ms(latency);
         for replica in [0, 1] {

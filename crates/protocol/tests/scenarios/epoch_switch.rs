@@ -4,7 +4,7 @@ use crate::cluster::{genesis, key};
 use pbft_crypto::Digest;
 use pbft_message::*;
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Alarm, Config, JournalPosition, Limits, Record, Replica, Timing};
+use pbft_protocol::agreement::{Alarm, Config, JournalPosition, Limits, Reason, Record, Replica, Timing};
 use pbft_samples::hand_off;
 use std::sync::Arc;
 use std::time::Duration;
@@ -123,4 +123,18 @@ fn r22_a_commit_that_becomes_durable_after_a_rotation_is_followed_by_no_record()
     };
     assert!(matches!(records_after_commit(false)[..], [Record::Committed(_)]));
     assert_eq!(records_after_commit(true), []);
+}
+
+#[test]
+fn r10_a_proven_liar_does_not_lead_the_next_epoch() {
+    let mut backup = Backup::new();
+    let header = |digest| backup.signer(0).sign(PrePrepare { view: View(4), sequence: END, digest, replica: ReplicaId(0) });
+    let evidence = Evidence::PrePrepares(header(NULL_DIGEST).into_inner(), header(Digest::of("other", &[])).into_inner());
+    backup.receive(1, Message::Evidence(evidence));
+    backup.switch();
+    let asked = backup.replica.status().asks.unwrap();
+    for peer in [1, 3] {
+        backup.receive(peer, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
+    }
+    assert_eq!(backup.replica.progress().suspicion, Some(Reason::Evidence));
 }

@@ -122,7 +122,7 @@ fn r31_fast_certificates_serve_replay_and_catching_up() {
 fn r31_distant_backups_keep_a_correct_primary_if_they_know_the_round_trip() {
     let view_after_load = |round_trip: Duration| {
         let mut cluster = warm(4);
-        cluster.delay = Box::new(|from, to, _| if from / 2 == to / 2 { MS } else { 40 * MS });
+        cluster.delay = Box::new(|from, to, _| if from / 2 == to / 2 { MS } else { 60 * MS });
         for (id, peer) in [(2, 0), (2, 1), (3, 0), (3, 1)] {
             cluster.with_replica(id, |replica, _| replica.handle_round_trip(ReplicaId(peer), round_trip));
         }
@@ -132,7 +132,7 @@ fn r31_distant_backups_keep_a_correct_primary_if_they_know_the_round_trip() {
         }
         cluster.replica(2).view().0
     };
-    assert_eq!(view_after_load(80 * MS), 0);
+    assert_eq!(view_after_load(120 * MS), 0);
     assert_ne!(view_after_load(Duration::ZERO), 0);
 }
 

@@ -77,3 +77,18 @@ fn r08_a_timestamp_is_not_refused_as_reused_while_either_request_may_still_execu
     assert_eq!(answers, [Err("Busy"); 3]);
     assert_eq!(cluster.send_request(1, &first), Ok(()), "the executor now answers from the client table");
 }
+
+#[test]
+fn r02_a_faulty_backup_cannot_frame_the_primary_with_requests_that_it_never_got() {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    // The primary misses the first relay of each, as it would with a full queue.
+    cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
+    for _ in 0..256 {
+        let request = cluster.request(0, "through the liar");
+        cluster.inject(3, 1, Message::Request(request.into_inner()));
+    }
+    cluster.run(5);
+    cluster.clear_filter();
+    cluster.run_until(200, |cluster| cluster.all_executed(256));
+    assert_eq!(cluster.count_sent(|_, _, message| message.name() == "suspect"), 0);
+}

@@ -91,6 +91,8 @@ fn r24_a_lost_proposal_is_offered_and_pulled() {
     cluster.drop_messages(|_, _, message| has_body(message));
     cluster.submit(0, &large()).unwrap();
     cluster.clear_filter();
+    // The lost copy has used up the primary's time for a slow one.
+    cluster.delay = Box::new(|_, _, _| 10 * MS);
     cluster.run_until(5_000, |cluster| cluster.all_executed(1));
     assert_eq!((body_receivers(&cluster), cluster.views()), (vec![1, 2, 3], vec![0; 4]));
 }
@@ -294,4 +296,33 @@ fn r18_a_slow_primary_is_replaced_although_offered_requests_reach_only_one_backu
         cluster.run(400);
     }
     assert_eq!(cluster.views(), [1; 4]);
+}
+
+#[test]
+fn r24_a_faulty_peer_cannot_hold_up_a_view_change_by_promising_a_batch() {
+    // The replica that lacks the batch is the next primary, or a backup whose vote is needed.
+    for lacking in [1, 3] {
+        let mut cluster = slow_cluster();
+        cluster.delay = Box::new(|_, _, _| 10 * MS);
+        cluster.drop_messages(move |from, to, message| (from, to) == (0, lacking) || message.name() == "commit");
+        cluster.submit(0, &large()).unwrap();
+        cluster.run(50);
+        let announced = cluster.sent.iter().find_map(|(.., message)| match message {
+            Message::Notice(Notice::Proposing(.., body)) => Some(*body),
+            _ => None,
+        });
+        cluster.crash(0);
+        // Only a second fetch is answered.
+        let mut fetches = 0;
+        cluster.drop_messages(move |_, _, message| {
+            let is_fetch = matches!(message, Message::FetchBody { .. });
+            fetches += usize::from(is_fetch);
+            is_fetch && fetches == 1
+        });
+        for _ in 0..1_000 {
+            cluster.inject(0, lacking, Message::Notice(Notice::Sending(announced.unwrap())));
+            cluster.run(1);
+        }
+        assert!(cluster.all_executed(1) && cluster.entered(1..4, 1), "{lacking}: {}", cluster.describe());
+    }
 }

@@ -31,7 +31,7 @@ fn r02_a_request_to_a_backup_is_relayed_once_and_executed_by_all() {
         .filter(|(_, _, message)| matches!(message, Message::Request(_)))
         .map(|(from, to, _)| (*from, *to))
         .collect();
-    assert_eq!(relays, [(2, 0), (2, 1), (2, 3)]);
+    assert_eq!(relays, [(2, 0), (2, 1), (2, 3), (1, 0), (3, 0)]);
 }
 
 #[test]

@@ -26,7 +26,7 @@ fn time_to_follow(cluster: &mut Cluster, replica: u32) -> Duration {
     }
     let start = cluster.now;
     let view = strand(cluster, replica);
-    cluster.run_until(100_000, |cluster| cluster.entered(cluster.alive(), view));
+    cluster.run_until(200_000, |cluster| cluster.entered(cluster.alive(), view));
     cluster.now - start
 }
 
@@ -34,6 +34,7 @@ fn time_to_follow(cluster: &mut Cluster, replica: u32) -> Duration {
 fn r10_the_others_move_up_to_a_stranded_replica_which_then_votes_again() {
     for (n, replica) in [(4, 1), (4, 3), (7, 5)] {
         let mut cluster = Cluster::new(n);
+        cluster.run(8_000);
         assert!(time_to_follow(&mut cluster, replica) < Duration::from_millis(700));
         // Its vote is needed now.
         [0, 2].into_iter().take(cluster.genesis.max_faulty()).for_each(|id| cluster.crash(id));
@@ -47,17 +48,17 @@ fn r10_a_replica_that_restarts_stranded_is_followed() {
     let mut cluster = Cluster::new(4);
     strand(&mut cluster, 3);
     cluster.crash(3);
-    cluster.run(5_000);
+    cluster.run(10_000);
     assert_eq!(cluster.views(), [0; 3], "nobody follows a replica that is down");
     cluster.restart(3);
     cluster.run_until(1_000, |cluster| cluster.entered(0..4, 1));
 }
 
 #[test]
-fn r10_the_pause_before_following_a_replica_again_doubles_and_is_its_own() {
+fn r10_the_hold_grows_each_time_that_a_replica_is_followed() {
     let mut cluster = Cluster::new(4);
-    let seconds = [3, 3, 3, 3, 2].map(|replica| (time_to_follow(&mut cluster, replica).as_millis() + 250) / 1_000);
-    assert_eq!(seconds, [0, 4, 8, 16, 0]);
+    let seconds = [3, 3, 3].map(|replica| (time_to_follow(&mut cluster, replica).as_millis() + 250) / 1_000);
+    assert_eq!(seconds, [8, 32, 128]);
 }
 
 /// The view of the correct replicas after 70 s, in which replica 3 tells `targets` that it is stranded in every view.
@@ -80,8 +81,8 @@ fn views_forced(targets: &'static [u32]) -> u64 {
 
 #[test]
 fn r10_a_faulty_replica_forces_ever_fewer_view_changes() {
-    // After pauses of 0, 4, 8, 16 and 32 s. The view that it would lead itself is skipped.
-    assert_eq!(views_forced(&[0, 1, 2]), 6);
+    // After holds of 8 and 32 s.
+    assert_eq!(views_forced(&[0, 1, 2]), 2);
 }
 
 #[test]

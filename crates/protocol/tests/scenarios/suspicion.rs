@@ -54,12 +54,10 @@ fn r10_a_replica_that_fetches_a_state_catches_up_before_it_suspects() {
         cluster.run(100);
     }
     assert_eq!(cluster.replica(3).progress().suspicion, None, "{}", cluster.describe());
-    // The grace period ends once the others stop and the transfer is still stalled.
-    cluster.run_until(2_000, |cluster| suspects(cluster) > 0);
 }
 
 #[test]
-fn r10_a_replica_that_lacks_only_a_stable_certificate_defers_suspicion_once() {
+fn r10_a_replica_that_lacks_only_a_stable_certificate_still_suspects() {
     let mut cluster = Cluster::new(4);
     // Two backups never learn of a stable checkpoint, and the primary omits a request.
     cluster.filter = Box::new(|_, to, message| match message.name() {
@@ -95,21 +93,14 @@ fn fall_behind(cluster: &mut Cluster, primary: u32) {
     cluster.run(100);
 }
 
-/// Clears the filter and makes the primary hand over to view 1.
-fn enter_view_one(cluster: &mut Cluster) {
-    cluster.clear_filter();
-    cluster.hand_over(0);
-    cluster.run_until(100, |cluster| cluster.entered(0..4, 1));
-}
-
 #[test]
 fn r10_a_lagging_replica_catches_up_before_it_suspects() {
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
     cluster.run(800);
     assert_eq!((cluster.requests_executed(1), cluster.replica(3).progress().suspicion), (5, None), "{}", cluster.describe());
-    cluster.run(400);
-    assert!(cluster.replica(3).progress().suspicion.is_some(), "the grace period is granted once per view");
+    cluster.run(20_000);
+    assert_eq!(cluster.replica(3).progress().suspicion, None, "it is still behind");
 }
 
 /// The replica has the stable certificate but not the batches below it.
@@ -125,47 +116,11 @@ fn r10_a_replica_below_its_low_watermark_catches_up_before_it_suspects() {
 }
 
 #[test]
-fn r10_the_catch_up_grace_period_is_renewed_in_the_next_view() {
-    let mut cluster = behind();
-    cluster.submit(3, "b").unwrap();
-    cluster.run(800);
-    enter_view_one(&mut cluster);
-    cluster.run_until(1_000, |cluster| cluster.all_executed(5));
-    fall_behind(&mut cluster, 1);
-    cluster.submit(3, "c").unwrap();
-    cluster.run(800);
-    assert_eq!((cluster.requests_executed(1), cluster.replica(3).progress().suspicion), (10, None), "{}", cluster.describe());
-    cluster.run(400);
-    assert!(cluster.replica(3).progress().suspicion.is_some(), "the grace period is granted once per view");
-}
-
-#[test]
-fn r10_a_running_catch_up_grace_period_ends_with_its_view() {
-    let mut cluster = behind();
-    cluster.submit(3, "b").unwrap();
-    let catches_up = |cluster: &Cluster| cluster.replica(3).timers().any(|(timer, _)| timer == Timer::CatchUp);
-    cluster.run_until(800, catches_up);
-    enter_view_one(&mut cluster);
-    assert!(!catches_up(&cluster));
-
-    // The same holds for a replica that learns of the view change only from the NEW-VIEW.
-    let mut cluster = behind();
-    cluster.submit(3, "b").unwrap();
-    cluster.run_until(800, catches_up);
-    cluster.drop_messages(|_, to, message| to == 3 && matches!(message, Message::Suspect { .. } | Message::ViewChange(_)));
-    cluster.hand_over(0);
-    cluster.run_until(100, |cluster| cluster.replica(3).view() == View(1));
-    assert!(!catches_up(&cluster));
-}
-
-#[test]
-fn r10_a_lagging_replica_suspects_a_dead_primary_after_the_grace_period() {
+fn r10_a_lagging_replica_suspects_a_dead_primary_in_time() {
     let mut cluster = behind();
     // No request is pending: only the primary's heartbeats are missing.
     cluster.crash(0);
-    cluster.run(800);
-    assert_eq!((cluster.replica(3).view(), cluster.replica(3).progress().suspicion), (View(0), None));
-    cluster.run(400);
+    cluster.run(510);
     assert!(cluster.replica(3).progress().suspicion.is_some(), "{}", cluster.describe());
 }
 
@@ -202,34 +157,6 @@ fn r10_a_primary_without_votes_does_not_suspect_itself() {
     cluster.run(2_000);
     assert_eq!((cluster.requests_executed(0), cluster.replica(0).progress().suspicion), (0, None));
     assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 0 && matches!(message, Message::Suspect { .. })));
-}
-
-#[test]
-fn r10_the_timeout_doubles_with_each_view_and_halves_with_each_quiet_checkpoint() {
-    let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|_, _, message| matches!(message, Message::NewView(_)));
-    cluster.crash(0);
-    let timeout = |cluster: &Cluster| cluster.replica(1).progress().timeout.as_millis();
-    let mut timeouts = vec![timeout(&cluster)];
-    for view in 1..=6 {
-        cluster.run_until(10_000, |cluster| cluster.replica(1).view() == View(view));
-        timeouts.push(timeout(&cluster));
-    }
-    assert_eq!(timeouts, [500, 500, 1_000, 2_000, 4_000, 4_000, 4_000]);
-    cluster.clear_filter();
-    cluster.submit_to_all("a");
-    cluster.run_until(10_000, |cluster| cluster.all_executed(1));
-    let attempts = cluster.replica(1).view_change_count();
-    let mut timeouts = vec![timeout(&cluster)];
-    for checkpoint in 1..8 {
-        cluster.submit_to_all("b");
-        cluster.request_checkpoint();
-        cluster.run_until(5_000, |cluster| cluster.replica(1).low_watermark() == SequenceNumber(4 * checkpoint));
-        timeouts.push(timeout(&cluster));
-    }
-    assert_eq!(cluster.replica(1).view_change_count(), attempts);
-    // The first checkpoint interval includes a view change. The second halves the timeout, however many attempts there were.
-    assert_eq!(timeouts, [4_000, 4_000, 2_000, 1_000, 500, 500, 500, 500]);
 }
 
 #[test]
@@ -372,18 +299,31 @@ fn r10_evidence_against_the_primary_still_causes_suspicion_after_a_restart() {
     assert!(cluster.sent.iter().any(suspects), "{}", cluster.describe());
 }
 
+/// Gives all replicas evidence against the primary of `view`.
+fn convict(cluster: &mut Cluster, view: u64) {
+    let [first, second] = [signed::other_digest(), NULL_DIGEST].map(|digest| signed::header(cluster, view, signed::ONE, digest));
+    cluster.inject(2, 3, Message::Evidence(Evidence::PrePrepares(first, second)));
+    cluster.run(20);
+}
+
 #[test]
-fn r10_an_equivocating_primary_is_replaced_even_if_the_evidence_store_is_full() {
+fn r10_a_proven_liar_is_replaced_at_once_in_each_of_its_views() {
     let mut cluster = Cluster::new(4);
-    for view in (1..5).map(|turn| turn * 4) {
-        let [first, second] =
-            [signed::other_digest(), NULL_DIGEST].map(|digest| signed::header(&cluster, view, signed::ONE, digest));
-        for to in 1..4 {
-            cluster.inject(0, to, Message::Evidence(Evidence::PrePrepares(first.clone(), second.clone())));
-        }
+    convict(&mut cluster, 400);
+    assert!(cluster.entered(0..4, 1), "{}", cluster.describe());
+    for primary in 1..4 {
+        cluster.hand_over(primary);
+        cluster.run(20);
     }
-    cluster.run(10);
-    assert_eq!((cluster.replica(1).evidence().len(), cluster.views()), (4, vec![0; 4]));
+    assert!(cluster.entered(0..4, 5), "{}", cluster.describe());
+    assert_eq!(cluster.replica(1).progress().timeout, MS * 500);
+}
+
+#[test]
+fn r10_with_more_than_f_proven_liars_a_lie_counts_only_in_its_view_even_if_the_evidence_store_is_full() {
+    let mut cluster = Cluster::new(4);
+    [5, 4, 8, 12, 16].into_iter().for_each(|view| convict(&mut cluster, view));
+    assert_eq!((cluster.replica(1).evidence().len(), cluster.views()), (5, vec![0; 4]));
     for to in 1..4 {
         let (_, message) = signed::proposal(&mut cluster, 0, &format!("to {to}"));
         cluster.inject(0, to, message);

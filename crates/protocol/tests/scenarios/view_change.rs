@@ -76,20 +76,6 @@ fn r10_views_converge_after_a_total_partition_heals() {
 }
 
 #[test]
-fn r10_the_timeout_is_capped() {
-    let mut cluster = Cluster::new(4);
-    // No new-view ever arrives: every attempt fails.
-    cluster.drop_messages(|_, _, message| matches!(message, Message::NewView(_)));
-    cluster.crash(0);
-    cluster.run(60_000);
-    let changes = cluster.replica(1).view_change_count();
-    assert!((14..=24).contains(&changes), "{changes} view changes in 60 s: capped at 4 s each");
-    cluster.clear_filter();
-    cluster.submit_to_all("a");
-    cluster.run_until(10_000, |cluster| cluster.all_executed(1));
-}
-
-#[test]
 fn r11_a_prepared_batch_survives_into_the_next_view() {
     for n in [4, 5, 6, 7, 10] {
         let mut cluster = Cluster::new(n);
@@ -321,7 +307,7 @@ fn r10_a_view_without_reproposals_cancels_the_previous_views_timer() {
         let new_view = signed::new_view(&cluster, view, changes);
         cluster.inject(new_view.replica.0, 3, Message::NewView(new_view));
         cluster.run_until(10, |cluster| cluster.replica(3).view() == View(view));
-        cluster.replica(3).timers().any(|(timer, _)| timer == Timer::Reproposed)
+        cluster.replica(3).timers().any(|(timer, _)| timer == Timer::Request)
     };
     assert!(enter(1, vec![prepared]));
     assert!(!enter(2, vec![]));

@@ -17,6 +17,8 @@ pub const REPLICAS: u32 = 4;
 
 /// The clock's step: the timeout for suspecting the primary and for awaiting a NEW-VIEW.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// The time that passes when timers expire. It exceeds every timeout that backoff can reach in a model.
+const TIME_STEP: Duration = Duration::from_secs(100);
 /// An interval long enough to disable a timer.
 const NEVER: Duration = Duration::from_secs(1_000_000_000);
 const START: Duration = Duration::from_secs(1000);
@@ -88,7 +90,7 @@ impl World {
 
     /// The time at a replica after `expired` timeouts.
     pub fn now(expired: u8) -> Now {
-        Now { monotonic: START + TIMEOUT * u32::from(expired), wall: WALL }
+        Now { monotonic: START + TIME_STEP * u32::from(expired), wall: WALL }
     }
 
     /// The clients' request windows at genesis.

@@ -17,7 +17,7 @@ pub(super) struct Period {
     pub replicas: u32,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Debt(Duration);
 
 impl Debt {

@@ -17,6 +17,7 @@ pub(crate) struct LocalDelays {
     /// The round trip to the nearest quorum. Faulty peers cannot raise it above that to a correct one.
     pub round_trip: Duration,
     timed_sync: Option<TimedSync>,
+    last_awaited: Option<JournalPosition>,
     window_end: Duration,
 }
 
@@ -51,7 +52,7 @@ impl Estimate {
 }
 
 impl LocalDelays {
-    /// Forgets old peaks, and starts to time the sync of `awaited` unless another is being timed.
+    /// Forgets old peaks, and starts to time the sync of `awaited` if that is new and no other is being timed.
     pub fn update(&mut self, now: Duration, awaited: Option<JournalPosition>, timing: &Timing) {
         if now >= self.window_end {
             self.window_end = now.saturating_add(timing.base_timeout.saturating_mul(WINDOW_TIMEOUTS));
@@ -61,8 +62,10 @@ impl LocalDelays {
         match self.timed_sync {
             // The first slow sync must count before it ends, or the timeout would expire meanwhile.
             Some(timed) => self.sync.peak = self.sync.peak.max(now.saturating_sub(timed.began)),
+            None if awaited == self.last_awaited => {}
             None => self.timed_sync = awaited.map(|position| TimedSync { position, began: now }),
         }
+        self.last_awaited = awaited;
     }
 
     pub fn record_durable(&mut self, now: Duration, position: JournalPosition, timing: &Timing) {

@@ -22,15 +22,19 @@ pub(crate) struct PrimaryMonitor {
     pub(super) reproposals_due: Duration,
     pub(super) payments: Payments,
     pub(super) debt: Debt,
+    /// The time for which a client was passed over. Work for other clients does not pay it.
+    pub(super) unfair_debt: Debt,
     /// The debt that half of the timeout would give.
     pub(super) trial_debt: Debt,
     /// The debt without payments and backoff. It limits the term of a primary that always has an excuse.
     pub(super) term: Debt,
     /// The debts cover the time up to here.
     pub(super) updated_at: Duration,
-    /// The time at which the oldest wait was due then, and whether the executor's work explained it.
+    /// The time at which the oldest wait was due then, and whether the debt has stood still since.
     pub(super) oldest_due: Option<Duration>,
-    pub(super) was_executing: bool,
+    pub(super) is_paused: bool,
+    /// The time at which the longest wait was due, if the primary has passed it over unfairly.
+    pub(super) passed_over_due: Option<Duration>,
     /// The smoothed time from accepting a proposal to committing it (R23). The primary controls it, so no deadline depends on it.
     pub commit_latency: Duration,
 }
@@ -44,9 +48,11 @@ pub(super) struct AwaitedSlot {
 }
 
 impl PrimaryMonitor {
-    /// Starts the wait for a proposal, unless it has begun. A gap below it earns no time.
+    /// Starts the wait for a proposal, unless it has begun. It gets time for the proposals directly below it, but none for a gap.
     pub fn await_proposal(&mut self, context: &Context, sequence: SequenceNumber, bytes: usize) {
-        let due = context.now.monotonic.saturating_add(context.time_for_slots(self.slots.len().saturating_add(1)));
+        let below = self.slots.range(..sequence).rev().zip(1..);
+        let ahead = below.take_while(|((other, _), distance)| other.plus(*distance) == sequence).count();
+        let due = context.now.monotonic.saturating_add(context.time_for_slots(ahead.saturating_add(1)));
         let slot = self.slots.entry(sequence).or_insert(AwaitedSlot { due, bytes });
         // A faulty peer must not shorten the primary's time by understating a re-proposal.
         slot.bytes = slot.bytes.max(bytes);

@@ -32,6 +32,7 @@ pub(crate) struct Payments {
     /// The wait that is being passed over, and the number of requests that each client has had ahead of it.
     passed_over: Option<Wait>,
     turns: BTreeMap<ClientId, u8>,
+    most_turns: u8,
 }
 
 impl Payments {
@@ -70,6 +71,11 @@ impl Payments {
         self.unsettled = self.unsettled.saturating_add(for_operations).saturating_add(context.time_for_bytes(bytes));
     }
 
+    /// The longest wait, if some client has had too many requests ahead of it.
+    pub fn wronged(&self, requests: &RequestPool) -> Option<Wait> {
+        self.passed_over.filter(|wait| self.most_turns > MAX_TURNS && requests.waits().longest() == Some(*wait))
+    }
+
     /// Counts a batch that the primary has filled itself, unlike a re-proposal.
     pub fn count_batch(&mut self, now: Duration) {
         if self.recent_batches.len() == BATCHES_AHEAD {
@@ -82,9 +88,11 @@ impl Payments {
     fn count_turn(&mut self, wait: Wait, client: ClientId) -> u8 {
         if self.passed_over.replace(wait) != Some(wait) {
             self.turns.clear();
+            self.most_turns = 0;
         }
         let turns = self.turns.entry(client).or_default();
         *turns = turns.saturating_add(1);
+        self.most_turns = self.most_turns.max(*turns);
         *turns
     }
 }

@@ -3,6 +3,7 @@
 use crate::Now;
 use crate::agreement::context::Context;
 use crate::agreement::replica::Replica;
+use crate::agreement::requests::waits::RelayTime;
 use crate::agreement::timers::{fraction, multiple};
 use pbft_message::{TimeoutCause, TimeoutReport};
 use std::time::Duration;
@@ -39,6 +40,14 @@ impl Context {
         self.tolerance_under(self.timeout())
     }
 
+    /// After a faulty peer has failed to deliver a request, the primary waits for the next reminder (R24).
+    pub fn relay_time(&self) -> RelayTime {
+        let attempts = self.genesis().weak_quorum();
+        let reminders = multiple(fraction(self.timeout(), 2), self.genesis().max_faulty());
+        let pauses = multiple(self.delivery_time(0), attempts).saturating_add(reminders);
+        RelayTime { bandwidth: self.bandwidth, attempts, pauses, rounds: self.local_delays.usual().saturating_mul(ROUNDS) }
+    }
+
     pub(super) fn time_for_slots(&self, slots: impl TryInto<u32>) -> Duration {
         multiple(fraction(self.timeout(), SLOT_DIVISOR), slots)
     }
@@ -63,7 +72,10 @@ impl Replica {
     /// run or was busy. The replica then does not blame that time on the primary (R18), and may raise its timeout (R10).
     pub fn handle_stall(&mut self, now: Now, stall: Duration) {
         self.context.now = now;
-        self.context.local_delays.stall.record(stall, &self.context.config.timing);
+        // A replica's start is slow for other reasons.
+        if self.context.is_voting() {
+            self.context.local_delays.stall.record(stall, &self.context.config.timing);
+        }
         self.monitor.skip(stall, now.monotonic);
     }
 

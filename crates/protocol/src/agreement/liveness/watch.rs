@@ -16,10 +16,12 @@ use std::time::Duration;
 
 /// A primary's term ends once work has been overdue for this many base timeouts: six minutes by default.
 const TERM_TIMEOUTS: u32 = 720;
+/// The shortest term, in current timeouts. It keeps the cost of view changes low in a very slow cluster.
+const MIN_TERM_TIMEOUTS: u32 = 64;
 /// A replica is strained once the trial debt exceeds the timeout divided by this.
 const STRAIN_DIVISOR: u32 = 16;
-/// Overdue requests are relayed again at intervals of the timeout divided by this, once the debt is as high.
-const RELAY_DIVISOR: u32 = 8;
+/// Overdue requests are relayed again at intervals of the timeout divided by this, if the primary may lack them.
+const RELAY_DIVISOR: u32 = 16;
 
 /// Watches the primary of the current view. The primary watches itself too, so that its timeout adapts as the others' do.
 pub(crate) struct Watcher<'a> {
@@ -94,19 +96,25 @@ impl Watcher<'_> {
         if period.start < period.end {
             let max_term = self.term_limit().saturating_mul(2);
             self.monitor.term.accrue(period, context.tolerance_under(context.measured_timeout()), max_term);
-            if !self.monitor.was_executing {
+            if !self.monitor.is_paused {
                 let max = timeout.saturating_mul(2).saturating_add(context.time_for_largest_batch());
                 self.monitor.debt.accrue(period, context.tolerance_under(timeout), max);
+                let passed_over = Period { due: self.monitor.passed_over_due, ..period };
+                self.monitor.unfair_debt.accrue(passed_over, context.tolerance_under(timeout), max);
                 self.monitor.trial_debt.accrue(period, context.tolerance_under(fraction(timeout, 2)), max);
             }
         }
         let payment = take(&mut self.monitor.payments.unsettled);
         self.monitor.debt.pay(payment);
         self.monitor.trial_debt.pay(fraction(payment, 2));
+        self.monitor.debt = self.monitor.debt.max(self.monitor.unfair_debt);
+        self.monitor.trial_debt = self.monitor.trial_debt.max(self.monitor.debt);
         self.monitor.updated_at = period.end;
+        self.monitor.passed_over_due = self.monitor.payments.wronged(self.requests).map(|wait| wait.turn_due);
         self.monitor.oldest_due = earlier(self.request_due(), self.slot_due());
         // A correct primary waits for execution (R19), and a slow service is not its fault.
-        self.monitor.was_executing = self.ordering.executed < self.ordering.dispatched && !self.monitor.payments.was_unfair;
+        let is_executing = self.ordering.executed < self.ordering.dispatched && !self.monitor.payments.was_unfair;
+        self.monitor.is_paused = self.monitor.oldest_due.is_some() && (is_executing || self.is_behind());
     }
 
     fn request_due(&self) -> Option<Duration> {
@@ -128,7 +136,12 @@ impl Watcher<'_> {
     }
 
     fn term_limit(&self) -> Duration {
-        self.context.config.timing.base_timeout.saturating_mul(TERM_TIMEOUTS).max(self.context.ceiling())
+        self.context
+            .config
+            .timing
+            .base_timeout
+            .saturating_mul(TERM_TIMEOUTS)
+            .max(self.context.timeout().saturating_mul(MIN_TERM_TIMEOUTS))
     }
 
     /// The time at which the primary is late unless something commits.
@@ -140,7 +153,7 @@ impl Watcher<'_> {
         }
         let ceiling = self.ceiling_start()?.saturating_add(self.context.ceiling());
         let in_debt_at = self.monitor.debt.reaches(self.context.timeout().saturating_add(self.advance()), overdue_at);
-        let stands_still = self.monitor.was_executing && in_debt_at > now;
+        let stands_still = self.monitor.is_paused && in_debt_at > now;
         Some(if stands_still { ceiling } else { ceiling.min(in_debt_at) })
     }
 
@@ -166,14 +179,19 @@ impl Watcher<'_> {
         let Some(due) = self.request_due().filter(|_| self.requests.has_unproposed() && !self.is_behind()) else {
             return self.timers.clear(Timer::Measure);
         };
-        let overdue_at = due.saturating_add(self.context.tolerance()).max(self.context.now.monotonic);
-        self.timers.set_if_idle(Timer::Measure, overdue_at.saturating_add(fraction(self.context.timeout(), RELAY_DIVISOR)));
+        let soon = self.context.now.monotonic.saturating_add(fraction(self.context.timeout(), RELAY_DIVISOR));
+        self.timers.set_at_most(Timer::Measure, due.saturating_add(self.context.tolerance()).max(soon));
     }
 
-    /// Whether the debt is high enough to relay the overdue requests again. Under mere load, that would only add to the load.
-    pub fn should_relay(&self) -> bool {
-        let limit = fraction(self.context.timeout(), RELAY_DIVISOR).saturating_add(self.advance());
-        self.context.active && !self.context.is_primary() && self.monitor.debt.exceeds(limit)
+    /// The number of each overdue client's requests to relay again. Under mere load, relays would only add to the load.
+    pub fn relays_per_client(&self) -> usize {
+        let is_in_debt = self.monitor.debt.exceeds(fraction(self.context.timeout(), RELAY_DIVISOR).saturating_add(self.advance()));
+        let is_primary_idle = self.monitor.slots.is_empty() && !self.monitor.is_paused;
+        match self.monitor.passed_over_due {
+            _ if is_in_debt && is_primary_idle => usize::MAX,
+            Some(_) => 1,
+            None => usize::from(is_in_debt),
+        }
     }
 
     fn adapt_timeout(&mut self) {

@@ -27,7 +27,7 @@ pub(crate) struct Dispatcher<'a> {
 }
 
 impl Dispatcher<'_> {
-    /// Moves the frontier over consecutive committed batches whose bodies are held. Their requests stop being watched (R10).
+    /// Moves the frontier over consecutive committed batches whose bodies are held. Their requests stop being watched (R18).
     pub fn advance_frontier(&mut self) {
         loop {
             let next = self.ordering.frontier.next();

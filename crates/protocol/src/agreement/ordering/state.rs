@@ -78,11 +78,6 @@ impl Ordering {
         self.committed.get(&sequence).map(|committed| committed.certificate.digest)
     }
 
-    /// The highest sequence number known to be committed.
-    pub fn newest(&self) -> SequenceNumber {
-        self.committed.last_key_value().map_or(self.frontier, |(sequence, _)| self.frontier.max(*sequence))
-    }
-
     /// The certificate of a different batch committed at this proposal's sequence number. It forbids voting for the proposal (R6).
     pub fn other_committed(&self, header: &PrePrepare) -> Option<&CommitCertificate> {
         self.committed.get(&header.sequence).map(|known| &*known.certificate).filter(|known| known.digest != header.digest)

@@ -159,7 +159,7 @@ impl RequestPool {
         &self.delays.0
     }
 
-    /// Adds a request. With `watch`, its timer runs from `now` (R10). A request relayed by a replica may use its client's one
+    /// Adds a request. With `watch`, its timer runs from `now` (R18). A request relayed by a replica may use its client's one
     /// reserved entry, which is available until the pool reaches twice its limits (R19). It displaces a higher timestamp there:
     /// backups time the lowest, so refusing it would let the client depose the primary.
     pub fn add(
@@ -315,7 +315,7 @@ impl RequestPool {
         self.count == 0
     }
 
-    /// Marks a batch's requests as ordered and removes them. The batch and all earlier ones must be committed (R10).
+    /// Marks a batch's requests as ordered and removes them. The batch and all earlier ones must be committed (R18).
     pub fn ordered(&mut self, batch: &Batch, now: Duration) {
         for request in batch.requests() {
             self.mark_ordered(request, now);
@@ -335,7 +335,7 @@ impl RequestPool {
         is_new
     }
 
-    /// Removes the client's requests that have fallen below its window: they can never be executed (R10).
+    /// Removes the client's requests that have fallen below its window: they can never be executed (R18).
     fn forget_too_old(&mut self, client: ClientId, now: Duration) {
         loop {
             let lowest = self.waiting.get(&client).and_then(|waiting| waiting.requests.keys().next().copied());
@@ -445,10 +445,11 @@ impl RequestPool {
         requests
     }
 
-    /// The unproposed requests of the clients whose wait was due before this time, the longest wait first.
-    pub fn unproposed_due_before(&self, time: Duration) -> Vec<Verified<Signed<Request>>> {
+    /// The lowest unproposed requests of the clients whose wait was due before this time, the longest wait first.
+    pub fn unproposed_due_before(&self, time: Duration, per_client: usize) -> Vec<Verified<Signed<Request>>> {
         let queues = self.waits.iter().filter(|wait| wait.due < time).filter_map(|wait| self.waiting.get(&wait.client));
-        let unproposed = queues.flat_map(|queue| queue.unproposed.iter().filter_map(|timestamp| queue.requests.get(timestamp)));
+        let unproposed =
+            queues.flat_map(|queue| queue.unproposed.iter().take(per_client).filter_map(|timestamp| queue.requests.get(timestamp)));
         unproposed.take(MAX_REMINDERS).map(|pending| pending.request.clone()).collect()
     }
 
@@ -457,7 +458,7 @@ impl RequestPool {
         self.waits.longest().map(|wait| wait.since)
     }
 
-    /// For a new view, marks every waiting request as unproposed and watched, and restarts its timer (R10).
+    /// For a new view, marks every waiting request as unproposed and watched, and restarts its timer (R18).
     pub fn requeue(&mut self, now: Duration) {
         // In any fixed order, views that end before their first round would starve the last clients (R18).
         let mut clients: Vec<(Duration, ClientId)> =

@@ -94,9 +94,10 @@ impl Relayer<'_> {
     }
 
     /// Relays the overdue requests to the primary again. The other backups are offered the oldest, so that they time it too (R18).
-    pub fn relay_overdue(&mut self) {
+    pub fn relay_overdue(&mut self, per_client: usize) {
         let primary = self.context.primary();
-        let overdue = self.requests.unproposed_due_before(self.context.now.monotonic.saturating_sub(self.context.tolerance()));
+        let overdue =
+            self.requests.unproposed_due_before(self.context.now.monotonic.saturating_sub(self.context.tolerance()), per_client);
         if let Some(oldest) = overdue.first() {
             self.sender().offer_to_backups(oldest);
         }

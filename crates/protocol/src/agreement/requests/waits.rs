@@ -10,7 +10,7 @@ use std::time::Duration;
 /// One client's wait for its next turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Wait {
-    /// The start of the wait, plus the time in which the request reaches the primary. The ceiling counts from here.
+    /// The start of the wait, plus the relay time of a large request. The ceiling counts from here.
     pub turn_due: Duration,
     pub client: ClientId,
     /// The client's lowest watched request when the wait began.
@@ -35,6 +35,8 @@ pub(crate) struct RelayTime {
     pub attempts: usize,
     /// The time for all attempts, apart from transmission.
     pub pauses: Duration,
+    /// The time for pulling and committing one more request of a queue, apart from transmission.
+    pub rounds: Duration,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,12 +50,15 @@ pub(crate) struct Waits {
 impl Waits {
     /// Starts the wait of a request's client, in place of its previous one.
     pub(super) fn start(&mut self, request: &Signed<Request>, arrived: Duration, now: Duration) {
-        let RelayTime { bandwidth, attempts, pauses } = self.relay_time;
+        let RelayTime { bandwidth, attempts, pauses, rounds } = self.relay_time;
         let transmission = bandwidth.transmission_time(request.size());
         let (due, turn_due) = if request.size() >= LARGE_BODY_BYTES {
-            // The primary pulls a client's large requests one at a time.
-            let pulled = now.saturating_add(pauses).saturating_add(multiple(transmission, attempts));
-            (pulled, pulled)
+            let relay = pauses.saturating_add(multiple(transmission, attempts));
+            let latest = now.saturating_add(relay);
+            // The primary pulls a client's large requests one at a time, but does not lose time to faulty peers on each.
+            let previous = self.of(request.client).map_or(Duration::ZERO, |previous| previous.due);
+            let in_queue = previous.saturating_add(transmission).saturating_add(rounds);
+            (in_queue.max(arrived.saturating_add(relay)).min(latest), latest)
         } else {
             (arrived.saturating_add(transmission), now)
         };

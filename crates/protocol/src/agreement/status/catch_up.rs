@@ -61,7 +61,7 @@ impl Replica {
         if self.is_idle() { timing.idle_status } else { timing.status }
     }
 
-    /// Resends watched requests to the primary every half timeout: it may have missed or refused them (R10, R19). During a view
+    /// Resends watched requests to the primary every half timeout: it may have missed or refused them (R18, R19). During a view
     /// change they are broadcast, because the other replicas may still follow the primary that this one has left.
     fn remind_primary(&mut self) {
         if self.context.is_active_primary() {

@@ -29,7 +29,9 @@ impl Downloader<'_> {
         // Different replicas begin with different peers.
         let turn = usize::try_from(attempt.wrapping_add(self.context.signer.replica().0)).unwrap_or(0);
         *attempt = attempt.wrapping_add(1);
-        if let Some(peer) = turn.checked_rem(others.len()).and_then(|index| others.get(index)) {
+        if let Some(peer) = turn.checked_rem(others.len()).and_then(|index| others.get(index))
+            && !self.is_sent_by(*peer, &digest)
+        {
             self.output.at_once(Action::Send(*peer, Message::FetchBody { digest }));
         }
     }
@@ -43,7 +45,9 @@ impl Downloader<'_> {
         wanted.retain(|(_, digest)| !self.is_in_transit(digest));
         wanted.sort_unstable();
         for (_, digest) in wanted.into_iter().take(MAX_FETCHES) {
-            self.fetch(digest);
+            for _ in 0..self.senders_per_batch() {
+                self.fetch(digest);
+            }
         }
         self.timers.set(Timer::Fetch, self.context.now.monotonic.saturating_add(self.context.config.timing.fetch));
     }

@@ -49,7 +49,12 @@ impl Downloader<'_> {
         let is_same = |other: &Download| other.item.map_or(matches!(item, Item::Proposal(..)), |other| other == item);
         let senders = self.promised(&body.digest).filter(|(_, other)| other.body == body && is_same(other)).count();
         // A small request comes from f + 1 peers, so that a faulty one cannot make the primary look slow (R18).
-        if senders >= if body.is_large() { 1 } else { self.context.genesis().weak_quorum() } {
+        let enough = match item {
+            _ if !body.is_large() => self.context.genesis().weak_quorum(),
+            Item::Request(..) => 1,
+            Item::Proposal(..) => self.senders_per_batch(),
+        };
+        if senders >= enough {
             return Err(Rejection::Duplicate);
         }
         self.cancel_higher_request(from, item, body)?;
@@ -81,7 +86,8 @@ impl Downloader<'_> {
 
     pub fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, None, body)?;
-        if self.promised_batch(&body.digest).any(|(sender, other)| sender != from && other.body == body) {
+        let others = self.promised_batch(&body.digest).filter(|(sender, other)| *sender != from && other.body == body);
+        if others.count() >= self.senders_per_batch() {
             self.sender().notify(from, Notice::Cancel(body.digest));
             return Err(Rejection::Duplicate);
         }
@@ -147,9 +153,21 @@ impl Downloader<'_> {
         })
     }
 
-    /// Whether a peer is sending this batch, and can still do so in time.
+    /// The number of peers that may send one batch at a time. A view change waits for its batches, so a faulty peer that sends
+    /// them as slowly as it may would get a correct primary replaced.
+    pub fn senders_per_batch(&self) -> usize {
+        let awaits_reproposals = self.ordering.frontier.max(self.log.low()) < self.view_changes.reproposed_through;
+        let builds_new_view = !self.context.active && self.context.is_primary();
+        if builds_new_view || awaits_reproposals { self.context.genesis().weak_quorum() } else { 1 }
+    }
+
+    pub fn is_sent_by(&self, peer: ReplicaId, digest: &Digest) -> bool {
+        self.promised_batch(digest).any(|(sender, _)| sender == peer)
+    }
+
+    /// Whether enough peers are sending this batch, and can still do so in time.
     pub fn is_in_transit(&self, digest: &Digest) -> bool {
-        self.promised_batch(digest).next().is_some()
+        self.promised_batch(digest).count() >= self.senders_per_batch()
     }
 
     /// Runs once per status period: cancels the downloads that are no longer needed, and gives up on those that are overdue.

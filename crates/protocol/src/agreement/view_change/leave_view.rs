@@ -131,8 +131,9 @@ impl ViewChanger<'_> {
             reason,
             Reason::Evidence | Reason::FalseNewView | Reason::PrimaryLeft | Reason::Restarted | Reason::HandedOver
         );
-        // The primary may have left because this replica follows a stranded peer.
-        let follows = self.peers.values().any(|peer| peer.followed_to == Some(context.view.next()));
+        // The primary may have left only to follow a stranded backup.
+        let mut backups = self.peers.iter().filter(|(id, _)| **id != context.primary());
+        let follows = backups.any(|(_, peer)| peer.stranded.is_some_and(|(view, _)| view == context.view.next()));
         if is_explained && !follows {
             return;
         }

@@ -45,5 +45,5 @@ fn r31_a_primary_crashes_before_or_after_its_vote_is_durable() {
         .deliver(0, 2, "pre-prepare")
         .deliver(0, 3, "pre-prepare")
         .deliver_value(1, 2, "prepare", 0);
-    explore("fast: primary crashes", model, Some(5), &[properties::COMMITS_IN_VIEW_0], 34_598);
+    explore("fast: primary crashes", model, Some(5), &[properties::COMMITS_IN_VIEW_0], 35_133);
 }

@@ -56,7 +56,7 @@ fn a_new_primary_that_votes_for_both_values() {
     let model = left_by_two(committed_at_one(lying_new_primary())).lies(lies);
     let model = model.deliver_new_view(1, 3, &[0]).deliver_new_view(1, 2, &[0]);
     let model = model.lies(Lies { pre_prepares: true, votes: 1..2, ..Lies::default() });
-    explore("new primary votes for both", model, Some(6), &[properties::CARRIED_OVER, properties::LIE_PROVEN], 612_124);
+    explore("new primary votes for both", model, Some(6), &[properties::CARRIED_OVER, properties::LIE_PROVEN], 716_820);
 }
 
 /// Replica 1 sends no NEW-VIEW, so replicas 2 and 3 time out again. The primary of view 2 is replica 2, which is correct.
