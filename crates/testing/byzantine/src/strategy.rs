@@ -19,7 +19,7 @@ macro_rules! strategies {
 
         impl Strategy {
             /// All strategies.
-            pub const ALL: [Self; 40] = [$(Self::$variant),*];
+            pub const ALL: [Self; 41] = [$(Self::$variant),*];
 
             /// The name on the command line.
             pub const fn name(self) -> &'static str {
@@ -77,6 +77,7 @@ strategies! {
     VoteHider, "vote-hider", "omits its votes from its view changes";
     VoteInventor, "vote-inventor", "reports votes that it never cast in its view changes";
     VoteWithholder, "vote-withholder", "sends every third PREPARE to only one replica, and sends no COMMIT";
+    Swapper, "swapper", "as primary, holds its proposals for most of the timeout, then sends them in reverse order";
 }
 
 /// The error for an unknown strategy name.
@@ -107,7 +108,8 @@ impl Strategy {
             | Self::TimeRacer
             | Self::SplitCommit
             | Self::Deserter
-            | Self::Trickler => Some(0),
+            | Self::Trickler
+            | Self::Swapper => Some(0),
             Self::NewViewLiar | Self::NewViewForger | Self::NewViewSplitter => Some(1),
             _ => None,
         }
@@ -160,6 +162,7 @@ impl Strategy {
             Self::VoteHider => view_change::vote_hider::outbound(context),
             Self::VoteInventor => view_change::vote_inventor::outbound(context),
             Self::VoteWithholder => votes::vote_withholder::outbound(context),
+            Self::Swapper => primary::swapper::outbound(context, base_timeout),
             // Its evidence against itself is invalid, and must be sent.
             Self::Splicer => return splicer::outbound(context),
         };

@@ -147,9 +147,10 @@ impl World {
 mod tests {
     use super::*;
     use pbft_services::kv::NEWEST_STORE_VERSION;
+    use pbft_storage::FetchedChunks;
 
     /// Default seeds that together reach every situation but the rarest. The example `situations` prints a new list.
-    const COVERING_SEEDS: &[u64] = &[1081, 1093, 1097, 1101, 1121, 1124, 1142, 1145];
+    const COVERING_SEEDS: &[u64] = &[1040, 1069, 1136, 1142, 1145, 1150, 1235, 1244, 1291];
     /// These have tests of their own.
     const RAREST: [Situation; 2] = [Situation::TransferRemovalFails, Situation::LearnerSkipsEpoch];
 
@@ -177,13 +178,28 @@ mod tests {
 
     #[test]
     fn a_disk_may_fail_while_recovery_removes_a_finished_transfer() {
-        expect_reached(Workload::Membership, &[317], &[Situation::TransferRemovalFails]);
+        let mut world = World::new(0, Plan::calm(4), &[0, 1, 2, 3], |_| false, false);
+        world.healed = true;
+        start_all(&mut world);
+        // Each round fails a later operation of the recovery.
+        for operations in 0..20 {
+            world.run_until(world.now + TICK * 4);
+            world.crash(3);
+            let disk = world.processes[3].disk.clone();
+            FetchedChunks::new(disk.clone()).open(0).unwrap();
+            disk.fail_after(operations);
+            world.start(3);
+            disk.clear_failure();
+        }
+        world.check_liveness();
+        assert_eq!(world.verdict.violation(), None);
+        assert!(world.situations.reached().contains(&Situation::TransferRemovalFails));
     }
 
     #[test]
     #[ignore = "simulates several runs"]
     fn a_learner_may_skip_the_epoch_in_which_it_halted_as_a_voter() {
-        expect_reached(Workload::Membership, &[490, 682, 685, 724], &[Situation::LearnerSkipsEpoch]);
+        expect_reached(Workload::Membership, &[490, 685, 724], &[Situation::LearnerSkipsEpoch]);
     }
 
     #[test]

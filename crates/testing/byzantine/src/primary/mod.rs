@@ -12,6 +12,7 @@ pub mod reorderer;
 pub mod slow_primary;
 pub mod split_commit;
 pub mod stranger;
+pub mod swapper;
 pub mod time_racer;
 pub mod usurper;
 pub mod window_racer;

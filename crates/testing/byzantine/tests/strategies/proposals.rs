@@ -300,3 +300,14 @@ fn r04_a_malformed_batch_is_invalid_but_matches_its_header() {
     ["empty", "larger than", "without operations"].iter().for_each(|words| rule(words));
     assert!(reasons.len() >= 5, "{reasons:?}");
 }
+
+#[test]
+fn a_swapper_releases_its_proposals_late_and_in_reverse() {
+    let (world, mut liar) = setup(4, Strategy::Swapper, PRIMARY);
+    let [first, second] = [1, 2].map(|sequence| world.pre_prepare(0, sequence, &world.batch(&[0])));
+    assert_eq!(liar.sends_to(id(1), &first), []);
+    liar.now = Duration::from_millis(290);
+    assert_eq!(liar.sends_to(id(1), &second), []);
+    liar.now = Duration::from_millis(340);
+    assert_eq!(liar.sends_to(id(1), &HEARTBEAT), [HEARTBEAT, second, first]);
+}

@@ -71,7 +71,7 @@ invariants! {
         "an audit names every double vote in correct replicas' journals; even altered records accuse no correct replica";
     ContradictionsAreAccused, "contradictions-are-accused", "a correct replica that sees a provable lie holds evidence of it";
     ProvenPrimariesAreLeft, "proven-primaries-are-left",
-        "a replica stops waiting for a primary that provably lied in its view or has requested a higher view";
+        "a replica stops waiting for a primary that has provably lied or has requested a higher view";
     EvidenceIsEverywhere, "evidence-is-everywhere",
         "once the network has healed, evidence against a liar reaches all correct replicas";
     NothingForeign, "nothing-foreign",
@@ -100,7 +100,7 @@ invariants! {
         "no primary is replaced for delays that others cause, or when fewer than f + 1 replicas suspect it";
     SilentPrimariesAreLeft, "silent-primaries-are-left",
         "a primary that f + 1 backups cannot hear is replaced in time, even without requests";
-    TimeOutsFit, "time-outs-fit", "timeouts double with each view change and halve with each checkpoint without one";
+    TimeOutsFit, "time-outs-fit", "timeouts double after f + 1 failed views and no sooner, and return to the base in a calm cluster";
     NoViewIsSkipped, "no-view-is-skipped",
         "no correct replica requests a view more than one above the highest that a correct replica requested before";
     ProposalsAreFair, "proposals-are-fair",

@@ -5,7 +5,7 @@ use super::trial::{BYSTANDER, LYING_CLIENT, VICTIM};
 use crate::genesis::client_key;
 use crate::world::World;
 use pbft_message::{Blobs, ClientId, Request, Signed, Timestamp};
-use pbft_services::kv::Operation;
+use pbft_services::kv::{Expected, Operation};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The cost of simulating a request, in bytes, besides its size.
@@ -58,8 +58,9 @@ impl Batches {
     fn junk(&mut self, world: &mut World, bytes: usize) -> Signed<Request> {
         self.junk_requests += 1;
         let key = client_key(LYING_CLIENT);
-        // A read leaves the state small, whether or not its key is too long.
-        let operations = Blobs::new(&[Operation::get(vec![b'j'; bytes]).encode()]);
+        // A comparison that fails leaves the state small.
+        let expected = Expected::Value(vec![b'j'; bytes].into());
+        let operations = Blobs::new(&[Operation::compare_and_swap("junk", expected, "").encode()]);
         let request = Request { client: ClientId(key.public()), timestamp: Timestamp(self.junk_requests), operations };
         let request = world.authenticator.sign_request(request, &key);
         world.history.client_signed(&request);

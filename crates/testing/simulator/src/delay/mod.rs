@@ -10,11 +10,14 @@ mod measure;
 mod moves;
 mod mutate;
 mod schedule;
+#[cfg(test)]
+mod tests;
 mod trial;
 
 pub use measure::Delays;
 
 use crate::run::Outcome;
+use bounds::Bounds;
 use pbft_random::Rng;
 use schedule::Schedule;
 use std::cmp::Reverse;
@@ -63,7 +66,7 @@ pub fn search_delay(seed: u64, verbose: bool) -> WorstSchedule {
         schedule: format!("{:?}", worst.schedule),
         delays: worst.delays,
         when_stopped: stopped.delays,
-        bound: bounds::Bounds::of(&arena.plan()).turn,
+        bound: Bounds::of(&arena.plan()).turn,
     }
 }
 

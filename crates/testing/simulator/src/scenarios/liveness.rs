@@ -2,7 +2,6 @@
 
 use crate::checks::Invariant;
 use crate::plan::Outage;
-use crate::scenarios::support::FOLLOW_TIME;
 use crate::world::World;
 use crate::world::process::Process;
 use pbft_message::{Epoch, Timestamp, View};
@@ -44,7 +43,8 @@ impl World {
         // A client repeats a large request after 8 transmission times, and 5 batches may be ahead of it (R24).
         let transmissions = self.request_transmission_time() * 8 + self.batch_transmission_time() * 5;
         let transmissions = if self.plan.is_wide_area { transmissions } else { Duration::ZERO };
-        (timing.max_timeout * 2 + timing.resend * 2 + round_trip + transmissions) * views + Duration::from_secs(8)
+        (timing.max_timeout.max(self.highest_timeout()) * 2 + timing.resend * 2 + round_trip + transmissions) * views
+            + Duration::from_secs(8)
     }
 
     /// Checks that all requests are answered and that the available replicas reach the same view and state.
@@ -77,7 +77,7 @@ impl World {
                 return;
             }
         }
-        if !self.wait_for(self.now + FOLLOW_TIME, Self::have_voters_entered) {
+        if !self.wait_for(self.now + self.follow_time(), Self::have_voters_entered) {
             return self.fail_stuck(Invariant::ViewsMeet);
         }
         let deadline = self.now + self.time_limit();
@@ -105,14 +105,15 @@ impl World {
 
     /// Runs until all requests are answered. Returns false and reports a violation if progress stalls.
     pub(super) fn run_until_answered(&mut self) -> bool {
-        let mut deadline = self.now + self.time_limit();
+        let think_time = Duration::from_micros(self.plan.think_micros);
+        let mut deadline = self.now + think_time + self.time_limit();
         let mut ended = self.ended_calls();
         while !self.are_clients_done() {
             let stepped = self.step(deadline);
             self.inspect_periodically();
             if self.ended_calls() > ended {
                 ended = self.ended_calls();
-                deadline = self.now + self.time_limit();
+                deadline = self.now + think_time + self.time_limit();
             }
             if !stepped {
                 self.fail_stuck(Invariant::RequestsAreAnswered);

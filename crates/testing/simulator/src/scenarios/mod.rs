@@ -17,4 +17,5 @@ mod restore;
 mod scripted;
 mod store;
 mod support;
+mod timeouts;
 mod wide_area;

@@ -1,7 +1,7 @@
 //! Scenarios in which the primary is silent (R10) or slow (R18) and the backups must replace it.
 
 use crate::checks::Invariant;
-use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, FOLLOW_TIME, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
+use crate::scenarios::support::{AGREEMENT_TIME, CLIENT_RETRY, HEARTBEAT_INTERVAL, RETRANSMIT_TIME, SETTLING_TIME};
 use crate::world::World;
 use crate::world::event::Event;
 use pbft_byzantine::{Context, Strategy};
@@ -16,7 +16,7 @@ const SLOW_PROPOSALS: u32 = 12;
 const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
 
 impl World {
-    /// Checks that the timeout doubles with each view change and halves with each checkpoint without one.
+    /// Checks that each of several primaries is replaced in time.
     pub(super) fn lost_primaries(&mut self) {
         for _ in 0..self.rng.between(1, 4) {
             self.lost_primary();
@@ -116,7 +116,7 @@ impl World {
             self.schedule(Duration::ZERO, Event::Frame { from: *from, to: backups[0], frame });
         }
         let has_followed = |world: &Self| world.is_healthy() && world.view_of(0) == view.next();
-        if !self.wait_for(self.now + FOLLOW_TIME, has_followed) {
+        if !self.wait_for(self.now + self.follow_time(), has_followed) {
             self.fail_stuck(Invariant::ViewsMeet);
         }
     }
@@ -263,7 +263,7 @@ impl World {
             return;
         }
         // No request is pending and the new primary sends heartbeats, so only the stalled batch can trigger a view change.
-        let (entered, max) = (self.view_of(others[0]), self.timeouts(&others).1);
+        let (entered, max) = (self.view_of(others[0]), self.stall_limit(&others));
         self.expect_view_change(entered, primary, self.now + max + AGREEMENT_TIME);
     }
 
@@ -333,7 +333,7 @@ impl World {
         self.run_until(self.now + AGREEMENT_TIME / 4);
         self.isolate(alone);
         let others = self.backups_of(alone);
-        if !self.expect_view_change(view, alone, self.now + CLIENT_RETRY + self.timeouts(&others).1 + AGREEMENT_TIME) {
+        if !self.expect_view_change(view, alone, self.now + CLIENT_RETRY + self.stall_limit(&others) + AGREEMENT_TIME) {
             return;
         }
         self.run_until(self.now + AGREEMENT_TIME / 4);
@@ -342,7 +342,7 @@ impl World {
         let rest: Vec<u32> = (0..self.replica_count()).filter(|id| !faulty.contains(id)).collect();
         self.network.restore_links();
         self.network.separate(&[rest.clone(), faulty]);
-        let latest = self.now + self.plan.timing.max_timeout * 2;
+        let latest = self.now + self.highest_timeout() * 4;
         self.wait_for(latest, |world| rest.iter().any(|id| world.view_of(*id).0 > view.0 + 1));
         self.drop_filter = None;
         let entered = |world: &Self| rest.iter().all(|id| world.is_active(*id) && world.view_of(*id).0 > view.0 + 1);
@@ -360,7 +360,7 @@ impl World {
         let next = self.members().primary(far).0;
         let others = self.backups_of(away);
         let Some(gone) = others.iter().copied().find(|other| *other != next) else { return };
-        let latest = self.now + self.plan.timing.max_timeout * 5;
+        let latest = self.now + self.highest_timeout() * 20;
         let want = |world: &Self, view: View| others.iter().all(|other| world.view_of(*other) >= view);
         for wanted in (view.0 + 1..far.0).map(View) {
             let give_up = |world: &Self| others.iter().any(|other| world.view_of(*other) > wanted);

@@ -26,7 +26,7 @@ impl World {
             return;
         }
         let (view, primary, backups, client) = (self.view_of(0), self.primary(), self.backups(), self.honest_client());
-        let max = self.timeouts(&backups).1;
+        let max = self.stall_limit(&backups);
         let first = OnceCell::new();
         self.drop_messages(move |to, message| {
             to == primary
@@ -57,7 +57,7 @@ impl World {
             self.run_until(self.now + Duration::from_millis(1));
         }
         let due = self.now + half + AGREEMENT_TIME;
-        // The backup relays it again to measure the primary (R18), and that is lost too.
+        // The backup may relay it again once it is overdue (R18), and that is lost too.
         self.run_until(self.now + min / 4);
         // All backups must hold the request, so that they replace the primary if it never orders it.
         if !backups.iter().all(|backup| holds(self, *backup)) {
@@ -85,7 +85,7 @@ impl World {
         self.isolate(primary);
         self.backups_of(primary).into_iter().for_each(|process| self.network.restore_link(process, next));
         if self.expect_view_change(view, primary, self.now + max + AGREEMENT_TIME) {
-            // The reply must come before a backup relays the request to measure the primary (R18), at 1/16 of the timeout.
+            // The reply must come before a backup relays the request again because it is overdue (R18).
             let at_once = self.plan.timing.base_timeout / 20;
             self.expect_answer(client, self.now + at_once, "that the old primary did not order");
         }
@@ -99,7 +99,7 @@ impl World {
         if self.plan.in_flight < REQUESTS_IN_A_ROW || min != max {
             return;
         }
-        let deadline = self.now + CLIENT_RETRY + max + AGREEMENT_TIME;
+        let deadline = self.now + CLIENT_RETRY + self.stall_limit(&backups) + AGREEMENT_TIME;
         self.restrict_client(client, &backups);
         self.drop_messages(|_, message| matches!(message, Message::Request(_)));
         let is_left = |world: &Self| backups.iter().any(|backup| world.view_of(*backup) > view);

@@ -69,10 +69,12 @@ enum Scenario {
     Trickle,
     /// A batch gets too few commits in one view, and needs the same senders' commits in the next.
     RepeatedCommits,
+    /// No new-view arrives for more than f + 1 views.
+    LostNewViews,
 }
 
 impl Scenario {
-    const ALL: [Self; 28] = [
+    const ALL: [Self; 29] = [
         Self::OneBackupReachable,
         Self::LostRelay,
         Self::RelayToNextPrimary,
@@ -101,6 +103,7 @@ impl Scenario {
         Self::StrandedBackup,
         Self::Trickle,
         Self::RepeatedCommits,
+        Self::LostNewViews,
     ];
 }
 
@@ -130,6 +133,10 @@ impl World {
         let is_any_size = matches!(scenario, Scenario::ShortAbsence | Scenario::LongAbsence | Scenario::DelayedProposals);
         let value_bytes = if is_any_size { self.plan.value_bytes } else { self.plan.value_bytes.min(MAX_RELAYED_VALUE_BYTES) };
         self.clients.iter_mut().for_each(|client| client.operations.value_bytes = value_bytes);
+        // These delay a request without expecting any suspicion.
+        if matches!(scenario, Scenario::LostRelay | Scenario::DroppedMessageType | Scenario::FastClock) {
+            self.drain_debts();
+        }
         match scenario {
             Scenario::OneBackupReachable => self.one_backup_reachable(),
             Scenario::LostRelay => self.lost_relay(),
@@ -159,6 +166,7 @@ impl World {
             Scenario::StrandedBackup => self.stranded_backup(),
             Scenario::Trickle => self.trickle(),
             Scenario::RepeatedCommits => self.repeated_commits(),
+            Scenario::LostNewViews => self.lost_new_views(),
         }
     }
 }

@@ -15,8 +15,6 @@ pub const CLIENT_RETRY: Duration = Duration::from_millis(300);
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// The time that replicas need to withdraw suspicions left over from a fault.
 pub const SETTLING_TIME: Duration = Duration::from_millis(1200);
-/// The time in which the others move up to a replica that waits alone in the next view, even for the seventh time in a run.
-pub const FOLLOW_TIME: Duration = Duration::from_secs(130);
 
 impl World {
     /// Restores the network and checks that the cluster soon converges.
@@ -98,22 +96,6 @@ impl World {
 
     pub(super) fn backups_of(&self, primary: u32) -> Vec<u32> {
         (0..self.replica_count()).filter(|id| *id != primary).collect()
-    }
-
-    /// The minimum and maximum view timeout that these processes should have.
-    pub fn timeouts(&self, processes: &[u32]) -> (Duration, Duration) {
-        let timing = &self.plan.timing;
-        let timeout = |process: &u32| {
-            // A restarted replica derives its timeout from its journal, so only the bounds are known.
-            let node = &self.processes[*process as usize];
-            let (exact, seat) = (node.incarnation == 1, node.running.as_ref().map(|running| &running.core));
-            let attempts = seat.map_or(0, |seat| self.checkers.0[seat.epoch().0 as usize].attempts(seat.id.0));
-            let doublings = attempts.saturating_sub(1);
-            let timeout = (timing.base_timeout * (1 << doublings)).min(timing.max_timeout);
-            if exact { (timeout, timeout) } else { (timing.base_timeout, timing.max_timeout) }
-        };
-        let all: Vec<_> = processes.iter().map(timeout).collect();
-        (all.iter().map(|both| both.0).min().unwrap_or_default(), all.iter().map(|both| both.1).max().unwrap_or_default())
     }
 
     /// Checks that all replicas except `lost` enter the same view above `view` by the deadline.

@@ -200,11 +200,7 @@ impl World {
                 self.verdict.expect(*admitted == authorised, Invariant::ClientsAreKnown, || {
                     format!("replica {} admits the clients {admitted:?}, but its state authorises {authorised:?}", process.index)
                 });
-                let (min, max) = self.timeouts(&[process.index]);
-                let timeout = running.replica.progress().timeout;
-                self.verdict.expect((min..=max).contains(&timeout), Invariant::TimeOutsFit, || {
-                    format!("replica {} has a view timeout of {timeout:?}; expected {min:?} to {max:?}", process.index)
-                });
+                self.expect_timeout_fits(process.index, &running.replica);
             }
         }
     }

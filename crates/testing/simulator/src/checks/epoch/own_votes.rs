@@ -116,7 +116,6 @@ impl Checker {
             }
             Record::Stable(certificate) if self.is_start(certificate.sequence) => self.check_stable(certificate),
             Record::Stable(certificate) => {
-                self.suspicions.stable(id);
                 let model = &mut self.replicas[id as usize];
                 model.replays &= model.executed < certificate.sequence;
                 self.check_stable(certificate);

@@ -4,9 +4,7 @@ use super::Checker;
 use crate::checks::invariant::Invariant;
 use pbft_message::{Message, ReplicaId, View};
 use pbft_protocol::agreement::{Replica, Timer};
-
-/// The number of view changes at which the timeout reaches its maximum of 4 s. Further ones are not counted.
-const MAX_ATTEMPTS: u32 = 4;
+use std::collections::BTreeSet;
 
 impl Checker {
     /// The number of times that correct replicas suspected a primary or left a view.
@@ -30,11 +28,6 @@ impl Checker {
         self.suspicions.installs.values().sum()
     }
 
-    /// The number of a replica's view changes that checkpoints have not yet offset.
-    pub fn attempts(&self, id: u32) -> u32 {
-        self.suspicions.attempts.get(&id).map_or(0, |(attempts, _)| *attempts)
-    }
-
     /// Records that a correct replica suspects the primary.
     pub(super) fn suspected(&mut self, id: u32) {
         *self.suspicions.counts.entry(id).or_default() += 1;
@@ -43,9 +36,6 @@ impl Checker {
     /// Records that a correct replica requests `view`, and checks that it skips no view.
     pub(super) fn left_view(&mut self, id: u32, view: View) {
         self.suspected(id);
-        let (attempts, changed) = self.suspicions.attempts.entry(id).or_default();
-        *attempts = (*attempts + 1).min(MAX_ATTEMPTS);
-        *changed = true;
         let highest = self.suspicions.highest;
         self.expect(view <= highest.next(), Invariant::NoViewIsSkipped, || {
             format!("replica {id} requests view {view}, but no correct replica had requested more than {highest}")
@@ -106,16 +96,17 @@ impl Checker {
         self.suspicions.new_view_deadlines.remove(&id);
     }
 
-    /// Checks that a voting backup immediately suspects a primary that provably lied in this view or has left it (R10).
+    /// Checks that a voting backup immediately suspects a primary that has provably lied or has left the view (R10).
     pub(super) fn expect_faulty_primary_suspected(&mut self, id: u32, replica: &Replica) {
         let (view, primary) = (replica.view(), self.genesis.primary(replica.view()));
         let follows = primary.0 != id && replica.is_active() && replica.non_voting_reason().is_none();
-        let mut lies = replica.evidence().iter().map(|evidence| evidence.lie());
+        let liars: BTreeSet<ReplicaId> = replica.evidence().iter().map(|evidence| evidence.accused().0).collect();
+        let is_convicted = liars.contains(&primary) && liars.len() <= self.genesis.max_faulty();
         let has_left = self.observed.changes.get(&(id, primary.0)).is_some_and(|change| change.view > view);
-        let is_proven = follows && (has_left || lies.any(|(liar, _, in_view)| (liar, in_view) == (primary, view)));
+        let is_proven = follows && (has_left || is_convicted);
         let holds = !is_proven || replica.progress().suspicion.is_some();
         self.expect(holds, Invariant::ProvenPrimariesAreLeft, || {
-            format!("replica {id} does not suspect replica {primary}, which provably lied in view {view} or has left it")
+            format!("replica {id} does not suspect replica {primary}, which has provably lied or has left view {view}")
         });
     }
 }

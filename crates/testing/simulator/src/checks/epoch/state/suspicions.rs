@@ -11,21 +11,8 @@ pub struct Suspicions {
     pub counts: BTreeMap<u32, u64>,
     /// The highest view that any of them requested or entered.
     pub highest: View,
-    /// For each replica, the view changes not yet offset by checkpoints, and whether one occurred since the last checkpoint.
-    pub attempts: BTreeMap<u32, (u32, bool)>,
     /// The view whose new-view message each replica awaits, and the deadline on its own clock.
     pub new_view_deadlines: BTreeMap<u32, (View, Duration)>,
     /// The number of states that each replica fetched and installed.
     pub installs: BTreeMap<u32, u64>,
-}
-
-impl Suspicions {
-    /// Records that a checkpoint became stable at a replica.
-    pub fn stable(&mut self, id: u32) {
-        let (attempts, changed) = self.attempts.entry(id).or_default();
-        if !*changed {
-            *attempts = attempts.saturating_sub(1);
-        }
-        *changed = false;
-    }
 }

@@ -1,0 +1,47 @@
+//! The most harmful schedules that searches have found.
+
+use super::schedule::{Audience, Content, Move, Rule, Trigger};
+use super::*;
+
+const fn propose(content: Content, skip: u32) -> Move {
+    Move::Propose { content, skip, to: Audience::All }
+}
+
+/// The delays that one rule causes with 4 and with 7 replicas. They must be within the bounds.
+fn delays_under(goal: Goal, trigger: Trigger, moves: &[Move]) -> [Delays; 2] {
+    [4, 7].map(|replicas| {
+        let schedule = Schedule { first_liar: 0, new_view_delay: 45, rules: vec![Rule { trigger, moves: moves.to_vec() }] };
+        let trial = Arena { replicas, is_wide_area: false, goal }.run(schedule, false);
+        assert_eq!(trial.outcome.violation, None);
+        trial.delays
+    })
+}
+
+#[test]
+fn r18_proposals_in_swapped_pairs_do_not_slow_a_queue_for_long() {
+    let moves = [propose(Content::Oldest(8), 1), propose(Content::Oldest(1), 0)];
+    let delays = delays_under(Goal::Queue, Trigger::BeforeDeadline(2), &moves);
+    assert_eq!(delays.map(|delays| (delays.answered, delays.slowest_request.as_secs())), [(257, 0), (257, 1)]);
+}
+
+#[test]
+fn r21_a_null_request_above_a_gap_does_not_block_reads_for_long() {
+    let moves = [propose(Content::Null, 8), propose(Content::Oldest(8), 0)];
+    let delays = delays_under(Goal::Read, Trigger::BeforeDeadline(20), &moves);
+    assert_eq!(delays.map(|delays| (delays.answered, delays.longest_read.as_secs())), [(2, 0); 2]);
+}
+
+#[test]
+fn r10_liars_that_always_ask_for_the_next_view_replace_one_primary_in_two_holds() {
+    let delays = delays_under(Goal::Views, Trigger::Every(10), &[Move::AskForNextView { to: Audience::All }]);
+    assert_eq!(delays.map(|delays| delays.deposed), [1, 1]);
+}
+
+#[test]
+fn a_short_search_is_deterministic_and_does_more_harm_than_stopped_replicas() {
+    let mut search = Search { arena: Arena { replicas: 4, is_wide_area: false, goal: Goal::Read }, events: 0 };
+    let [first, second] = [(); 2].map(|()| search.explore(&mut Rng::new(1), 8));
+    let stopped = search.run(Schedule { rules: Vec::new(), ..first.schedule });
+    assert_eq!((&first.outcome.violation, &first.outcome), (&None, &second.outcome));
+    assert!(first.delays.longest_read > stopped.delays.longest_read);
+}
