@@ -205,7 +205,7 @@ impl fmt::Display for TimeoutCause {
             Self::ViewChanges(1) => write!(formatter, "view changes (1 doubling)"),
             Self::ViewChanges(doublings) => write!(formatter, "view changes ({doublings} doublings)"),
             Self::SlowDisk(time) => write!(formatter, "slow disk (a sync took {time} ms)"),
-            Self::BusyCpu(time) => write!(formatter, "busy CPU (the core ran {time} ms late)"),
+            Self::BusyCpu(time) => write!(formatter, "busy CPU (the replica ran {time} ms late)"),
             Self::SlowLinks(time) => write!(formatter, "slow links (a round trip to a quorum took {time} ms)"),
         }
     }

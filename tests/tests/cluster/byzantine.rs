@@ -3,13 +3,11 @@
 use crate::amnesia::copy_folder;
 use crate::requests::signed;
 use crate::{
-    OBSERVER, assert_healthy_among, highest_view, plan_with_timeout, replica, report_of, start_under_load, wait_for_event,
-    wait_for_view_above,
+    OBSERVER, assert_healthy_among, highest_view, replica, report_of, start_under_load, wait_for_event, wait_for_view_above,
 };
 use pbft_client::Client;
 use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
 use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within, get_command};
-use std::time::Duration;
 
 /// Starts a network in which one replica follows a Byzantine strategy.
 async fn network_with_faulty(plan: &Plan, faulty: ReplicaId, strategy: &str) -> Network {
@@ -198,8 +196,7 @@ async fn broadcast_requests(client: Client, requests: Vec<Signed<Request>>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn r18_a_primary_that_delays_proposals_by_half_of_the_timeout_is_replaced_as_slow() {
     let faulty = replica(0);
-    // Backups tolerate a delay of four commit latencies. On a busy machine, that reaches half of the default timeout.
-    let mut network = network_with_faulty(&plan_with_timeout(Duration::from_secs(4)), faulty, "slow-primary").await;
+    let mut network = network_with_faulty(&Plan::of(4), faulty, "slow-primary").await;
     let (observer, honest) = (network.client(OBSERVER), network.others(faulty));
     for id in &honest {
         wait_until_connected(&network, &observer, *id).await;

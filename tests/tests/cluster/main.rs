@@ -56,7 +56,7 @@ const NEVER: Duration = Duration::from_secs(3600);
 fn plan_with_timeout(timeout: Duration) -> Plan {
     let mut plan = Plan::of(4);
     plan.timing.base_timeout = timeout;
-    plan.timing.max_timeout = plan.timing.max_timeout.max(timeout);
+    plan.timing.max_timeout = plan.timing.max_timeout.max(timeout * 8);
     plan
 }
 

@@ -13,7 +13,7 @@ fn bench(arguments: &[&str]) -> Outcome {
 
 fn figures(arguments: &[&str]) -> Value {
     // The long timeout keeps replica 0 primary on a busy machine.
-    measure(|duration| bench(&[arguments, &["--base-timeout", "10s", "--duration", duration]].concat()))
+    measure(|duration| bench(&[arguments, &["--duration", duration]].concat()))
 }
 
 /// Calls `run` with ever longer durations until every client gets an answer at every level. A busy machine may need more time.

@@ -88,8 +88,7 @@ pub struct Bench {
     profile: Option<Profile>,
     #[command(flatten)]
     links: LinkOptions,
-    /// The replicas' base timeout; their other timers scale with it. Default: 500ms for up to five replicas per core, 1s for up to
-    /// ten, and so on, but at least that of the profile.
+    /// The replicas' base timeout; their other timers scale with it. Default: that of the profile.
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     base_timeout: Option<Duration>,
     /// Make a replica Byzantine, as in 0=equivocate or 3=intermittent:mute. Repeatable. A Byzantine primary is soon replaced; use

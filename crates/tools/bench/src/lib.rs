@@ -33,7 +33,6 @@ mod show;
 mod submitter;
 mod sweep;
 mod target;
-mod timers;
 mod traffic;
 mod wide_area;
 mod worker;

@@ -1,11 +1,9 @@
 //! Starts the cluster to be measured, or connects to an existing one.
 
-use super::floor::cores;
 use super::folder::Durability;
 use super::impairment::Impairment;
 use super::operations::Format;
 use super::process::ResourceUsage;
-use super::timers::suitable_timeout;
 use clap::ValueEnum;
 use pbft_byzantine::Lie;
 use pbft_client::Client;
@@ -77,7 +75,7 @@ pub struct Target {
 impl Target {
     /// Starts a cluster with its files in `folder`, and connects the clients.
     pub async fn start(folder: &Path, plan: &Plan) -> Result<Self, Failure> {
-        let timeout = plan.base_timeout.unwrap_or_else(|| suitable_timeout(plan.profile, plan.replicas, cores()));
+        let timeout = plan.base_timeout.unwrap_or_else(|| plan.profile.tuning().timing.base_timeout);
         let addresses = free_ports(plan.replicas)?;
         let links = plan.link.map(|link| start_links(&addresses, &free_ports(plan.replicas)?, link)).transpose()?;
         let tuning = plan.profile.tuning().with_base_timeout(timeout);

@@ -1,5 +1,6 @@
 //! `pbft sim`: runs the deterministic simulator over a range of seeds and reports failures.
 
+mod delay;
 mod failure_report;
 mod interrupt;
 mod panic_hook;
@@ -7,12 +8,14 @@ mod progress;
 mod report;
 mod trace;
 
+use delay::Search;
 use interrupt::Interrupt;
 use panic_hook::PanicCapture;
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_node::ExitCode;
 use pbft_simulator::{
     Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_store, run_twins,
+    search_delay,
 };
 use pbft_toolkit::client_home::parse_time;
 use pbft_toolkit::failure::Failure;
@@ -20,10 +23,11 @@ use pbft_toolkit::output::{Format, FormatOption, print_text};
 use pbft_toolkit::strategies::strategies;
 use progress::SeedProgress;
 use report::Report;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use trace::TraceFile;
 
@@ -74,6 +78,13 @@ pub struct Sim {
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     accounts: Option<u64>,
+    /// Run this many searches for the schedule with which liars delay clients the most, starting at --seed-start. A search fails if it
+    /// exceeds the protocol's bound. Its seed selects 4 or 7 replicas, the profile, and whether to delay a request, a queue or a
+    /// read, or to replace correct primaries. Twenty seeds cover all combinations, and each takes up to several minutes.
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership", "store", "accounts"])]
+    #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
+    delay: Option<u64>,
     /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
@@ -94,6 +105,9 @@ pub struct Sim {
     trace: Option<PathBuf>,
     #[command(flatten)]
     format: FormatOption,
+    /// The results of --delay, by seed.
+    #[arg(skip)]
+    searches: Mutex<BTreeMap<u64, Search>>,
 }
 
 /// A parsed list option with its original text, which the replay command repeats.
@@ -111,6 +125,7 @@ fn after_help() -> String {
         \n  pbft sim --twins 20000\
         \n  pbft sim --membership 1000\
         \n  pbft sim --store 300\
+        \n  pbft sim --delay 5\
         \n  pbft sim --seed 7 --trace seed-7.txt\
         \n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
         \n\nCtrl-C stops the run early and prints the results so far.\
@@ -153,14 +168,23 @@ impl Sim {
                 print_text(&failure_report::render(*seed, violation, &again.lines, panics.take_location(), &self.replay(*seed)));
             }
         }
-        let report = Report::new(&summary, self.seed.map(|_| hash), |seed| self.replay(seed));
+        let mut report = Report::new(&summary, self.seed.map(|_| hash), |seed| self.replay(seed));
+        report.searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
         let code = if interrupt.received() { ExitCode::Interrupted } else { report.exit_code() };
         Ok((report, code))
     }
 
     /// Runs all seeds. Returns the summary and the trace hash of the last seed to finish.
     fn run_seeds(&self, interrupt: &Interrupt) -> (Summary, u64) {
-        let count = self.seed.and(Some(1)).or(self.twins).or(self.membership).or(self.store).or(self.accounts).or(self.seeds);
+        let count = self
+            .seed
+            .and(Some(1))
+            .or(self.twins)
+            .or(self.membership)
+            .or(self.store)
+            .or(self.accounts)
+            .or(self.delay)
+            .or(self.seeds);
         let extent = Extent {
             count: count.unwrap_or(if self.time.is_some() { u64::MAX } else { DEFAULT_SEEDS }),
             time: self.time.unwrap_or(Duration::MAX),
@@ -192,6 +216,11 @@ impl Sim {
             None if self.membership.is_some() => run_membership(seed, keep_trace),
             None if self.store.is_some() => run_store(seed, keep_trace),
             None if self.accounts.is_some() => run_accounts(seed, keep_trace),
+            None if self.delay.is_some() => {
+                let worst = search_delay(seed, keep_trace);
+                self.searches.lock().unwrap_or_else(PoisonError::into_inner).insert(seed, Search::from(&worst));
+                worst.outcome
+            }
             None => run(seed, &self.options(), keep_trace),
         }
     }
@@ -207,7 +236,13 @@ impl Sim {
 
     /// The command that replays this seed, including every option that affects the run.
     fn replay(&self, seed: u64) -> String {
-        let kinds = [("twins", self.twins), ("membership", self.membership), ("store", self.store), ("accounts", self.accounts)];
+        let kinds = [
+            ("twins", self.twins),
+            ("membership", self.membership),
+            ("store", self.store),
+            ("accounts", self.accounts),
+            ("delay", self.delay),
+        ];
         if let Some((kind, _)) = kinds.into_iter().find(|(_, count)| count.is_some()) {
             return format!("pbft sim --{kind} 1 --seed-start {seed}");
         }
@@ -249,6 +284,7 @@ mod tests {
         assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
         assert_eq!(replayed("--membership 100"), "pbft sim --membership 1 --seed-start 7");
         assert_eq!(replayed("--store 100"), "pbft sim --store 1 --seed-start 7");
+        assert_eq!(replayed("--delay 20"), "pbft sim --delay 1 --seed-start 7");
         let options = "--replicas 4 --byzantine mute,intermittent:censor --faults none --requests 50";
         assert_eq!(replayed(options), format!("pbft sim --seed 7 {options}"));
     }

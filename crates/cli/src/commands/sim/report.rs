@@ -1,5 +1,6 @@
 //! The final summary of a `pbft sim` run.
 
+use super::delay::Search;
 use pbft_node::ExitCode;
 use pbft_simulator::{Summary, Violation};
 use serde::Serialize;
@@ -18,6 +19,9 @@ pub struct Report {
     /// Present only with `--seed`.
     #[serde(skip_serializing_if = "Option::is_none")]
     trace_hash: Option<String>,
+    /// Present only with `--delay`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub searches: Vec<Search>,
 }
 
 #[derive(Debug, Serialize)]
@@ -47,6 +51,7 @@ impl Report {
             events_per_s: summary.events_per_second(),
             elapsed_s: summary.elapsed.as_secs_f64(),
             trace_hash: hash.map(|hash| format!("{hash:016x}")),
+            searches: Vec::new(),
         }
     }
 
@@ -57,6 +62,9 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for search in &self.searches {
+            writeln!(formatter, "{search}")?;
+        }
         for failed in &self.failed {
             writeln!(formatter, "seed {} failed: {}, replay with {}", failed.seed, failed.invariant, failed.replay)?;
         }

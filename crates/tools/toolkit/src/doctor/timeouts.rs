@@ -33,7 +33,7 @@ const fn remedy(cause: &TimeoutCause) -> &'static str {
             "look up the view_change events in its log, and check the load and links of those primaries"
         }
         TimeoutCause::SlowDisk(_) => "move its data to a faster disk, or stop other writers to that disk",
-        TimeoutCause::BusyCpu(_) => "give it more CPU, or move other work off its host",
+        TimeoutCause::BusyCpu(_) => "give the replica more CPU, or move other work off its host",
         TimeoutCause::SlowLinks(_) => "check its links for congestion and loss, and its peers for overload",
         _ => GENERAL_REMEDY,
     }
@@ -56,7 +56,7 @@ mod tests {
         let found = diagnosis(4_000, &[TimeoutCause::BusyCpu(1_000)]);
         assert!(found.ok);
         assert_eq!(codes(&found.findings), [("TimeoutRaised", Some(2))]);
-        let expected = "replica 2 raised its timeout from 500 to 4000 ms: busy CPU (the core ran 1000 ms late)";
+        let expected = "replica 2 raised its timeout from 500 to 4000 ms: busy CPU (the replica ran 1000 ms late)";
         assert_eq!(found.findings[0].message, expected);
     }
 
