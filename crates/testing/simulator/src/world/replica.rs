@@ -273,8 +273,15 @@ impl World {
     fn check_event(&mut self, process: u32, seat: &Seat, event: agreement::Event) {
         self.trace.note(self.now, || format!("      {process} reports {event:?}"));
         let (node, checker) = (&mut self.processes[process as usize], self.checkers.of(seat.epoch()));
+        let now = node.now(self.now).monotonic;
         let Some(running) = node.running.as_mut().filter(|_| node.correct) else { return };
         match event {
+            agreement::Event::ViewEntered { view, .. } => {
+                let has_restarted = running.replica.progress().watched_since.is_none_or(|since| since == now);
+                self.verdict.expect(has_restarted, Invariant::NoNeedlessViewChange, || {
+                    format!("replica {process} holds an earlier wait against the primary of view {view}")
+                });
+            }
             agreement::Event::Alarm(alarm) => checker.alarm(seat.id.0, running.replica.view(), alarm),
             agreement::Event::InvalidVote { peer, .. } => running.blame.report(peer, &self.verdict),
             agreement::Event::ViewChange { view, reason } => {
