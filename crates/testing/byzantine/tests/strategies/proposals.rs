@@ -311,3 +311,12 @@ fn a_swapper_releases_its_proposals_late_and_in_reverse() {
     liar.now = Duration::from_millis(340);
     assert_eq!(liar.sends_to(id(1), &HEARTBEAT), [HEARTBEAT, second, first]);
 }
+
+#[test]
+fn an_equivocator_invents_no_commit_under_a_correct_primary() {
+    let (world, mut liar) = setup(4, Strategy::Equivocate, id(1));
+    let [own, second, third] = [1, 2, 3].map(|replica| world.prepare(0, 1, digest("one"), id(replica)));
+    assert_eq!(liar.receives(id(2), &second), [(id(2), own.clone())]);
+    liar.sends_to(id(2), &own);
+    assert_eq!(liar.receives(id(3), &third), [(id(3), own)]);
+}
