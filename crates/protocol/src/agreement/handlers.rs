@@ -240,7 +240,11 @@ impl Replica {
                 let per_client = self.watcher().relays_per_client();
                 self.relayer().relay_overdue(per_client);
             }
-            Timer::NewView => self.view_changer().leave_view(Reason::NoNewView),
+            // A proven liar's silence must not count towards a longer timeout.
+            Timer::NewView => {
+                let reason = if self.accuser().is_primary_convicted() { Reason::Evidence } else { Reason::NoNewView };
+                self.view_changer().leave_view(reason);
+            }
             Timer::Resend => self.on_resend_timeout(),
             Timer::Status => self.on_status_timeout(),
             Timer::Fetch => self.downloader().on_fetch_timeout(),

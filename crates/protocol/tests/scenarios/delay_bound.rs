@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
 use pbft_protocol::Bandwidth;
+use std::time::Duration;
 
 type Requests = Vec<Verified<Signed<Request>>>;
 
@@ -172,4 +173,43 @@ fn r18_padding_does_not_pay_for_the_time_in_which_a_client_was_passed_over() {
         }
     });
     assert!((10..20).contains(&tenths), "{tenths}");
+}
+
+#[test]
+fn r18_ordering_a_higher_request_does_not_restart_the_ceiling_of_a_lower_one() {
+    let mut liar = Liar::new();
+    liar.cluster.nodes.iter_mut().for_each(|node| node.executor.stalled = true);
+    liar.propose(vec![]);
+    let [higher, lower] = [2, 1].map(|timestamp| liar.cluster.request_at(0, timestamp, "x"));
+    liar.send(&[1, 2, 3], &Message::Request(higher.clone().into_inner()));
+    liar.cluster.run(10);
+    liar.send(&[1, 2, 3], &Message::Request(lower.into_inner()));
+    assert_eq!(liar.tenths_in_office(13_000, |liar, _| liar.propose(vec![higher.clone()])), 140);
+}
+
+#[test]
+fn r10_a_proven_liar_that_withholds_its_new_view_does_not_raise_the_timeout() {
+    let mut cluster = Cluster::new(4);
+    cluster.crash(1);
+    for digest in [NULL_DIGEST, signed::other_digest()] {
+        cluster.inject(1, 2, Message::Commit(signed::commit(&cluster, 0, digest, 1)));
+    }
+    cluster.run(10);
+    assert_eq!(cluster.evidence(3).len(), 1);
+    for (primary, next_view) in [(0, 2), (2, 3), (3, 4), (0, 6)] {
+        cluster.hand_over(primary);
+        cluster.run_until(1_000, |cluster| cluster.entered([0, 2, 3], next_view));
+    }
+    assert_eq!(cluster.replica(3).timeout_report().causes, []);
+}
+
+#[test]
+fn r18_a_large_cluster_may_take_longer_for_each_batch() {
+    let is_suspected = |replicas| {
+        let mut cluster = Cluster::new(replicas);
+        cluster.delay = Box::new(|_, _, _| Duration::from_millis(60));
+        cluster.submit_spaced_to_all(20, 125);
+        cluster.count_sent(|_, _, message| message.name() == "suspect") > 0
+    };
+    assert_eq!([4, 10].map(is_suspected), [true, false]);
 }

@@ -92,3 +92,14 @@ fn r02_a_faulty_backup_cannot_frame_the_primary_with_requests_that_it_never_got(
     cluster.run_until(200, |cluster| cluster.all_executed(256));
     assert_eq!(cluster.count_sent(|_, _, message| message.name() == "suspect"), 0);
 }
+
+#[test]
+fn r24_a_faulty_backup_cannot_frame_the_primary_with_a_queue_of_large_requests() {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    for _ in 0..32 {
+        let request = cluster.request(0, &"x".repeat(LARGE_BODY_BYTES)).into_inner();
+        [1, 2].into_iter().for_each(|backup| cluster.inject(3, backup, Message::Request(request.clone())));
+    }
+    cluster.run_until(500, |cluster| cluster.all_executed(32));
+    assert_eq!(cluster.count_sent(|_, _, message| message.name() == "suspect"), 0);
+}

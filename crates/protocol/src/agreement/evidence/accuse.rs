@@ -128,7 +128,7 @@ impl Accuser<'_> {
 
     /// Whether there is evidence against the primary's key. If more than f replicas have lied at some time, only a lie in this view
     /// counts, or none might be left to lead.
-    fn is_primary_convicted(&self) -> bool {
+    pub fn is_primary_convicted(&self) -> bool {
         let primary = self.context.primary();
         let earlier = self.epochs.past_evidence.iter().filter_map(|past| self.context.chain().head().replica_with(past.accused));
         let convicted: BTreeSet<ReplicaId> = self.evidence.iter().map(|known| known.accused().0).chain(earlier).collect();

@@ -67,7 +67,8 @@ impl Payments {
                 operations = operations.saturating_add(request.operations.len().saturating_mul(weight).min(MAX_OPERATIONS));
             }
         }
-        let for_operations = multiple(fraction(context.timeout(), OPERATIONS_PER_TIMEOUT), operations);
+        let for_each = multiple(fraction(context.timeout(), OPERATIONS_PER_TIMEOUT), context.size_factor());
+        let for_operations = multiple(for_each, operations);
         self.unsettled = self.unsettled.saturating_add(for_operations).saturating_add(context.time_for_bytes(bytes));
     }
 

@@ -30,10 +30,16 @@ impl Context {
         self.local_delays.peak().saturating_mul(ROUNDS).min(timing.max_timeout).max(timing.base_timeout)
     }
 
+    /// The factor by which a large cluster may be slower, because each batch needs more votes. It is 1 up to nine replicas.
+    pub(super) fn size_factor(&self) -> usize {
+        self.genesis().max_faulty().saturating_sub(1).max(1)
+    }
+
     /// The time after which a wait that is due becomes overdue, under this timeout.
     pub(super) fn tolerance_under(&self, timeout: Duration) -> Duration {
         let rounds = self.local_delays.usual().saturating_mul(ROUNDS);
-        fraction(timeout, TOLERANCE_DIVISOR).saturating_add(rounds).min(timeout.saturating_mul(2))
+        let share = multiple(fraction(timeout, TOLERANCE_DIVISOR), self.size_factor());
+        share.saturating_add(rounds).min(timeout.saturating_mul(2))
     }
 
     pub fn tolerance(&self) -> Duration {

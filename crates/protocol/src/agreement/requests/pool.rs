@@ -42,6 +42,8 @@ pub(crate) struct RequestPool {
     waits: Waits,
     /// Clients that had a direct request removed. Their next one may need to be broadcast (R2).
     advanced: BTreeSet<ClientId>,
+    /// The large relayed requests that a turn has made their clients' lowest.
+    next_large: BTreeMap<ClientId, Timestamp>,
     count: usize,
     bytes: usize,
     limits: PoolLimits,
@@ -132,6 +134,7 @@ impl RequestPool {
             unproposed: 0,
             waits: Waits::default(),
             advanced: BTreeSet::new(),
+            next_large: BTreeMap::new(),
             count: 0,
             bytes: 0,
             limits: PoolLimits { per_client, count, bytes },
@@ -244,6 +247,12 @@ impl RequestPool {
             waiting.requests.get(timestamp).map(|pending| pending.request.clone())
         };
         std::mem::take(&mut self.advanced).into_iter().filter_map(lowest).collect()
+    }
+
+    /// Returns the large relayed requests that have become their client's lowest, each only once.
+    pub fn take_next_large(&mut self) -> Vec<Verified<Signed<Request>>> {
+        let next = std::mem::take(&mut self.next_large);
+        next.into_iter().filter_map(|(client, timestamp)| self.get(client, timestamp).cloned()).collect()
     }
 
     /// Selects the requests for a batch, round-robin over clients. They stay in the pool until they are ordered. A request that
@@ -408,8 +417,15 @@ impl RequestPool {
     }
 
     fn count_turn(&mut self, client: ClientId, timestamp: Timestamp, now: Duration) {
-        if self.waits.of(client).is_some_and(|wait| wait.is_ended_by(client, timestamp)) {
-            self.restart_wait(client, now);
+        let Some(wait) = self.waits.of(client).filter(|wait| wait.is_ended_by(client, timestamp)) else { return };
+        let Some(lowest) = self.waiting.get(&client).and_then(ClientQueue::lowest_watched) else {
+            return self.waits.end(client);
+        };
+        // Ordering a higher request must not restart the ceiling of a lower one that arrived during the wait.
+        let start = if lowest.request.timestamp < timestamp { wait.since.max(lowest.since) } else { now };
+        self.waits.start(&lowest.request, lowest.since, start);
+        if lowest.request.size() >= LARGE_BODY_BYTES && !self.is_direct(client, lowest.request.timestamp) {
+            self.next_large.insert(client, lowest.request.timestamp);
         }
     }
 

@@ -66,11 +66,17 @@ impl Relayer<'_> {
         }
     }
 
-    /// Broadcasts the direct requests that have become their client's lowest.
+    /// Relays the requests that have become their client's lowest: a direct one to all, and any other large one to the primary.
     pub fn relay_new_lowest(&mut self) {
         let is_active_primary = self.context.is_active_primary();
         for request in self.requests.take_new_lowest().into_iter().filter(|_| !is_active_primary) {
             self.sender().relay_to_all(request.into_inner());
+        }
+        // The primary ignored the first offer of these, because it was pulling a lower one (R24).
+        let is_backup = self.context.active && !is_active_primary;
+        for request in self.requests.take_next_large().into_iter().filter(|_| is_backup) {
+            let primary = self.context.primary();
+            self.sender().relay_to(primary, request.into_inner());
         }
     }
 

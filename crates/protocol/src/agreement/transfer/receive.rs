@@ -1,4 +1,4 @@
-//! The receiving side: pulls each offered body from one peer at a time, and cancels those that are no longer needed (R24).
+//! The receiving side: pulls each offered body from as few peers as possible, and cancels those that are no longer needed (R24).
 
 use super::downloads::Download;
 use super::send::Sender;
