@@ -14,5 +14,6 @@ COPY bin/pbft /pbft
 # For backups to S3.
 COPY bin/ca-certificates.crt /etc/ssl/certs/
 USER 10001:10001
-ENV PBFT_HOME=/home
+# The image has no /tmp, and the gateway sorts a snapshot in a temporary file.
+ENV PBFT_HOME=/home TMPDIR=/home
 ENTRYPOINT ["/pbft"]

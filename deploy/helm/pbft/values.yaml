@@ -10,6 +10,8 @@ images:
 
 # The class of the volumes. Empty selects the default class.
 storageClass: ""
+# An existing service account for all pods. Empty selects the namespace's default.
+serviceAccountName: ""
 nodeSelector: {}
 tolerations: []
 
@@ -38,6 +40,9 @@ gateway:
   tlsSecret: ""
   # Without tlsSecret: accept that every pod that reaches the gateway can act as your client.
   allowUnauthenticated: false
+  # The volume in which `etcdctl snapshot save` is sorted, which needs room for the store's quota. Empty selects the node's disk.
+  # Any source of a volume works, such as { ephemeral: { volumeClaimTemplate: ... } }.
+  temporaryVolume: {}
   resources:
     requests: { cpu: 250m, memory: 256Mi }
   env: {}
@@ -50,6 +55,10 @@ backup:
   maxAgeHours: 3
   # A Secret with variables such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   credentialsSecret: ""
+  # Instead: an existing service account for the backups alone, which has a role through EKS Pod Identity or IRSA.
+  serviceAccountName: ""
+  # A Secret with ca.crt, if the storage has a private certificate authority. It replaces the public authorities.
+  caSecret: ""
   resources:
     requests: { cpu: 100m, memory: 512Mi }
   # Options, such as PBFT_BACKUP_RECIPIENTS.

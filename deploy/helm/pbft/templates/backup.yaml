@@ -22,6 +22,7 @@ spec:
           labels: {{ $labels }}
         spec:
           {{- include "pbft.pod" $ | nindent 10 }}
+          serviceAccountName: {{ $backup.serviceAccountName | default $.Values.serviceAccountName | quote }}
           restartPolicy: Never
           # Only the replica's node can mount its volume.
           affinity:
@@ -35,6 +36,9 @@ spec:
               {{- include "pbft.container" $.Values.images.pbft | nindent 14 }}
               args: [backup, run, "{{ trimSuffix "/" $backup.repository }}/{{ . }}", "--http={{ $name }}-http:7180"]
               env: {{- include "pbft.env" $backup.env | indent 16 }}
+                {{- if $backup.caSecret }}
+                - { name: SSL_CERT_FILE, value: /ca/ca.crt }
+                {{- end }}
               {{- with $backup.credentialsSecret }}
               envFrom:
                 - secretRef: { name: {{ quote . }} }
@@ -42,12 +46,19 @@ spec:
               resources: {{ toJson $backup.resources }}
               volumeMounts:
                 - { name: home, mountPath: /home }
+                {{- if $backup.caSecret }}
+                - { name: ca, mountPath: /ca, readOnly: true }
+                {{- end }}
                 {{- if $.Values.replica.initialStateClaim }}
                 - { name: initial-state, mountPath: /home/initial-state, subPath: initial-state, readOnly: true }
                 {{- end }}
           volumes:
             - name: home
               persistentVolumeClaim: { claimName: home-{{ $name }}-0 }
+            {{- with $backup.caSecret }}
+            - name: ca
+              secret: { secretName: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] }
+            {{- end }}
             {{- with $.Values.replica.initialStateClaim }}
             - name: initial-state
               persistentVolumeClaim: { claimName: {{ quote . }} }

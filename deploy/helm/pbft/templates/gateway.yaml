@@ -35,6 +35,7 @@ spec:
       labels: {{ $labels }}
     spec:
       {{- include "pbft.pod" $ | nindent 6 }}
+      serviceAccountName: {{ quote $.Values.serviceAccountName }}
       initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
       containers:
         - name: gateway
@@ -50,7 +51,7 @@ spec:
             {{- else }}
             - --allow-unauthenticated
             {{- end }}
-          {{- $defaults := dict "PBFT_LOG_FORMAT" "json" "PBFT_SECRET_FILE" "/home/gateway.secret" }}
+          {{- $defaults := dict "PBFT_LOG_FORMAT" "json" "PBFT_SECRET_FILE" "/home/gateway.secret" "TMPDIR" "/tmp" }}
           env: {{- include "pbft.env" (mergeOverwrite $defaults $gateway.env) | indent 12 }}
           resources: {{ toJson $gateway.resources }}
           ports:
@@ -63,10 +64,12 @@ spec:
             tcpSocket: { port: 2379 }
           volumeMounts:
             {{- include "pbft.homeMounts" $ | nindent 12 }}
+            - { name: temporary, mountPath: /tmp }
             {{- if $gateway.tlsSecret }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
       volumes:
+        - {{ toJson (merge (dict "name" "temporary") ($gateway.temporaryVolume | default (dict "emptyDir" (dict)))) }}
         - name: keys
           secret: { secretName: {{ $.Release.Name }}-{{ . }}-client, defaultMode: 0400 }
         {{- with $gateway.tlsSecret }}

@@ -65,6 +65,7 @@ spec:
       labels: {{ $labels }}
     spec:
       {{- include "pbft.pod" $ | nindent 6 }}
+      serviceAccountName: {{ quote $.Values.serviceAccountName }}
       # On SIGTERM, a primary hands over to the next replica.
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
