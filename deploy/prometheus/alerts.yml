@@ -3,7 +3,8 @@ groups:
   - name: pbft-cluster
     rules:
       - alert: PbftClusterUnavailable
-        expr: (sum by (job) (pbft_ready unless on (job, instance) (pbft_silent{reason="learner"} == 1)) < max by (job) (pbft_quorum)) or (sum by (job) (up{job=~"pbft.*"}) == 0)
+        # A replica whose snapshot has stalled is not ready, but still votes.
+        expr: (sum by (job) ((pbft_unready{reason="snapshot_stalled"} == 1 or on (job, instance) pbft_ready) unless on (job, instance) (pbft_silent{reason="learner"} == 1)) < max by (job) (pbft_quorum)) or (sum by (job) (up{job=~"pbft.*"}) == 0)
         for: 30s
         labels: { severity: critical }
         annotations:
@@ -16,6 +17,30 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: only {{ $value }} replicas are ready and voting"
           action: "The cluster tolerates fewer faults than it should. Each replica's /readyz explains why it is not ready."
+
+  # These rules also work with the metrics of a single replica.
+  - name: pbft-service
+    rules:
+      - alert: PbftNoQuorum
+        expr: min by (job) (pbft_unready{reason="no_quorum"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: no monitored replica reaches a quorum"
+          action: "Either they are cut off, or the cluster has stopped. Run pbft doctor with a client's home."
+      - alert: PbftAccountFills
+        expr: quantile by (job) (0.5, pbft_fullest_account_percent) >= 80
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: an account uses {{ $value }}% of its quota or its leases"
+          action: "Its clients are refused at the limit. pbft doctor names it. Delete keys, or run pbft account quota."
+      - alert: PbftEpochsRunOut
+        expr: quantile by (job) (0.5, pbft_epoch) >= 900
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: the cluster has made {{ $value }} of its 1,000 changes"
+          action: "After the last, no replica can be replaced. Plan the move to a successor, with pbft recover."
       - alert: PbftViewsChange
         expr: max by (job) (increase(pbft_views_entered_total[10m])) > 5
         labels: { severity: warning }
@@ -154,7 +179,7 @@ groups:
           summary: "{{ $labels.instance }}: the 99th percentile of the wait for the primary is {{ $value | humanizeDuration }}"
           action: "The primary is overloaded, or it delays or skips requests too rarely to be replaced. Compare the replicas, and check pbft_stage_cpu_seconds_total on the primary."
       - alert: PbftClientsBusy
-        expr: sum by (job, instance) (rate(pbft_refused_total{from="client", reason="Busy"}[5m])) > 1
+        expr: sum by (job, instance) (rate(pbft_refused_total{from="client", reason="Busy"}[5m])) > 1 unless on (job, instance) pbft_journal_full == 1
         for: 5m
         labels: { severity: warning }
         annotations:

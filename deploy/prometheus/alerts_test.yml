@@ -276,3 +276,33 @@ tests:
           - { labels: '{alertname="PbftBackupFailed",backup="failing"}', value: 1 }
           - { labels: '{alertname="PbftBackupStale",backup="stopped"}', value: 1 }
           - { labels: '{alertname="PbftBackupStale",backup="gone"}', value: 1 }
+  - name: the metrics of one replica show why clients are refused
+    interval: 1m
+    input_series:
+      - { series: 'pbft_unready{job="pbft",instance="r0",reason="no_quorum"}', values: '1x20' }
+      - { series: 'pbft_fullest_account_percent{job="pbft",instance="r0"}', values: '80x20' }
+      - { series: 'pbft_epoch{job="pbft",instance="r0"}', values: '900x20' }
+      - { series: 'pbft_journal_full{job="pbft",instance="r0"}', values: '1x20' }
+      - { series: 'pbft_refused_total{job="pbft",instance="r0",from="client",reason="Busy"}', values: '0+600x20' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 19m
+        exp_samples:
+          - { labels: '{alertname="PbftNoQuorum"}', value: 1 }
+          - { labels: '{alertname="PbftReplicaNotReady"}', value: 1 }
+          - { labels: '{alertname="PbftAccountFills"}', value: 1 }
+          - { labels: '{alertname="PbftEpochsRunOut"}', value: 1 }
+          - { labels: '{alertname="PbftDiskFull"}', value: 1 }
+  - name: a replica with a stalled snapshot still counts towards the quorum
+    interval: 1m
+    input_series:
+      - { series: 'pbft_ready{job="pbft",instance="r0"}', values: '0x20' }
+      - { series: 'pbft_unready{job="pbft",instance="r0",reason="snapshot_stalled"}', values: '1x20' }
+      - { series: 'pbft_ready{job="pbft",instance="r1"}', values: '1x20' }
+      - { series: 'pbft_ready{job="pbft",instance="r2"}', values: '1x20' }
+      - { series: 'pbft_quorum{job="pbft",instance="r0"}', values: '3x20' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 19m
+        exp_samples:
+          - { labels: '{alertname="PbftReplicaNotReady"}', value: 1 }

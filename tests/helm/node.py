@@ -85,7 +85,8 @@ class Node:
         """Creates a volume with the owners and modes that fsGroup gives it."""
         (volume,), group = (one for one in pod["spec"]["volumes"] if one["name"] == name), pod["spec"]["securityContext"]["fsGroup"]
         secret = volume.get("secret")
-        path = self.folder / (secret["secretName"] if secret else volume["persistentVolumeClaim"]["claimName"])
+        claim = volume.get("persistentVolumeClaim", {"claimName": f"{name}-{pod['metadata']['name']}"})
+        path = self.folder / (secret["secretName"] if secret else claim["claimName"])
         path.mkdir(exist_ok=True)
         os.chown(path, 0, group)
         path.chmod(0o2775)

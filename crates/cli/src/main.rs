@@ -81,7 +81,12 @@ enum Command {
 }
 
 fn main() -> std::process::ExitCode {
-    let arguments = match pbft_node::parse_command_line::<Arguments>() {
+    let parsed = pbft_node::parse_command_line::<Arguments>();
+    // The commands that keep a log name them there.
+    if !matches!(parsed, Ok(Arguments { command: Command::Gateway(_) | Command::Replica(_) | Command::Byzantine(_) })) {
+        pbft_node::unknown_variables().iter().for_each(|warning| output::print_warning(warning));
+    }
+    let arguments = match parsed {
         Ok(arguments) => arguments,
         Err(error) => return output::end(usage::end(&error)).into(),
     };

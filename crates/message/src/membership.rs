@@ -103,7 +103,7 @@ pub enum MembershipError {
     #[error("client {0} is already authorised")]
     AlreadyAuthorised(ClientId),
     /// The client was revoked.
-    #[error("client {0} was revoked permanently: its owner must make new keys (pbft keygen)")]
+    #[error("client {0} was revoked: its owner must make new keys (pbft keygen), unless pbft account grant --key can readmit it")]
     Revoked(ClientId),
     /// There is no such client.
     #[error("there is no client {0}")]

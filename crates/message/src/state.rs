@@ -63,13 +63,21 @@ pub enum FetchState {
         /// The page's index.
         page: u32,
     },
+    /// Asks for a chunk file, whichever state it belongs to. It needs wire version 7.
+    File {
+        /// The chunk's digest.
+        digest: Digest,
+        /// The byte offset at which to start.
+        offset: u64,
+    },
 }
 
 impl FetchState {
-    /// The requested checkpoint.
+    /// The requested checkpoint, or 0 for a file.
     pub const fn sequence(&self) -> SequenceNumber {
         match self {
             Self::Outline { sequence } | Self::Chunks { sequence, .. } | Self::OutlinePage { sequence, .. } => *sequence,
+            Self::File { .. } => SequenceNumber::GENESIS,
         }
     }
 }
@@ -104,6 +112,13 @@ pub enum StateReply {
     },
     /// A part of an outline. It needs wire version 6, and is sent only if the whole outline would exceed the limit on messages.
     OutlinePage(Box<OutlinePage>),
+    /// A piece of a chunk file. It needs wire version 7.
+    File {
+        /// The chunk's digest.
+        digest: Digest,
+        /// The piece, with index 0, or `None` if the sender lacks the file.
+        piece: Option<ChunkPiece>,
+    },
 }
 
 /// An outline with only some of the digests of the service's chunks. It can be verified without the other pages.

@@ -21,6 +21,8 @@ pub const ADDRESS_VERSION: u16 = 6;
 pub const FAST_PATH_VERSION: u16 = 6;
 /// The wire version that adds the query for a replica's timeout.
 pub const TIMEOUT_VERSION: u16 = 7;
+/// The first wire version in which a replica can fetch a single chunk file by its digest (R14).
+pub(crate) const FILE_VERSION: u16 = 7;
 
 /// The protocol version that adds the fast path (R31).
 pub const FAST_PATH_PROTOCOL: u16 = 2;

@@ -1,5 +1,6 @@
 //! Messages between replicas, before and after verification.
 
+use crate::versions::FILE_VERSION;
 use crate::{
     Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, EPOCH_VERSION, Evidence, FetchState, HandOff,
     InvalidBatch, LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed,
@@ -94,6 +95,7 @@ impl Message {
             Self::Note => 8,
             Self::HandOffs(_) | Self::FetchHandOffs => EPOCH_VERSION,
             Self::Notice(_) | Self::Certified(_) => TRANSFER_VERSION,
+            Self::FetchState(FetchState::File { .. }) | Self::State(StateReply::File { .. }) => FILE_VERSION,
             _ => 1,
         }
     }

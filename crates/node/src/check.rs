@@ -1,14 +1,18 @@
 //! `pbftd check`: finds what would stop a start, without changing the home or disturbing a running replica.
 
 use crate::clock::Clock;
+use crate::epoch::join::{Admission, Search, find_admission};
 use crate::error::RunError;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
+use crate::setup::runtime::block_on;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::startup::{check_limits, recover_replica, verification_pool};
+use crate::telemetry::disk_space::disk_space;
 use crate::telemetry::http::HttpError;
-use pbft_message::Chain;
+use pbft_files::size;
+use pbft_message::{Chain, NEWEST_PROTOCOL};
 use pbft_network::BindError;
 use pbft_protocol::agreement::NonVotingReason;
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
@@ -19,6 +23,9 @@ use rustix::fs::{Access, access};
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
 use std::sync::Arc;
+
+/// Less free space than this may not hold the journal's next segment.
+const MIN_FREE_BYTES: u64 = 64 << 20;
 
 /// Returns the error that starting a replica from this home would give, or else a list of warnings.
 ///
@@ -48,11 +55,11 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     }
     // A start reads these too, and stops if they are malformed.
     home.network()?;
-    home.next_keys()?;
+    let has_next_keys = home.next_keys()?.is_some();
     let (chain, owner) = home.read_membership(home.chain_in_file()?);
-    if !was_admitted(&chain, home.signing_key.public()) {
-        return Err(home.not_a_member("a new member fetches that change when it first starts").into());
-    }
+    let is_running = matches!(FileDisk::holder(&home.data()), Ok(Some(_)) | Err(LockError::Locked { .. }));
+    // Connecting with the keys of a running replica would disturb it.
+    let chain = if is_running || was_admitted(&chain, home.signing_key.public()) { chain } else { fetch_admission(home, chain)? };
     let identity = home.identity_in(&chain, owner);
     let mut warnings = Vec::new();
     for (file, found) in
@@ -60,8 +67,15 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     {
         warnings.extend(found.into_iter().map(|warning| format!("{}: {warning}", file.display())));
     }
-    let is_running = matches!(FileDisk::holder(&home.data()), Ok(Some(_)) | Err(LockError::Locked { .. }));
+    if chain.head().replica_with(home.signing_key.public()).is_none() && !has_next_keys {
+        warnings.push("this replica is not a member of the newest epoch, so it will stop soon after its start".to_owned());
+    }
+    if let Some(disk) = disk_space(&home.data()).filter(|disk| disk.free_bytes < MIN_FREE_BYTES) {
+        let free = size::display(disk.free_bytes);
+        warnings.push(format!("{}: only {free} are free, and a replica with a full disk does not vote", home.data().display()));
+    }
     if is_running {
+        check_versions(home, &chain, &service)?;
         let data = home.data();
         let mut disk = FileDisk::open_unlocked_to_read(&data).map_err(HomeError::Lock)?;
         // A replica that has chunk files unpacked its initial state, and that state may not fit in memory.
@@ -77,6 +91,28 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     Ok(warnings)
 }
 
+/// Asks the members for the change that admits a newcomer, as its first start does. The caller may be inside a runtime, so this
+/// uses a thread of its own.
+fn fetch_admission(home: &Home, chain: Chain) -> Result<Chain, RunError> {
+    let search = || block_on(find_admission(home, chain, [&home.signing_key, &home.transport_key], Search::Probe));
+    let ended = std::thread::scope(|scope| scope.spawn(search).join()).map_err(|_| RunError::Panicked("check"))?;
+    match ended.map_err(RunError::Thread)?? {
+        Admission::Admitted(chain) => Ok(chain),
+        Admission::Unknown(cause) => Err(home.not_a_member(cause).into()),
+    }
+}
+
+/// Refuses a build that could not take over from the running one.
+fn check_versions(home: &Home, chain: &Chain, service: &impl Service) -> Result<(), HomeError> {
+    let protocol = chain.head().protocol_version();
+    let version = chain.head().service_version();
+    if protocol > NEWEST_PROTOCOL || (service.starts_at_genesis_version() && version > service.max_version()) {
+        let reason = format!("this build cannot run protocol version {protocol} with service version {version}: upgrade it first");
+        return Err(HomeError::Config { path: home.path.clone(), reason });
+    }
+    Ok(())
+}
+
 /// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote.
 fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), service: S) -> Result<Vec<String>, RunError> {
     let path = home.data();
@@ -85,10 +121,14 @@ fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), s
     let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
     let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
     let recovered = recover_replica((home, &identity, disks), service, chain, Clock::start(), &verification_pool()?)?;
-    let damaged = recovered.damaged.map(|error| format!("{error}; the replica will recover from an older state"));
+    let damaged =
+        recovered.damaged.map(|error| format!("{error}; the replica will recover from an older state, or from its peers"));
     let silent = match recovered.replica.non_voting_reason() {
         Some(NonVotingReason::Halted(alarm)) => Some(format!("the replica has halted, and will start without voting: {alarm}")),
         Some(NonVotingReason::Learner) => Some("the replica never votes under its present key: see pbft member replace".to_owned()),
+        Some(NonVotingReason::Repairing(_)) => {
+            Some("the replica is under repair, and votes once it has fetched a state".to_owned())
+        }
         _ => None,
     };
     Ok(damaged.into_iter().chain(silent).map(|warning| format!("{}: {warning}", path.display())).collect())

@@ -94,6 +94,11 @@ impl RunError {
         }
     }
 
+    /// Whether the run ended only so that the next can start from a snapshot whose files are back.
+    pub(crate) fn is_repaired(&self) -> bool {
+        matches!(self, Self::Execution(ExecutionError::Disk(source)) if source.is_repaired())
+    }
+
     /// The process's exit code for this error.
     pub const fn exit_code(&self) -> ExitCode {
         match self {

@@ -47,6 +47,7 @@ pub use setup::keys::NEXT_KEY_FILES;
 pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
 pub use setup::signals::stop_on_signals;
+pub use setup::variables::unknown_variables;
 pub use setup::warnings::genesis_warnings;
 pub use telemetry::healthcheck::{fetch_status, healthcheck};
 pub use telemetry::http::HttpError;

@@ -125,6 +125,12 @@ async fn run_all_keys<S: Service>(
                 );
                 (damage, restarted_at, damaged_chunks) = (Some(error), Some(Instant::now()), damaged_chunks.saturating_add(1));
             }
+            Err(error) if error.is_repaired() => {
+                tracing::info!(event = "snapshot_repaired", "the missing files of the snapshot are back: recovering from it");
+                damage = Some(error);
+                restarted_at = Some(Instant::now());
+                damaged_chunks = damaged_chunks.max(1);
+            }
             Err(error) if is_still_held(&error) && restarted_at.is_some_and(|at| at.elapsed() < RELEASE_TIMEOUT) => {
                 sleep(RELEASE_POLL_INTERVAL).await;
             }

@@ -3,7 +3,7 @@
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
 use pbft_node::{
     BUILT_IN_SERVICES, ExitCode, Home, LogFormat, ReplicaConfig, RunError, block_on, escape, healthcheck, parse_command_line,
-    print_error, rejoin, repair, run_named_service, start_logging, stop_on_signals,
+    print_error, rejoin, repair, run_named_service, start_logging, stop_on_signals, unknown_variables,
 };
 use std::io::{ErrorKind, Write};
 
@@ -13,7 +13,12 @@ use std::io::{ErrorKind, Write};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> std::process::ExitCode {
-    let arguments: Arguments = parse_command_line().unwrap_or_else(|error| error.exit());
+    let parsed = parse_command_line::<Arguments>();
+    // A running replica names them in its log.
+    if !matches!(parsed, Ok(Arguments { command: Command::Start { .. } })) {
+        print_warnings(&unknown_variables());
+    }
+    let arguments = parsed.unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Start { home, rejoin, log_format } => start(&home, rejoin, log_format),
         Command::Repair { home, from_certificate: _ } => run_repair(&home),
@@ -52,20 +57,27 @@ fn print(line: &str) -> Result<(), (String, ExitCode)> {
     }
 }
 
+fn print_warnings(warnings: &[String]) {
+    for warning in warnings {
+        let _ = writeln!(std::io::stderr(), "pbftd: warning: {}", escape(warning));
+    }
+}
+
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
     let warnings =
         check_service(&home).and_then(|()| pbft_node::check(&home)).map_err(|error| (error.to_string(), error.exit_code()))?;
-    for warning in &warnings {
-        let _ = writeln!(std::io::stderr(), "pbftd: warning: {}", escape(warning));
-    }
+    print_warnings(&warnings);
     let chain = home.chain().map_err(|error| (error.to_string(), error.exit_code()))?;
     let (members, cluster) = (chain.head().amended(), chain.cluster_id());
     print(&match chain.head().replica_with(home.signing_key.public()) {
         Some(replica) => {
             format!("replica {replica} of {} (f = {}), cluster {cluster}", members.replica_count(), members.max_faulty())
         }
-        None => format!("a former replica of cluster {cluster}: a change has removed its keys"),
+        None if chain.head().has_listed(home.signing_key.public()) => {
+            format!("a former replica of cluster {cluster}: a change has removed its keys")
+        }
+        None => format!("a new replica of cluster {cluster}: its first start fetches the change that admitted it"),
     })?;
     let verdict = if warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
     print(&format!("{} {verdict}", home.path.display()))?;

@@ -176,6 +176,28 @@ pub trait Service: Send + 'static {
         Err(PolicyRefusal::Edits)
     }
 
+    /// Like [`change_policy`](Self::change_policy), for a service that treats new clients differently from those that it has had.
+    fn change_policy_among(
+        &mut self,
+        context: &Context,
+        edits: &[u8],
+        _is_client: IsClient<'_>,
+        update: UpdateClients<'_>,
+    ) -> Result<(), PolicyRefusal> {
+        self.change_policy(context, edits, update)
+    }
+
+    /// Whether a change of the policy may readmit a client that one of several operators has revoked alone (R28).
+    fn readmits_clients(&self) -> bool {
+        false
+    }
+
+    /// Whether operators may ask a question without ordering. Unlike [`is_status_query`](Self::is_status_query), it does not affect
+    /// execution, so a later build may allow more.
+    fn is_open_to_operators(&self, question: &[u8]) -> bool {
+        self.is_status_query(question)
+    }
+
     /// Replaces the whole state. The chunks are authentic: a quorum signed their root.
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
 
@@ -247,6 +269,9 @@ pub struct PolicySummary {
 
 /// Adds and revokes clients, all or none. Adding a known client replaces its transport key and role.
 pub type UpdateClients<'a> = &'a mut dyn FnMut(Vec<MembershipOperation>) -> Result<(), MembershipError>;
+
+/// Whether the cluster has, or has had, a client with this key.
+pub type IsClient<'a> = &'a dyn Fn(ClientId) -> bool;
 
 /// The answer of [`Service::read`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,6 +5,7 @@
 mod clock;
 mod epochs;
 mod messages;
+mod repair;
 mod state;
 mod storage;
 
@@ -14,16 +15,16 @@ pub(crate) use storage::check_service;
 
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
-use pbft_crypto::PublicKey;
+use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     ClientId, Message, ReplicaId, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp, Verified,
 };
 use pbft_protocol::Bandwidth;
-use pbft_protocol::execution::{BatchExecutor, InstallError, Poison, RequestWindow, Transfer};
+use pbft_protocol::execution::{BatchExecutor, FileRepair, InstallError, Poison, RequestWindow, Transfer};
 use pbft_protocol::service::{Service, Usage};
-use pbft_storage::{Disk, FetchedChunks};
+use pbft_storage::{Disk, DiskError, FetchedChunks};
 use state::{Announced, Reporter};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use storage::FULL_DISK_RETRY;
 
@@ -32,6 +33,7 @@ pub struct ExecutionStage<S, D> {
     executor: BatchExecutor<S>,
     others: Vec<ReplicaId>,
     transfer: Option<Transfer>,
+    repair: Option<FileRepair>,
     /// The target of a transfer that stopped on a full disk, and the time of the next attempt.
     postponed: Option<(Verified<StableCertificate>, Duration)>,
     /// The last attempt to store fetched chunks failed on a full disk.
@@ -57,6 +59,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
             executor,
             others,
             transfer: None,
+            repair: None,
             postponed: None,
             is_full: false,
             fetched,
@@ -132,7 +135,8 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         if let Some((target, _)) = self.postponed.take_if(|(_, due)| *due <= now) {
             self.begin_transfer(now, target)?;
         }
-        while let Some((peer, reply)) = self.state_server.next_reply(now, &mut self.executor) {
+        while let Some((peer, reply)) = self.state_server.next_reply(now, &mut self.executor, |digest| self.fetched.in_file(digest))
+        {
             effects.push(ExecutionEffect::Send(peer, Message::State(reply)));
         }
         let Some(transfer) = &mut self.transfer else { return Ok(effects) };
@@ -141,6 +145,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
             effects.push(ExecutionEffect::Send(peer, Message::FetchState(question)));
         }
         effects.extend(self.stall_effect(was_served));
+        effects.extend(self.poll_repair(now)?);
         Ok(effects)
     }
 
@@ -154,7 +159,8 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     pub fn poll_timeout(&self) -> Option<Duration> {
         let fetches = self.transfer.as_ref().and_then(Transfer::poll_timeout);
         let postponed = self.postponed.as_ref().map(|(_, due)| *due);
-        fetches.into_iter().chain(postponed).chain(self.state_server.poll_timeout()).min()
+        let repair = self.transfer.as_ref().and(self.repair.as_ref()).and_then(FileRepair::poll_timeout);
+        fetches.into_iter().chain(repair).chain(postponed).chain(self.state_server.poll_timeout()).min()
     }
 
     /// Whether a state transfer is waiting for free disk space. It is retried until it succeeds.
@@ -256,6 +262,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         let kept = self.fetched.digests().copied().collect();
         let transfer = Transfer::new(target, self.others.iter().copied(), self.executor.local(), kept);
         self.transfer.insert(transfer).set_min_bandwidth(self.bandwidth);
+        self.begin_repair(now);
         Ok(())
     }
 
@@ -290,26 +297,47 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     ) -> Result<Vec<ExecutionEffect>, ExecutionError> {
         let Some(transfer) = &mut self.transfer else { return Ok(Vec::new()) };
         let was_served = transfer.is_served();
-        let taken = transfer.handle(now, from, reply);
-        for (digest, chunk) in &taken.chunks {
-            match self.fetched.put(*digest, chunk) {
-                Err(error) if error.is_full() => {
-                    let target = transfer.target().clone();
-                    self.postpone(now, target);
-                    return Ok(poisoned(from, taken.poison).into_iter().collect());
-                }
-                put => put?,
-            }
-            self.is_full = false;
-            self.fetched_bytes = self.fetched_bytes.saturating_add(chunk.len() as u64);
-        }
-        let mut effects: Vec<_> = poisoned(from, taken.poison).into_iter().collect();
+        let had_outline = transfer.needed_chunks().is_some();
+        let is_file = matches!(reply, StateReply::File { .. });
+        let taken = match (reply, &mut self.repair) {
+            (StateReply::File { digest, piece }, Some(repair)) => repair.handle(now, from, digest, piece),
+            (reply, _) => transfer.handle(now, from, reply),
+        };
+        let needed = transfer.needed_chunks().filter(|_| !had_outline).map(BTreeSet::from_iter);
+        let target = transfer.target().clone();
         let complete = transfer.is_complete();
+        let mut effects: Vec<_> = poisoned(from, taken.poison).into_iter().collect();
+        match self.store_fetched(needed, &taken.chunks) {
+            Err(error) if error.is_full() => {
+                self.postpone(now, target);
+                return Ok(effects);
+            }
+            stored => stored?,
+        }
+        if !is_file && !taken.chunks.is_empty() {
+            self.defer_repair(now);
+        }
         effects.extend(self.stall_effect(was_served));
         if complete {
             effects.extend(self.install()?);
         }
         Ok(effects)
+    }
+
+    /// Stores verified chunks. `needed` is given with each new outline, and makes room by giving up all other chunks.
+    fn store_fetched(&mut self, needed: Option<BTreeSet<Digest>>, chunks: &[(Digest, Vec<u8>)]) -> Result<(), DiskError> {
+        if let Some(needed) = needed {
+            self.fetched.retain(needed)?;
+        }
+        for (digest, chunk) in chunks {
+            self.fetched.put(*digest, chunk)?;
+            self.is_full = false;
+            self.fetched_bytes = self.fetched_bytes.saturating_add(chunk.len() as u64);
+            if let Some(repair) = &mut self.repair {
+                repair.record_stored(digest);
+            }
+        }
+        Ok(())
     }
 
     /// Installs the fetched state in memory. After a crash before its snapshot is durable, the replica restarts from the previous

@@ -178,7 +178,12 @@ fn resume<D: Disk, S: Service>(
     let OpenJournal { mut journal, mut records, mut locations, torn } = journal;
     let genesis = config.authenticator.chain().head().genesis().clone();
     let found = snapshot.as_ref().map(|snapshot| snapshot.sequence);
-    let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(journal.is_compacted(), found));
+    if damaged.as_ref().is_some_and(SnapshotError::is_damaged_chunk) {
+        fetched.lost = snapshots.lost_files()?;
+    }
+    // A long state transfer compacts the journal without a snapshot (R14).
+    let needs_snapshot = journal.is_compacted() && !snapshots.is_fetching()?;
+    let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(needs_snapshot, found));
     let chain = extend_chain(config.authenticator.chain(), &records).map_err(|_| broken_chain(&records, &locations))?;
     // A snapshot with invalid hand-offs is reported below.
     let chain = snapshot.as_ref().and_then(|snapshot| chain.extend(&saved_hand_offs(&snapshot.header)).ok()).unwrap_or(chain);

@@ -34,12 +34,32 @@ pub struct FetchedChunks<D> {
     files: Option<ChunkFiles>,
     /// The chunks that need not be fetched because they are in `files`.
     in_files: BTreeSet<Digest>,
+    /// Set by recovery. These chunks get a file whatever their size.
+    #[doc(hidden)]
+    pub lost: Option<LostFiles>,
+}
+
+/// The chunk files that a snapshot lacks.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct LostFiles {
+    pub sequence: u64,
+    pub digests: BTreeSet<Digest>,
 }
 
 impl<D: Disk> FetchedChunks<D> {
     /// Creates the store without touching the disk. Call [`open`](Self::open) before storing chunks.
     pub const fn new(disk: D) -> Self {
-        Self { disk, file: String::new(), index: BTreeMap::new(), end: 0, unsynced: 0, files: None, in_files: BTreeSet::new() }
+        Self {
+            disk,
+            file: String::new(),
+            index: BTreeMap::new(),
+            end: 0,
+            unsynced: 0,
+            files: None,
+            in_files: BTreeSet::new(),
+            lost: None,
+        }
     }
 
     /// Like [`new`](Self::new), for a state that is kept in `files`. Large chunks go there, and those already there count as fetched.
@@ -94,11 +114,40 @@ impl<D: Disk> FetchedChunks<D> {
     /// Stores a chunk, replacing any with the same digest. After a full-disk error, call [`open`](Self::open) again; the chunks
     /// stored earlier are kept.
     pub fn put(&mut self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
-        if let Some(files) = self.files.as_ref().filter(|_| chunk.len() >= MIN_FILE_BYTES) {
+        let needs_file = chunk.len() >= MIN_FILE_BYTES || self.lost.as_ref().is_some_and(|lost| lost.digests.contains(&digest));
+        if let Some(files) = self.files.as_ref().filter(|_| needs_file) {
             files.write(digest, chunk)?;
             self.in_files.insert(digest);
             return Ok(());
         }
+        self.append(digest, chunk)
+    }
+
+    /// Gives up the chunks that the transfer's present target does not need. Their files go with the next
+    /// [`remove_unused_chunks`](crate::Snapshots::remove_unused_chunks).
+    pub fn retain(&mut self, wanted: BTreeSet<Digest>) -> Result<(), DiskError> {
+        self.index.retain(|digest, _| wanted.contains(digest));
+        self.in_files.retain(|digest| wanted.contains(digest));
+        if let Some(files) = &self.files {
+            files.set_wanted(Some(wanted));
+        }
+        let live_bytes: u64 = self.index.values().map(|(_, length)| length.saturating_add(ENTRY_HEADER)).sum();
+        if live_bytes < self.end / 2 { self.close_gaps() } else { Ok(()) }
+    }
+
+    /// Moves the entries to the start of the file, which needs no free space. Any that a crash tears is fetched again.
+    fn close_gaps(&mut self) -> Result<(), DiskError> {
+        let mut entries = Vec::from_iter(std::mem::take(&mut self.index));
+        entries.sort_by_key(|(_, (start, _))| *start);
+        self.end = 0;
+        for (digest, (start, length)) in entries {
+            let chunk = self.disk.read_at(&self.file, start, length)?;
+            self.append(digest, &chunk)?;
+        }
+        Ok(())
+    }
+
+    fn append(&mut self, digest: Digest, chunk: &[u8]) -> Result<(), DiskError> {
         let length = chunk.len() as u64;
         let mut entry = [digest.as_bytes().as_slice(), &length.to_le_bytes()].concat();
         append_checksum(&mut entry);
@@ -130,13 +179,18 @@ impl<D: Disk> FetchedChunks<D> {
         }
     }
 
-    fn in_file(&self, digest: &Digest) -> Option<Chunk> {
+    /// A handle to a chunk that is among the chunk files, whether or not it was fetched.
+    #[doc(hidden)]
+    pub fn in_file(&self, digest: &Digest) -> Option<Chunk> {
         self.files.as_ref()?.get(*digest)
     }
 
     /// Removes the files of transfers up to `sequence`, which a snapshot now covers. If the removal fails because the disk is
     /// full, it is left to the next call; correctness does not depend on it.
     pub fn forget(&mut self, sequence: u64) -> Result<(), DiskError> {
+        if let Some(files) = self.files.as_ref().filter(|_| sequence_of(&self.file).is_some_and(|target| target <= sequence)) {
+            files.set_wanted(None);
+        }
         let files = self.disk.list()?.into_iter().filter(|file| sequence_of(file).is_some_and(|target| target <= sequence));
         for file in files {
             match self.disk.remove(&file) {

@@ -23,7 +23,7 @@ pub use compat::*;
 pub use damage::Damage;
 pub use disk::{CHUNK_DIRECTORY, Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
 pub use fail_point::fail_point;
-pub use fetched::FetchedChunks;
+pub use fetched::{FetchedChunks, LostFiles};
 pub use identity::Identity;
 pub use journal::{
     CreateError, END_FILE, Inspection, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment,

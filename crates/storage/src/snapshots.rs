@@ -15,6 +15,7 @@ pub use reader::SnapshotReader;
 pub use stored::StoredSnapshot;
 pub use writer::{write_backup, write_snapshot};
 
+use crate::fetched::is_fetching_beyond;
 use crate::{ChunkFiles, Damage, Disk, Identity};
 use pbft_crypto::Digest;
 use placement::write_items;
@@ -94,6 +95,13 @@ impl<D: Disk> Snapshots<D> {
     /// The sequence numbers of all snapshots, in ascending order. The contents are not checked.
     pub fn list(&mut self) -> Result<Vec<u64>, SnapshotError> {
         Ok(self.disk.list()?.iter().filter_map(|file| format::sequence(file)).collect())
+    }
+
+    /// Whether a state transfer was under way that no snapshot has completed.
+    #[doc(hidden)]
+    pub fn is_fetching(&mut self) -> Result<bool, SnapshotError> {
+        let newest = self.list()?.pop().unwrap_or(0);
+        Ok(is_fetching_beyond(&mut self.disk, newest)?)
     }
 
     /// Loads the newest snapshot, if any. If it is corrupt, this fails and the caller may load an older one.

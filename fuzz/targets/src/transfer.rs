@@ -212,5 +212,6 @@ fn corrupt(input: &mut Input<'_>, reply: &mut StateReply) {
         }
         StateReply::Gone { newest, .. } => *newest = SequenceNumber(input.number()),
         StateReply::OutlinePage(page) => page.page = input.number() as u32,
+        StateReply::File { piece, .. } => *piece = None,
     }
 }

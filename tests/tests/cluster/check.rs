@@ -132,3 +132,12 @@ fn check_warns_of_a_replica_that_would_start_without_voting() {
     append_record(&stored.folder.join(FOUNDER), &codec::encode(&Record::Halted(Alarm::RolledBack(ReplicaId(2)))));
     stored.assert_exit(&format!("pbftd check --home {FOUNDER}"), 0, "the replica has halted, and will start without voting");
 }
+
+#[test]
+fn check_refuses_a_build_that_could_not_take_over_from_the_running_replica() {
+    let stored = Stored::unpack("89946c9", "later");
+    let home = stored.copy(FOUNDER, "home");
+    require_newer_store(&home);
+    let _lock = FileDisk::open(&home.join("data")).unwrap();
+    stored.assert_exit("pbftd check --home home", 3, "upgrade it first");
+}

@@ -38,7 +38,7 @@ async fn a_stalled_log_reader_stops_neither_a_replica_nor_its_exit() {
     network.wait_for_readiness(id, 200, "ready").await;
     assert!(!network.log(replica(0)).contains("class=Client"), "client connections are logged at debug level only");
 
-    assert!(pbft().args(["drain", "--home"]).arg(&home).output().unwrap().status.success());
+    assert!(pbft().args(["drain", "--force", "--home"]).arg(&home).output().unwrap().status.success());
     assert_eq!(timeout(MAX_WAIT, stalled.wait()).await.unwrap().unwrap().code(), Some(0));
     assert_eq!(timeout(MAX_WAIT, failing.wait()).await.unwrap().unwrap().code(), Some(CONFIGURATION));
 }

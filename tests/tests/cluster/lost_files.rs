@@ -60,7 +60,7 @@ fn assert_not_counted(stored: &Stored, source: &str, words: &str) -> Value {
 }
 
 fn drain(stored: &Stored, ids: &[usize]) {
-    ids.iter().for_each(|id| drop(stored.pbft(&format!("drain --home net/replica-{id}"))));
+    ids.iter().for_each(|id| drop(stored.pbft(&format!("drain --force --home net/replica-{id}"))));
 }
 
 /// A stopped network that this build has written. `old-3` is a copy of replica 3 from before its last votes. Also returns the last

@@ -124,7 +124,7 @@ async fn r22_the_data_of_a_released_cluster_moves_to_disk_under_load_and_crashes
     }
     stdout(
         pbft()
-            .args(["change", "version", "--service", "3", "--protocol", "2", "--timeout", "90s"])
+            .args(["change", "version", "--service", "4", "--protocol", "2", "--timeout", "90s"])
             .env("PBFT_HOME", network.operator_home()),
     );
     for id in network.ids() {

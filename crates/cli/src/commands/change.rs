@@ -28,7 +28,7 @@ enum ChangeSubcommand {
         options: ProposeOptions,
     },
     /// Raise the protocol version or the service version, once the replicas run a build that has it.
-    #[command(after_help = "Example:\n  pbft change version --service 3 --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change version --service 4 --home net/operator")]
     Version {
         /// The new protocol version.
         #[arg(long, value_name = "NUMBER", required_unless_present = "service")]

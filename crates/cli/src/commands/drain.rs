@@ -1,5 +1,7 @@
 //! `pbft drain`: stops a local replica with SIGTERM and waits for its process to exit.
 
+mod quorum;
+
 use super::replica::home_failure;
 use pbft_node::{ExitCode, Home};
 use pbft_storage::{FileDisk, LockError};
@@ -8,6 +10,7 @@ use pbft_toolkit::output::{FormatOption, print_text};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::Serialize;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -16,8 +19,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Stop a replica on this machine without interrupting clients.
 ///
-/// A primary first hands over to the next one. The command returns once the process has exited. Sending SIGTERM has the same
-/// effect. The exit code is 1 if the replica is not running.
+/// A primary first hands over to the next one. The command returns once the process has exited. It refuses, with exit code 4,
+/// if the cluster would lose its quorum. SIGTERM stops a replica in the same way, but always. The exit code is 1 if the replica is
+/// not running.
 #[derive(clap::Args)]
 #[command(after_help = "Example (in a rolling restart, wait until this replica is ready before draining the next):\
         \n  pbft drain --home net/replica-0\
@@ -30,6 +34,12 @@ pub struct Drain {
     /// How long to wait for the process to exit.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_toolkit::client_home::parse_time)]
     timeout: Duration,
+    /// Stop the replica even if the others are no quorum, which stops the cluster.
+    #[arg(long)]
+    force: bool,
+    /// The replica's HTTP address, if it differs from the one in config.toml.
+    #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -59,6 +69,9 @@ impl Drain {
             other => other.map_err(Failure::io)?,
         };
         let Some(pid) = holder else { return Ok((Output { ok: false, replica, pid: None }, ExitCode::No)) };
+        if !self.force {
+            quorum::check(&self.home, self.http)?;
+        }
         if !terminate(pid, &data.join("LOCK"), self.timeout)? {
             let message = format!("replica {replica} (process {pid}) has not stopped after {:?}: check its log", self.timeout);
             return Err(Failure::new(ExitCode::Unknown, "NotStopped", message));

@@ -1,9 +1,9 @@
 //! `pbft gateway`: serves etcd's API for a cluster.
 
+use super::kv::{require_data_access, require_store};
 use clap::builder::BoolishValueParser;
 use pbft_client::{Client, ClientHome};
 use pbft_gateway::{BindError, GatewayConfig, TlsFiles};
-use pbft_message::Genesis;
 use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
 use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home, parse_time};
 use pbft_toolkit::failure::Failure;
@@ -116,6 +116,14 @@ impl Gateway {
             tracing::warn!(event = "state_not_writable", "{error}");
         }
         let client = connect(&home, self.client.timeout)?;
+        require_data_access(&client)?;
+        let tls = self.cert_file.is_some();
+        tracing::info!(
+            event = "protection",
+            tls,
+            client_certificates = self.trusted_ca_file.is_some(),
+            "protection of connections"
+        );
         match self.client.format {
             Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": gateway.url() })),
             Format::Table => print_text(&format!("Serving the etcd v3 API at {}", gateway.url())),
@@ -156,15 +164,6 @@ pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<pbft_ga
         BindError::Listen { .. } => Failure::new(ExitCode::Io, "Port", format!("{error}; give another address with {option}")),
         _ => Failure::configuration(error),
     })
-}
-
-/// Fails unless the cluster runs the key-value store.
-pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
-    if genesis.service.name == "kv" {
-        return Ok(());
-    }
-    let message = format!("this cluster replicates the service {:?}, not the key-value store (kv)", genesis.service.name);
-    Err(Failure::new(ExitCode::Configuration, "WrongService", message))
 }
 
 /// Saves hand-offs that the client could not, as soon as the cause is gone. The client has logged its own failure.

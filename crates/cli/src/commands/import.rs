@@ -1,14 +1,14 @@
 //! `pbft import`: copies the keys of a running etcd, or of its snapshot, into the store.
 
-use super::gateway::{DEFAULT_ADDRESS, require_store};
-use super::kv::store_failure;
+use super::gateway::DEFAULT_ADDRESS;
+use super::kv::{require_data_access, store_failure};
 use pbft_files::size;
 use pbft_gateway::import::{ImportError, SourceConfig, Summary, import, import_snapshot};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
+use pbft_toolkit::output::{print_text, print_warning};
 use pbft_toolkit::progress::Progress;
 use serde::Serialize;
 use std::io::ErrorKind;
@@ -69,7 +69,7 @@ impl Import {
     }
 
     async fn copy(&self, cluster: Cluster) -> Result<Summary, Failure> {
-        require_store(&cluster.genesis)?;
+        require_data_access(&cluster.client)?;
         let source = SourceConfig {
             endpoints: self.endpoints.clone(),
             authorities: self.cacert.clone(),
@@ -88,6 +88,7 @@ impl Import {
             None => import(&source, &store, prefix, self.overwrite, report).await,
         };
         progress.end();
+        warn_of_wider_access(result.as_ref().unwrap_or(&last));
         result.map_err(|error| {
             let mut failure = failure(&store, error);
             if last.keys > 0 {
@@ -96,6 +97,21 @@ impl Import {
             }
             failure
         })
+    }
+}
+
+fn warn_of_wider_access(summary: &Summary) {
+    if summary.drops_logins {
+        print_warning(
+            "etcd has users, but authentication is disabled here: anyone who reaches a gateway can read and delete the copied keys \
+             without a password, until you run etcdctl auth enable",
+        );
+    }
+    if summary.extended_grants > 0 {
+        print_warning(&format!(
+            "{} existing roles and users have gained the rights of their namesakes in etcd",
+            summary.extended_grants
+        ));
     }
 }
 
@@ -108,7 +124,7 @@ fn failure(store: &Store, error: ImportError) -> Failure {
         ImportError::Store(error) => store_failure(store, error),
         ImportError::Endpoint(_) => Failure::new(ExitCode::Usage, "Usage", error),
         ImportError::Source(_) => Failure::new(ExitCode::Io, "Etcd", error),
-        ImportError::KeyTooLong { .. } => Failure::new(ExitCode::Refused, "TooLarge", error),
+        ImportError::KeyTooLong { .. } | ImportError::ValueTooLarge { .. } => Failure::new(ExitCode::Refused, "TooLarge", error),
         ImportError::NotEmpty(_) => {
             Failure::new(ExitCode::Refused, "NotEmpty", format!("{error}: give --overwrite, or choose another --prefix"))
         }

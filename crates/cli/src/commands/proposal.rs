@@ -91,6 +91,8 @@ struct Shown {
     digest: Digest,
     #[serde(flatten)]
     description: Description,
+    /// The number of warnings at the end of the list that are only the drafter's word.
+    unverified_warnings: usize,
     signed_by: Vec<ClientId>,
     signatures_required: u32,
     approved: bool,
@@ -203,6 +205,10 @@ impl Submit {
 impl Shown {
     fn new(proposal: &Proposal, file: &Path, chain: &Chain, names: Names) -> Result<Self, Failure> {
         let mut description = Description::of(&proposal.subject, chain)?.named(&names);
+        let of_drafter =
+            Vec::from_iter(proposal.warnings.iter().filter(|warning| !description.warnings.contains(warning)).cloned());
+        let unverified_warnings = of_drafter.len();
+        description.warnings.extend(of_drafter);
         let mut next_step: &str = "it can be submitted";
         // A successor's replicas have no confirmed names yet, so the operators compare the words of their cards instead.
         if let Subject::Succession(succession) = &proposal.subject
@@ -218,6 +224,7 @@ impl Shown {
             epoch: chain.epoch().0,
             digest: proposal.subject.digest(),
             description,
+            unverified_warnings,
             signed_by: proposal.approvals.iter().map(|approval| approval.operator).collect(),
             signatures_required: chain.head().threshold(),
             approved: proposal.is_approved(chain.head())?,
@@ -229,6 +236,12 @@ impl Shown {
     fn print(&self) {
         print_text(&format!("Proposal {}\nfor cluster {} in epoch {}:\n", self.digest, self.cluster_id, self.epoch));
         self.description.print();
+        if self.unverified_warnings > 0 {
+            print_text(&format!(
+                "The last {} of the warnings came with the file, and cannot be checked offline.",
+                self.unverified_warnings
+            ));
+        }
         let state = if self.approved { self.next_step } else { "it needs more" };
         print_text(&format!(
             "\nSigned by {} of the {} required operators: {state}.",

@@ -1,6 +1,7 @@
 //! Says in plain words what a proposal does.
 
 use super::policy_text::{edit_text, edits_of};
+use super::policy_warnings::for_signer;
 use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
@@ -31,9 +32,9 @@ impl Description {
             Subject::Succession(succession) => of_succession(succession, chain.head()),
             Subject::Policy(change) => {
                 let heading = format!("Change revision {} of the policy:", change.revision);
-                let effects =
-                    std::iter::once(heading).chain(edits_of(change)?.iter().map(|edit| format!("- {}", edit_text(edit)))).collect();
-                Ok(Self { effects, warnings: Vec::new() })
+                let edits = edits_of(change)?;
+                let effects = std::iter::once(heading).chain(edits.iter().map(|edit| format!("- {}", edit_text(edit)))).collect();
+                Ok(Self { effects, warnings: for_signer(&edits, change.revision, chain.head()) })
             }
         }
     }
@@ -112,7 +113,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
         return (is_changed && next.amended().service.name == "kv")
-            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service 3".to_owned());
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service 4".to_owned());
     };
     let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
     old.is_none_or(|old| new < old).then_some(warning)
@@ -165,7 +166,20 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
         effects.extend(changed_parameters(&current.amended().parameters, &successor.parameters));
     }
     let fence = "stop all old replicas for good before the successor starts, or both clusters may accept writes";
-    Ok(Description { effects, warnings: [fence.to_owned()].into_iter().chain(reset_settings(successor, current)).collect() })
+    let mut warnings = vec![fence.to_owned(), restored_access(sequence.0)];
+    warnings.extend(reset_settings(successor, current));
+    let strangers = successor.operators.iter().filter(|entry| !current.is_operator(entry.signing_key));
+    warnings
+        .extend(strangers.map(|entry| format!("{} becomes an operator, so pbft recover did not write this", entry.signing_key)));
+    Ok(Description { effects, warnings })
+}
+
+/// The warning that a recovery also takes access control back in time.
+pub fn restored_access(sequence: u64) -> String {
+    format!(
+        "clients, the policy, users and passwords return to their state at sequence number {sequence}. Whoever was revoked or lost \
+         rights after that has access again: repeat those changes before clients can reach the successor"
+    )
 }
 
 /// Warnings for the settings that a genesis cannot hold, and that therefore start afresh in a successor.

@@ -2,6 +2,7 @@
 
 pub mod describe;
 pub mod policy_text;
+pub mod policy_warnings;
 pub mod proposal;
 pub mod propose;
 pub mod repeat;

@@ -91,3 +91,13 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     assert_eq!((code, &invalid["ok"], &invalid["accused"]), (1, &json!(false), &Value::Null));
     assert_eq!(verify("no-such-file").0, 6);
 }
+
+#[test]
+fn r17_the_metric_of_evidence_outlasts_a_change_while_the_liar_is_a_member() {
+    let network = Network::start(Some("equivocate"));
+    network.succeed("put a 1");
+    network.wait_until_all_hold_the_evidence();
+    network.succeed("change quota 1GiB --force --home net/operator");
+    let is_shown = |page: &String| page.contains("pbft_epoch 1\n") && page.contains("pbft_evidence{accused=\"0\"");
+    eventually("the metric in the next epoch", || Some(network.metrics(1)).filter(is_shown));
+}

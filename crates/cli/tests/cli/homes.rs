@@ -1,11 +1,13 @@
 //! Tests homes whose keys are systemd credentials, and homes that are unusual but valid.
 
-use crate::harness::{Network, Outcome, command, path, pbft, pbft_json};
+use crate::harness::{Network, Outcome, assert_contains, command, path, pbft, pbft_json};
 use crate::offline::testnet;
 use pbft_crypto::Digest;
+use pbft_localnet::free_ports;
 use pbft_node::{Home, check, initialise_data};
 use serde_json::json;
 use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
 use std::sync::Arc;
 
 #[test]
@@ -14,6 +16,51 @@ fn drain_needs_no_keys() {
     let home = testnet(folder.path()).join("replica-2");
     fs::remove_dir_all(home.join("keys")).unwrap();
     assert_eq!(pbft_json(&["drain", "--home", path(&home)]), (1, json!({ "ok": false, "replica": 2, "pid": null })));
+}
+
+#[test]
+fn drain_takes_the_quorum_away_only_by_force() {
+    let mut network = Network::start(None);
+    network.kill(3);
+    assert_contains(network.shell().fail("drain --home net/replica-1", 4, "WouldLoseQuorum"), "First bring back replica 3");
+    network.succeed("put a b");
+    network.succeed("drain --force --home net/replica-1");
+    assert_eq!(network.wait_for_exit(1).0, Some(0));
+}
+
+#[test]
+fn data_commands_name_an_operators_home_as_the_cause() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = testnet(folder.path()).join("operator");
+    for line in ["put a b", "get a --prefix", "lease list", "joint list", "watch a", "import", "gateway --listen 127.0.0.1:0"] {
+        let outcome = Outcome::from(command().args(line.split(' ')).env("PBFT_HOME", &home).output().unwrap());
+        assert!(outcome.code == 4 && outcome.stderr.contains("this is an operator's home"), "{line}: {outcome:?}");
+    }
+}
+
+#[test]
+fn a_replicas_next_keys_belong_to_the_owner_of_its_present_key() {
+    let folder = tempfile::tempdir().unwrap();
+    let home = testnet(folder.path()).join("replica-0");
+    // Only root can give a file away.
+    let _ = chown(home.join("keys/signing.key"), Some(10_001), None);
+    assert_eq!(pbft(&["key", "rotate", "--home", path(&home)]).code, 0);
+    let owner = |name: &str| home.join("keys").join(name).metadata().unwrap().uid();
+    assert_eq!(pbft_node::NEXT_KEY_FILES.map(owner), [owner("signing.key"); 2]);
+}
+
+#[test]
+fn check_accepts_a_newcomer_once_it_is_admitted_and_warns_of_the_replica_that_it_replaced() {
+    let mut network = Network::start(None);
+    let listen = free_ports(1).unwrap()[0];
+    network.redirect(&format!("keygen --replica --output new --join net/client-0 --listen {listen}"), "new.toml");
+    let check_home = |path: &std::path::Path| check(&Home::load(path).unwrap());
+    let newcomer = network.folder().join("new");
+    assert_contains(check_home(&newcomer).unwrap_err().to_string(), "pbft member");
+    network.succeed("member replace 3 --with new.toml --home net/operator");
+    network.wait_for_exit(3);
+    assert!(!check_home(&newcomer).unwrap().concat().contains("not a member"));
+    assert_contains(check_home(&network.home(3)).unwrap().concat(), "not a member of the newest epoch");
 }
 
 #[test]

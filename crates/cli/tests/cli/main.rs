@@ -25,6 +25,8 @@ mod on_disk;
 mod quota;
 mod receipts;
 mod repository;
+mod s3;
 mod sim;
 mod store;
+mod variables;
 mod web;

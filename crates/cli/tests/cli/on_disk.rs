@@ -258,7 +258,7 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
     let watch = Background::start(&network, "watch w/ --prefix --rev 1 -o json");
 
     // Each batch moves about a megabyte, so the crashes come before the end.
-    network.succeed("change version --service 3 --home net/operator");
+    network.succeed("change version --service 4 --home net/operator");
     for round in 0..4 {
         network.restart(round);
         revisions.push(network.succeed(&format!("put w/{round} 1"))["revision"].clone());
@@ -276,4 +276,20 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
     network.succeed("status --wait-stable");
     eventually("the entries to be in chunk files", || (segments(&network.home(0).join("data")).len() >= 9).then_some(()));
     eventually("the migration to end", || metric(&network, 0, "pbft_unmigrated_entries").filter(|entries| *entries == 0));
+}
+
+#[test]
+fn r14_a_cluster_repairs_itself_if_each_file_has_one_copy_left() {
+    let mut network = filled(12);
+    // No snapshot holds this checkpoint, so only a replay can reach it.
+    network.succeed("put later 1");
+    network.succeed("status --wait-stable");
+    network.kill_all();
+    for replica in 0..4 {
+        let files = segments(&network.home(replica).join("data")).into_keys().enumerate();
+        files.filter(|(index, _)| index % 4 != replica).for_each(|(_, file)| fs::remove_file(file).unwrap());
+        network.restart(replica);
+    }
+    assert_eq!(network.line("get later").text().trim(), "1");
+    assert_values(&network, 0..12);
 }

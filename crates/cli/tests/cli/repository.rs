@@ -168,3 +168,31 @@ fn an_interrupted_fetch_removes_its_directory_for_decrypted_files() {
     shell.script(&format!("kill -TERM {}", fetch.id()));
     assert_eq!((fetch.wait().unwrap().code(), shell.script("ls -A parent")), (Some(130), String::new()));
 }
+
+#[test]
+fn lost_objects_are_reported_for_every_backup_and_made_up_for_by_the_next_backup_or_another_source() {
+    if !is_installed("age") {
+        return;
+    }
+    let (network, shell) = filled_network();
+    let recipient = format!("--recipient {}", shell.script("age-keygen -o one.key; age-keygen -y one.key"));
+    let first = back_up(&shell, &recipient);
+    let chunks = Vec::from_iter(objects(&shell, &first, "chunks/"));
+    shell.script(&format!("cp -r vault other; truncate -s 9 {}; rm {}", chunks[0], chunks[1].replace("vault", "other")));
+    assert_contains(shell.fail("backup check vault", 1, "Invalid"), &chunks[0]);
+    let recover =
+        format!("recover vault other --identity one.key {} --output next --home net/operator", network.successor_replicas());
+    assert_eq!(shell.succeed(&recover)["sequence"], first["last_sequence"]);
+    let shown = shell.line("proposal show next/proposal.toml").stderr;
+    ["MAY BE LOST", "has access again"].iter().for_each(|words| assert_contains(&shown, words));
+
+    back_up(&shell, &recipient);
+    assert!(!shell.path(&chunks[0]).exists());
+    shell.succeed("backup check vault --read-data");
+    shell.succeed(&format!("{VERIFY} --identity one.key --backup {}", first["number"]));
+    shell.script(&format!("echo rot | dd of={} conv=notrunc", objects(&shell, &first, "backup.bin").pop_first().unwrap()));
+    assert_contains(
+        shell.fail("backup check vault --read-data", 1, "Invalid"),
+        &format!("cannot be restored: {}.", first["number"]),
+    );
+}

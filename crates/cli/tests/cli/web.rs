@@ -233,3 +233,14 @@ fn members_are_added_and_replaced_and_reset_repairs_too_many_faults() {
     stream.wait_for("no faults", |stream| stream.state["faults"] == 0);
     stream.wait_for_senders("reply", &server.put()["sequence"], 2);
 }
+
+#[test]
+fn a_cluster_that_is_down_never_looks_healthy() {
+    let mut network = crate::harness::Network::start(None);
+    network.kill_all();
+    let viewer = read_only(network.folder());
+    viewer.stream().wait_for("the diagnosis", |stream| {
+        assert_ne!(stream.state["findings"], json!([]));
+        stream.state["findings"][0]["code"] == "NoQuorum"
+    });
+}

@@ -16,7 +16,7 @@ use pbft_services::kv::{
 use tonic::{Code, Status};
 
 impl Api {
-    pub async fn authenticate(&self, request: AuthenticateRequest) -> Result<AuthenticateResponse, Status> {
+    pub async fn authenticate(&self, request: AuthenticateRequest, peer: Option<&String>) -> Result<AuthenticateResponse, Status> {
         let _place = self.common.logins.enqueue()?;
         // No user has a longer name, or an empty one.
         let user = if request.name.len() > MAX_USER_NAME_BYTES { String::new() } else { request.name };
@@ -28,7 +28,15 @@ impl Api {
             Err(Error::Store(StoreError::Unsupported)) => return Err(EtcdError::AuthNotEnabled.into()),
             Err(error) => return Err(to_status(error)),
         };
-        let token = self.common.logins.log_in(&Login { user, generation: Some(generation) }, hash, request.password).await?;
+        let login = Login { user, generation: Some(generation) };
+        let token = self.common.logins.log_in(&login, hash, request.password).await.inspect_err(|_| {
+            tracing::warn!(
+                event = "login_failed",
+                user = login.user,
+                peer,
+                "a login failed: the user is unknown, or the password is wrong"
+            );
+        })?;
         Ok(AuthenticateResponse { header: self.header(revision), token })
     }
 

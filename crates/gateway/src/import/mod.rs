@@ -57,6 +57,8 @@ async fn copy(
     let mut next = source.next_page().await?;
     let (mut writer, mut leases) = (Writer::begin(store, prefix, overwrite).await?, Leases::new(store));
     (writer.summary.source_revision, writer.summary.source_keys) = source.snapshot();
+    let listed_users = source.users().await?;
+    writer.summary.drops_logins = users::drops_logins(listed_users.as_ref(), store).await;
     // Their holders are stopped, so the leases may expire at the source before their keys are read.
     let all_leases = source.lease_ids().await?.into_iter().collect();
     leases.look_up(&all_leases, &source).await?;
@@ -72,7 +74,7 @@ async fn copy(
         progress(&writer.summary);
         next = source.next_page().await?;
     }
-    users::copy(source.users().await?, store, overwrite || writer.summary.is_resumed, &mut writer.summary).await?;
+    users::copy(listed_users, store, overwrite || writer.summary.is_resumed, &mut writer.summary).await?;
     writer.summary.leases = leases.created;
     writer.summary.missed_revisions = source.later_revisions(Interval::prefix(prefix).start).await?;
     leases.renew().await?;

@@ -38,6 +38,10 @@ pub struct Summary {
     pub unchanged_keys: u64,
     /// The number of revisions that etcd made during the import, which were not copied.
     pub missed_revisions: u64,
+    /// Whether etcd has users, while the client's account asks for no login.
+    pub drops_logins: bool,
+    /// The number of roles and users that the store had already, and that have gained etcd's grants.
+    pub extended_grants: u64,
 }
 
 /// A failed import. The keys copied before the failure stay.
@@ -83,4 +87,16 @@ pub enum ImportError {
     /// The prefix has keys that this client may not read.
     #[error("this client's account or user may not use all keys that the import covers")]
     OutsideRights,
+    /// etcd has a value that is larger than the store allows.
+    #[error(
+        "etcd's key \"{key}\" has a value of {bytes} bytes, and the store allows {maximum}: shorten or remove it, or use --prefix"
+    )]
+    ValueTooLarge {
+        /// The key, escaped.
+        key: String,
+        /// The value's length.
+        bytes: usize,
+        /// The store's limit for this key.
+        maximum: usize,
+    },
 }

@@ -37,6 +37,8 @@ impl SnapshotFile {
             let (changed, is_deletion) = decode_revision(position).ok_or_else(malformed)?;
             revision = revision.max(changed);
             match KeyValue::decode(entry).map_err(|_| malformed())?.key.to_vec() {
+                // A restore with --bump-revision leaves an empty record, which only raises the revision.
+                key if key.is_empty() => {}
                 key if is_deletion => _ = unread.remove(&key),
                 key if key.starts_with(prefix) => _ = unread.insert(key, location),
                 _ => {}
@@ -87,10 +89,10 @@ mod tests {
     use crate::database::{Layout, Record, write_database};
 
     #[test]
-    fn a_key_whose_lease_the_snapshot_lacks_becomes_permanent() {
+    fn a_key_whose_lease_the_snapshot_lacks_becomes_permanent_and_an_empty_record_is_no_key() {
         let entry = |key: &'static str, lease| KeyValue { key: key.into(), mod_revision: 2, lease, ..KeyValue::default() };
         let record = |entry: KeyValue| Ok(Record { revision: 2, is_deletion: false, entry: entry.encode_to_vec() });
-        let records = || [entry("held", 7), entry("orphan", 8)].into_iter().map(record);
+        let records = || [entry("held", 7), entry("orphan", 8), KeyValue::default()].into_iter().map(record);
         let (leases, mut file) = (BTreeMap::from([(7, 600)]), tempfile::NamedTempFile::new().unwrap());
         let layout = write_database(&mut io::sink(), Layout::default(), 2, records(), &leases).unwrap();
         write_database(&mut file, layout, 2, records(), &leases).unwrap();

@@ -5,13 +5,22 @@ use crate::api::permission;
 use crate::proto::{StoredRole, StoredUser};
 use pbft_kv::{Error, Store};
 use pbft_message::Blob;
-use pbft_services::kv::{AuthCommand, AuthError, ROOT, RoleCommand, StoreError, UserCommand};
+use pbft_services::kv::{AuthCommand, AuthError, AuthResult, ROOT, RoleCommand, StoreError, UserCommand};
 
 /// The roles and users of a source.
 #[derive(Clone, Default)]
 pub struct Users {
     pub roles: Vec<StoredRole>,
     pub users: Vec<StoredUser>,
+}
+
+/// Whether the keys may have needed a login at the source, and need none in the store. A source hides its users only if it asks for logins.
+pub async fn drops_logins(listed: Option<&Users>, store: &Store) -> bool {
+    if listed.is_some_and(|all| all.users.is_empty()) {
+        return false;
+    }
+    let status = store.auth(AuthCommand::Status).await;
+    !matches!(status, Ok((AuthResult::Status { is_enabled: true, .. }, _)))
 }
 
 /// A role or user that exists already is left alone, unless `overwrite` allows adding etcd's grants to it.
@@ -21,8 +30,12 @@ pub async fn copy(listed: Option<Users>, store: &Store, overwrite: bool, summary
         summary.skipped_users = true;
         return Ok(());
     };
-    let add = async |command: AuthCommand| match store.auth(command).await {
-        Err(Error::Store(StoreError::Auth(AuthError::RoleExists | AuthError::UserExists))) => Ok(overwrite),
+    let mut extended: u64 = 0;
+    let mut add = async |command: AuthCommand| match store.auth(command).await {
+        Err(Error::Store(StoreError::Auth(AuthError::RoleExists | AuthError::UserExists))) => {
+            extended = extended.saturating_add(overwrite.into());
+            Ok(overwrite)
+        }
         added => added.map(|_| true),
     };
     for StoredRole { name: role, permissions } in roles {
@@ -42,5 +55,6 @@ pub async fn copy(listed: Option<Users>, store: &Store, overwrite: bool, summary
             summary.users = summary.users.saturating_add(1);
         }
     }
+    summary.extended_grants = extended;
     Ok(())
 }

@@ -15,11 +15,14 @@ const SHOWN_KEY_BYTES: usize = 60;
 /// The most keys in one page of an import, which then takes a quarter of a command's limit on work.
 const MAX_PAGE_KEYS: usize = 4096;
 
+/// An upper bound on the size of a request with one entry, apart from its key and value.
+const REQUEST_OVERHEAD_BYTES: usize = 256;
+
 /// The store's side of an import.
 pub struct Writer<'a> {
     store: &'a Store,
-    /// The size at which a command is sent.
-    batch_bytes: usize,
+    max_request_bytes: usize,
+    max_value_bytes: usize,
     max_key_bytes: usize,
     /// The keys that an interrupted import may have written, and that have not been compared with the source yet.
     unchecked: Option<Interval>,
@@ -52,8 +55,14 @@ impl<'a> Writer<'a> {
             Err(error) => return Err(error.into()),
         }
         let genesis = store.client().chain().head().amended().clone();
-        let (batch_bytes, max_key_bytes) = (genesis.parameters.max_request_bytes / 2, genesis.service.max_key_bytes);
-        Ok(Self { store, batch_bytes, max_key_bytes, unchecked: summary.is_resumed.then(|| Interval::prefix(prefix)), summary })
+        Ok(Self {
+            store,
+            max_request_bytes: genesis.parameters.max_request_bytes,
+            max_value_bytes: genesis.service.max_value_bytes,
+            max_key_bytes: genesis.service.max_key_bytes,
+            unchecked: summary.is_resumed.then(|| Interval::prefix(prefix)),
+            summary,
+        })
     }
 
     /// Writes the source's next entries, whose leases must exist.
@@ -62,6 +71,7 @@ impl<'a> Writer<'a> {
             let start = key.iter().take(SHOWN_KEY_BYTES).flat_map(|byte| byte.escape_ascii()).map(char::from).collect();
             return Err(ImportError::KeyTooLong { start, bytes: key.len(), maximum: self.max_key_bytes });
         }
+        page.iter().try_for_each(|entry| self.check_value(entry))?;
         let mut entries: BTreeMap<Vec<u8>, Entry> = page.into_iter().map(|entry| (entry.key.to_vec(), convert(entry))).collect();
         let (keys, bytes) = (entries.len() as u64, entries.values().map(size).sum::<usize>() as u64);
         if let Some((unchecked, (last, _))) = self.unchecked.as_mut().zip(entries.last_key_value()) {
@@ -83,6 +93,15 @@ impl<'a> Writer<'a> {
         }
         self.summary.keys = self.summary.keys.saturating_add(keys);
         self.summary.bytes = self.summary.bytes.saturating_add(bytes);
+        Ok(())
+    }
+
+    fn check_value(&self, KeyValue { key, value, .. }: &KeyValue) -> Result<(), ImportError> {
+        let in_request = self.max_request_bytes.saturating_sub(REQUEST_OVERHEAD_BYTES).saturating_sub(key.len());
+        let maximum = self.max_value_bytes.min(in_request);
+        if value.len() > maximum {
+            return Err(ImportError::ValueTooLarge { key: key.escape_ascii().to_string(), bytes: value.len(), maximum });
+        }
         Ok(())
     }
 
@@ -129,7 +148,7 @@ impl<'a> Writer<'a> {
         for item in items {
             let item_bytes = size(&item).saturating_add(ENTRY_OVERHEAD_BYTES);
             bytes = bytes.saturating_add(item_bytes);
-            if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < max_items && bytes <= self.batch_bytes) {
+            if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < max_items && bytes <= self.max_request_bytes / 2) {
                 batch.push(item);
             } else {
                 batches.push(vec![item]);

@@ -47,6 +47,8 @@ pub struct Connection {
     pub close: CancellationToken,
     /// The common name of the client's certificate.
     pub common_name: OnceLock<String>,
+    /// The client's address, for the log.
+    pub peer: OnceLock<String>,
 }
 
 /// A call whose headers have arrived.

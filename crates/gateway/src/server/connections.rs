@@ -96,8 +96,8 @@ async fn serve_socket(socket: TcpStream, tls: Option<Arc<Tls>>, connection: Arc<
     // This fails only if the client has already reset the connection.
     let _ = configure(&socket);
     let serve = async {
+        let peer = connection.peer.get_or_init(|| socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default());
         let Some(tls) = tls else { return serve_http(socket, &connection, &shared).await };
-        let peer = socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default();
         match tls.accept(socket).await {
             Ok(Accepted::Client { stream, common_name }) => {
                 common_name.into_iter().for_each(|name| _ = connection.common_name.set(name));

@@ -33,8 +33,9 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
         return pages::method_not_allowed("POST");
     }
     let (api, authority) = (&shared.api.for_caller(request.headers(), connection.common_name.get()), browser::authority(&request));
-    let call = Call::new(method, request, connection, shared.clone());
+    let call = Call::new(method, request, connection.clone(), shared.clone());
     match (method.service, method.name) {
+        (AUTH, "Authenticate") => call.unary(|request| api.authenticate(request, connection.peer.get())).await,
         (KV, "Range") => call.unary(|request| api.range(request)).await,
         (KV, "Put") => call.unary(|request| api.put(request)).await,
         (KV, "DeleteRange") => call.unary(|request| api.delete_range(request)).await,
@@ -92,7 +93,6 @@ async fn respond_to_contender(name: &str, call: Call, locks: Locks) -> Response<
 async fn respond_to_auth(name: &str, call: Call, api: &Api) -> Response<Body> {
     match name {
         "AuthStatus" => call.unary(|request| api.auth_status(request)).await,
-        "Authenticate" => call.unary(|request| api.authenticate(request)).await,
         "AuthEnable" => call.unary(|request| api.auth_enable(request)).await,
         "AuthDisable" => call.unary(|request| api.auth_disable(request)).await,
         "UserAdd" => call.unary(|request| api.user_add(request)).await,

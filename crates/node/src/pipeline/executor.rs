@@ -17,10 +17,11 @@ use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
-use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate};
+use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate, codec};
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
 use pbft_replica::{ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, keep_for_forensics};
+use pbft_services::kv::{AccountStatus, Query};
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -28,6 +29,9 @@ use std::time::Duration;
 
 /// The time without an executed batch after which memory and disk space are reclaimed, and the interval between attempts.
 const RECLAIM_AFTER: Duration = Duration::from_secs(2);
+
+/// The interval at which the accounts' usage is measured.
+const ACCOUNTS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The service and the channel ends that the executor thread owns.
 pub struct ExecutionThread<S> {
@@ -56,6 +60,7 @@ impl<S: Service> ExecutionThread<S> {
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
         let mut turns = QuestionTurns::default();
+        let mut accounts_due = Duration::ZERO;
         let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
         loop {
             let timeout = || if turns.has_backlog() { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
@@ -106,6 +111,10 @@ impl<S: Service> ExecutionThread<S> {
             }
             self.report_disk_space();
             self.report_usage();
+            if now.monotonic >= accounts_due {
+                accounts_due = now.monotonic.saturating_add(ACCOUNTS_INTERVAL);
+                self.report_accounts();
+            }
             if executed != self.execution.executed() {
                 (executed, idle_since) = (self.execution.executed(), now.monotonic);
             } else if now.monotonic.saturating_sub(idle_since) >= RECLAIM_AFTER {
@@ -126,6 +135,16 @@ impl<S: Service> ExecutionThread<S> {
         if self.shared.meters.unmigrated_entries.swap(unmigrated, Ordering::Relaxed) > 0 && unmigrated == 0 {
             tracing::info!(event = "migrated", "all entries have moved to the format of the new store version");
         }
+    }
+
+    fn report_accounts(&self) {
+        if self.sender.roster().members().service.name != "kv" {
+            return;
+        }
+        let answer = self.execution.query(&Query::Accounts.encode()).unwrap_or_default();
+        let accounts: Vec<AccountStatus> = codec::decode(&answer).unwrap_or_default();
+        let percent = accounts.iter().map(|account| account.used_percent).max().unwrap_or(0);
+        self.shared.meters.fullest_account_percent.store(percent, Ordering::Relaxed);
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.

@@ -14,4 +14,5 @@ pub mod runtime;
 pub mod safe_range;
 pub mod signals;
 pub mod transport;
+pub mod variables;
 pub mod warnings;

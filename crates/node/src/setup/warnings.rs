@@ -22,6 +22,9 @@ pub fn config_warnings(config: &ReplicaConfig) -> Vec<String> {
         let (listen, port) = (config.listen, config.listen.port());
         warnings.push(format!("listen is {listen}, which replicas on other machines cannot reach: write \"0.0.0.0:{port}\""));
     }
+    if let Some(address) = config.repeated_address() {
+        warnings.push(format!("replicas lists {address:?} twice, so one of those replicas cannot be reached"));
+    }
     let timers = [
         ("base_timeout", timing.base_timeout),
         ("max_timeout", timing.max_timeout),

@@ -135,6 +135,7 @@ pub struct Meters {
     /// Size of the last snapshot.
     pub snapshot_bytes: AtomicU64,
     pub unmigrated_entries: AtomicU64,
+    pub fullest_account_percent: AtomicU64,
 }
 
 /// The service's last reported [`Usage`].
@@ -203,6 +204,7 @@ impl Default for Meters {
             snapshots: durations(),
             snapshot_bytes: AtomicU64::new(0),
             unmigrated_entries: AtomicU64::new(0),
+            fullest_account_percent: AtomicU64::new(0),
         }
     }
 }

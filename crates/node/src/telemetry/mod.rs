@@ -3,7 +3,7 @@
 mod condition;
 pub mod cpu;
 mod disk_monitor;
-mod disk_space;
+pub mod disk_space;
 pub mod healthcheck;
 pub mod http;
 pub mod inspector;

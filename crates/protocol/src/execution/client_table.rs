@@ -7,7 +7,9 @@ use super::result_cache::{Cached, ResultCache};
 use super::window::{RequestWindow, is_too_old};
 use crate::service::{PolicySummary, Snapshot};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Parameters, RequestRefusal, RequestState, Timestamp};
+use pbft_message::{
+    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Parameters, RequestRefusal, RequestState, SequenceNumber, Timestamp,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -252,6 +254,29 @@ impl ClientTable {
         let positions: Vec<_> = self.requests(client).into_iter().flatten().map(|(_, remembered)| remembered.position()).collect();
         positions.into_iter().for_each(|position| _ = self.cached.remove(client, position));
         self.put(client, ClientStatus::Revoked);
+    }
+
+    /// Revokes a client, but keeps its requests without their results. None can then run a second time if it is readmitted.
+    pub(super) fn suspend(&mut self, client: ClientId) {
+        let Some(requests) = self.requests_mut(client) else { return };
+        let mut positions = Vec::new();
+        for remembered in requests.values_mut().filter(|remembered| remembered.cached_bytes().is_some()) {
+            remembered.results = None;
+            positions.push(remembered.position());
+        }
+        // Only its requests tell a suspended client from one that is revoked for good.
+        if requests.is_empty() {
+            requests.insert(
+                Timestamp(0),
+                Remembered { request: Digest::ZERO, sequence: SequenceNumber::GENESIS, index: 0, results: None },
+            );
+        }
+        positions.into_iter().for_each(|position| _ = self.cached.remove(client, position));
+        self.set_status(client, ClientStatus::Revoked);
+    }
+
+    pub(super) fn is_suspended(&self, client: ClientId) -> bool {
+        self.entry(client).is_some_and(|entry| !entry.is_authorised() && !entry.requests.is_empty())
     }
 
     fn index_transport_key(&mut self, client: ClientId, next: ClientStatus) {

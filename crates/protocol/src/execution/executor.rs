@@ -17,7 +17,7 @@ use super::merkle::MerkleTree;
 use super::server::Server;
 use super::window::RequestWindow;
 use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usage, read_chunk};
-use pbft_chunkmap::Error as StorageError;
+use pbft_chunkmap::{Chunk, Error as StorageError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis,
@@ -266,7 +266,8 @@ impl<S: Service> BatchExecutor<S> {
                 // Programs match on this released type, so it cannot gain a variant.
                 MembershipResult::Refused(MembershipError::Malformed).encode()
             } else if is_operator && !self.is_for_service(operation) {
-                let result = membership::run(&mut self.clients, &self.cluster, operation, budget);
+                let revocation = self.revocation_by_one_operator();
+                let result = membership::run(&mut self.clients, &self.cluster, operation, revocation, budget);
                 self.clients_changed |= result == MembershipResult::Done;
                 result.encode()
             } else {
@@ -404,7 +405,7 @@ impl<S: Service> BatchExecutor<S> {
         let has_key = |operator: &ClientEntry| {
             self.clients.status(operator.signing_key).and_then(|status| status.transport_key()) == Some(peer)
         };
-        !self.genesis.operators.iter().any(has_key) || self.service.is_status_query(question)
+        !self.genesis.operators.iter().any(has_key) || self.service.is_open_to_operators(question)
     }
 
     /// The size of the service's state, if the service accounts for it.
@@ -474,6 +475,12 @@ impl<S: Service> BatchExecutor<S> {
     /// The bytes of chunks that the last [`serve`](Self::serve) serialised, whether or not they were sent.
     pub const fn made_bytes(&self) -> usize {
         self.server.serialised_bytes
+    }
+
+    /// Answers a peer's request for a chunk file, which the caller supplies if it has it (R14).
+    #[doc(hidden)]
+    pub fn serve_file(&mut self, digest: Digest, offset: u64, file: Option<Chunk>) -> StateReply {
+        self.server.answer_file(digest, offset, file)
     }
 
     /// Answers a peer's state transfer request (R14). It may be called at any time.

@@ -13,15 +13,28 @@ const LIST_ENTRY_BYTES: usize = 128;
 /// The encoded size of [`MembershipResult::Done`].
 const DONE_BYTES: usize = 4;
 
+/// Whether a change of the policy can undo a revocation.
+#[derive(Clone, Copy)]
+pub enum Revocation {
+    Permanent,
+    Reversible,
+}
+
 /// Runs one operation of an operator. The encoded result fits in `budget` bytes, unless it is a refusal.
-pub fn run(table: &mut ClientTable, cluster: &ClusterState, operation: &[u8], budget: usize) -> MembershipResult {
+pub fn run(
+    table: &mut ClientTable,
+    cluster: &ClusterState,
+    operation: &[u8],
+    revocation: Revocation,
+    budget: usize,
+) -> MembershipResult {
     // Refuse if `Done` would be truncated: the operator could not tell whether the operation took effect.
     if budget < DONE_BYTES {
         return MembershipResult::Refused(MembershipError::Malformed);
     }
     let done = match MembershipOperation::decode(operation) {
         Ok(MembershipOperation::Add { client, role }) => add(table, cluster, &client, role),
-        Ok(MembershipOperation::Revoke { client }) => revoke(table, client),
+        Ok(MembershipOperation::Revoke { client }) => revoke(table, client, revocation),
         Ok(MembershipOperation::List { after }) => return list(table, after, budget),
         Ok(MembershipOperation::Rotate { client }) => rotate(table, cluster, &client),
         Err(_) => Err(MembershipError::Malformed),
@@ -45,9 +58,14 @@ pub fn updated(
                     }
                     table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
                 }
+                _ if table.is_suspended(client.signing_key) => {
+                    check_new_key(&table, cluster, client.transport_key)?;
+                    table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
+                }
                 _ => add(&mut table, cluster, &client, role)?,
             },
-            MembershipOperation::Revoke { client } => match revoke(&mut table, client) {
+            MembershipOperation::Revoke { client } if table.is_suspended(client) => table.revoke(client),
+            MembershipOperation::Revoke { client } => match revoke(&mut table, client, Revocation::Permanent) {
                 Ok(()) | Err(MembershipError::Revoked(_)) => {}
                 Err(error) => return Err(error),
             },
@@ -65,12 +83,8 @@ fn add(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry, ro
         Some(ClientStatus::Client { .. }) => return Err(MembershipError::AlreadyAuthorised(signing_key)),
         Some(ClientStatus::Operator { .. }) => return Err(MembershipError::IsOperator(signing_key)),
     }
-    for key in [signing_key.0, transport_key] {
-        key.check().map_err(|_| MembershipError::BadKey(key))?;
-        if is_used(table, cluster, key) {
-            return Err(MembershipError::KeyInUse(key));
-        }
-    }
+    check_new_key(table, cluster, signing_key.0)?;
+    check_new_key(table, cluster, transport_key)?;
     if signing_key.0 == transport_key {
         return Err(MembershipError::KeyInUse(transport_key));
     }
@@ -91,21 +105,26 @@ fn rotate(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry)
         Some(ClientStatus::Client { role, .. }) => ClientStatus::Client { transport_key, role },
         Some(ClientStatus::Operator { .. }) => ClientStatus::Operator { transport_key },
     };
-    transport_key.check().map_err(|_| MembershipError::BadKey(transport_key))?;
-    if is_used(table, cluster, transport_key) {
-        return Err(MembershipError::KeyInUse(transport_key));
-    }
+    check_new_key(table, cluster, transport_key)?;
     table.set_status(signing_key, status);
     Ok(())
 }
 
-fn revoke(table: &mut ClientTable, client: ClientId) -> Result<(), MembershipError> {
+fn check_new_key(table: &ClientTable, cluster: &ClusterState, key: PublicKey) -> Result<(), MembershipError> {
+    key.check().map_err(|_| MembershipError::BadKey(key))?;
+    if is_used(table, cluster, key) { Err(MembershipError::KeyInUse(key)) } else { Ok(()) }
+}
+
+fn revoke(table: &mut ClientTable, client: ClientId, revocation: Revocation) -> Result<(), MembershipError> {
     match client_status(table, client) {
         None => Err(MembershipError::Unknown(client)),
         Some(ClientStatus::Revoked) => Err(MembershipError::Revoked(client)),
         Some(ClientStatus::Operator { .. }) => Err(MembershipError::IsOperator(client)),
         Some(ClientStatus::Client { .. }) => {
-            table.revoke(client);
+            match revocation {
+                Revocation::Permanent => table.revoke(client),
+                Revocation::Reversible => table.suspend(client),
+            }
             Ok(())
         }
     }

@@ -16,6 +16,7 @@ mod client_table;
 mod cluster_state;
 mod compat;
 mod executor;
+mod file_repair;
 mod frozen;
 mod installed;
 mod membership;
@@ -36,6 +37,7 @@ pub use client_table::{ClientTable, Decision};
 #[allow(deprecated)]
 pub use compat::*;
 pub use executor::{BatchExecutor, Executed, InstallError, Ordered, OutOfOrder};
+pub use file_repair::FileRepair;
 pub use frozen::FrozenState;
 pub use installed::{InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 pub use merkle::{MerkleTree, root_of};

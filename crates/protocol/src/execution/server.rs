@@ -3,6 +3,8 @@
 use super::frozen::FrozenState;
 use super::outline::page_of;
 use crate::service::Snapshot;
+use pbft_chunkmap::Chunk;
+use pbft_crypto::Digest;
 use pbft_message::{Blob, ChunkPiece, FetchState, Genesis, SequenceNumber, StatePart, StateReply};
 
 /// The maximum bytes of chunk data in one reply.
@@ -57,7 +59,14 @@ impl Server {
                 part: *part,
                 pieces: self.pieces(frozen, *part, indices, *offset),
             },
+            FetchState::File { digest, offset } => self.answer_file(*digest, *offset, None),
         }
+    }
+
+    pub(super) fn answer_file(&mut self, digest: Digest, offset: u64, file: Option<Chunk>) -> StateReply {
+        let chunk = file.and_then(|file| file.read_all().ok()).map(Blob);
+        self.serialised_bytes = chunk.as_ref().map_or(0, |chunk| chunk.len());
+        StateReply::File { digest, piece: chunk.and_then(|chunk| piece_of(&chunk, 0, offset, self.max_answer_bytes)) }
     }
 
     fn outline_page(&mut self, frozen: &FrozenState, page: u32) -> StateReply {

@@ -114,6 +114,11 @@ impl Transfer {
         (self.peers.len() / 3).saturating_add(1)
     }
 
+    /// The digests of the target's chunks, once its outline has arrived. The caller may then discard all other stored chunks.
+    pub fn needed_chunks(&self) -> Option<impl Iterator<Item = Digest>> {
+        Some(self.outline.as_ref()?.leaves().map(|(_, digest)| digest))
+    }
+
     /// Whether all chunks have been fetched.
     pub const fn is_complete(&self) -> bool {
         self.outline.is_some() && self.remaining == 0
@@ -237,7 +242,7 @@ impl Transfer {
         let outline = match reply {
             StateReply::Outline { state, service, clients } => Some(Outline { state, service, clients }),
             StateReply::OutlinePage(page) => self.pages.add(*page, &self.target)?,
-            StateReply::Chunks { .. } | StateReply::Gone { .. } => return Ok(false),
+            StateReply::Chunks { .. } | StateReply::Gone { .. } | StateReply::File { .. } => return Ok(false),
         };
         let Some(outline) = outline else { return Ok(true) };
         outline.verify(&self.target)?;
@@ -248,6 +253,7 @@ impl Transfer {
                 self.missing.insert(position, digest);
             }
         }
+        self.stored = outline.leaves().map(|(_, digest)| digest).filter(|digest| self.stored.contains(digest)).collect();
         self.remaining = self.missing.len();
         self.outline = Some(outline);
         Ok(true)
@@ -343,5 +349,6 @@ const fn sequence_of(reply: &StateReply) -> SequenceNumber {
         StateReply::Gone { sequence, .. } | StateReply::Chunks { sequence, .. } => *sequence,
         StateReply::Outline { state, .. } => state.sequence,
         StateReply::OutlinePage(page) => page.state.sequence,
+        StateReply::File { .. } => SequenceNumber::GENESIS,
     }
 }

@@ -234,6 +234,21 @@ fn r14_a_stalled_transfer_switches_to_a_newer_state() {
     assert_eq!(cluster.replica(3).executed(), SequenceNumber(90));
 }
 
+#[test]
+fn r14_a_replica_that_chases_newer_states_drops_the_batches_that_it_skips() {
+    let mut cluster = fetching();
+    cluster.submit_spaced(42, 50, "");
+    let committed = |cluster: &Cluster| -> Vec<u64> {
+        let sequence_of = |record: &Record| if let Record::Committed(known) = record { Some(known.sequence.0) } else { None };
+        cluster.nodes[3].journal.iter().filter_map(sequence_of).collect()
+    };
+    assert!(committed(&cluster).contains(&81));
+    cluster.with_replica(3, |replica, now| replica.handle_transfer_stalled(now));
+    assert_eq!(committed(&cluster), [121, 122]);
+    cluster.restart(3);
+    cluster.run_until(10_000, |cluster| cluster.replica(3).executed() == SequenceNumber(122));
+}
+
 /// A cluster in which replica 3 missed 80 batches, and only the faulty replica 0 still offers the oldest ones.
 fn served_by_one() -> Cluster {
     let mut cluster = Cluster::new(4);

@@ -116,7 +116,7 @@ impl Salvage {
     }
 
     /// Adds the readable records and the newest valid snapshot of a directory whose journal is not intact.
-    fn add_remains<D: Disk>(&mut self, journal_disk: D, mut snapshot_disk: D) {
+    fn add_remains<D: Disk>(&mut self, journal_disk: D, snapshot_disk: D) {
         let mut records = Vec::new();
         let owner = Journal::read_remains(journal_disk, |_, bytes| records.extend(codec::decode::<Record>(bytes)));
         if owner.is_ok_and(|owner| self.check_cluster(owner).is_ok()) {
@@ -125,7 +125,12 @@ impl Salvage {
             }
             self.add_records(records);
         }
-        // Without a journal the owner is unknown, but any replica's snapshot is a backup.
+        self.add_snapshots(snapshot_disk);
+    }
+
+    /// Adds the newest valid snapshot of a data directory, whichever replica it belongs to. Call it for a damaged directory once
+    /// the other sources are added, because they may have supplied the chunks that it lacks.
+    pub fn add_snapshots<D: Disk>(&mut self, mut snapshot_disk: D) {
         for file in snapshot_disk.list().unwrap_or_default().iter().rev().filter(|file| is_snapshot(file)) {
             if SnapshotReader::open(&mut snapshot_disk, file).is_ok_and(|reader| self.add_backup(reader).is_ok()) {
                 break;

@@ -42,6 +42,12 @@ pub(super) struct Version3 {
     pub entry_bytes: u64,
 }
 
+/// Follows the parts of version 3, because the number of chunks does not tell later versions from that one.
+#[derive(Serialize, Deserialize)]
+enum Tag {
+    Version4,
+}
+
 impl WholeHeader {
     pub fn of(state: &State) -> Self {
         Self {
@@ -62,6 +68,7 @@ impl WholeHeader {
             StoreVersion::V1 => codec::encode(&self.base),
             StoreVersion::V2 => codec::encode(&(&self.base, &self.version_2)),
             StoreVersion::V3 => codec::encode(&(&self.base, &self.version_2, &self.version_3)),
+            StoreVersion::V4 => codec::encode(&(&self.base, &self.version_2, &self.version_3, Tag::Version4)),
         }
     }
 
@@ -71,6 +78,7 @@ impl WholeHeader {
             StoreVersion::V1 => header.base = codec::decode(bytes)?,
             StoreVersion::V2 => (header.base, header.version_2) = codec::decode(bytes)?,
             StoreVersion::V3 => (header.base, header.version_2, header.version_3) = codec::decode(bytes)?,
+            StoreVersion::V4 => (header.base, header.version_2, header.version_3, Tag::Version4) = codec::decode(bytes)?,
         }
         Ok(header)
     }

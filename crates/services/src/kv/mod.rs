@@ -14,6 +14,7 @@
 //!
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
 //! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
+//! In version 4, logins, guards and leases follow a change of that policy.
 //!
 //! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, apart
 //! from version 1's hashed placement in `table`.
@@ -48,14 +49,14 @@ mod version;
 mod work;
 
 pub use access::{
-    Account, AccountEdit, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, Interval, KeySet, MAX_USER_NAME_BYTES, Policy, PolicyEdit,
-    PolicyError, Right,
+    Account, AccountEdit, AccountId, AccountKey, DEFAULT_ACCOUNT, Exposure, Guard, Interval, KeySet, MAX_USER_NAME_BYTES, Move,
+    Policy, PolicyEdit, PolicyError, Right, Transition,
 };
 pub use command::{
-    AccountUsage, Action, ActionResult, AuthCommand, AuthError, AuthResult, Author, Command, Condition, Cursor, Denial, Event,
-    EventPage, ImportPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login,
-    MAX_IMPORTED_REVISION, Operand, Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody, Rights,
-    RightsVersion, RoleCommand, Sort, SortField, StoreError, Transaction, UserCommand,
+    AccountStatus, AccountUsage, Action, ActionResult, AuthCommand, AuthError, AuthResult, Author, Command, Condition, Cursor,
+    Denial, Event, EventPage, ImportPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo,
+    Login, MAX_IMPORTED_REVISION, Operand, Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody,
+    Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError, Transaction, UserCommand,
 };
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 pub use limits::MAX_TRANSACTION_STEPS;
@@ -64,4 +65,4 @@ pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Targ
 pub use refusal::Refusal;
 pub use result::{Entry, KvError, KvResult, StepResult};
 pub use store::KeyValueStore;
-pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION};
+pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, STRICT_POLICY_STORE_VERSION};

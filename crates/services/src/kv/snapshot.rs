@@ -2,7 +2,7 @@
 //!
 //! Chunk 0 is a header, and one chunk follows for each bucket. Version 2 extends the header, and appends the chunks of the leases
 //! and then those of the history. Version 3 extends the header again, and appends the chunks of access control and then
-//! those of its map. Its buckets are empty once their entries have moved there.
+//! those of its map. Its buckets are empty once their entries have moved there. Version 4 adds a tag to the header.
 
 use super::access::{ACCESS_CHUNKS, Access, AccessChunks};
 use super::header::{Version3, WholeHeader};
@@ -110,7 +110,7 @@ pub(super) fn take_changed_chunks(state: &mut State) -> Vec<u32> {
     changed
 }
 
-/// The version whose snapshots have this many chunks.
+/// The first version whose snapshots have this many chunks.
 fn version_with(chunks: usize, buckets: u32) -> Option<StoreVersion> {
     match chunks.cmp(&(first_access_chunk(buckets) as usize)) {
         Ordering::Less => (chunks == chunk_of(buckets) as usize).then_some(StoreVersion::V1),
@@ -132,6 +132,8 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
     let history_chunks = chunks.split_off(chunks.len().min(first_added.saturating_add(LEASE_CHUNKS) as usize));
     let mut chunks = (0..).zip(chunks).map(|(index, chunk)| read_chunk(index, chunk));
     let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))??;
+    let is_tagged = version == StoreVersion::V3 && WholeHeader::decode(&header, StoreVersion::V4).is_ok();
+    let version = if is_tagged { StoreVersion::V4 } else { version };
     let decoded = WholeHeader::decode(&header, version);
     let WholeHeader { base: header, version_2, version_3 } =
         decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;

@@ -93,6 +93,10 @@ impl State {
         if self.rules().is_on_disk && !before.is_on_disk {
             self.entries.map = Some(MapTable::new(storage));
         }
+        // Any account may have lost rights under the earlier version.
+        if self.rules().has_strict_policy && !before.has_strict_policy && self.access.has_accounts() {
+            (0..=AccountId::MAX).for_each(|account| self.leases.require_check(account));
+        }
         if self.rules().has_commands && !before.has_commands {
             self.entries.buckets.stop_hashing_keys(0);
             if self.revision > FIRST_REVISION {

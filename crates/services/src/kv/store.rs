@@ -26,7 +26,7 @@ use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunk
 use pbft_invariant::Checked;
 use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
-    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, IsClient, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use std::sync::Arc;
 
@@ -199,6 +199,10 @@ impl Service for KeyValueStore {
             || question == Command::Policy.encode()
     }
 
+    fn is_open_to_operators(&self, question: &[u8]) -> bool {
+        self.is_status_query(question) || question == Query::Accounts.encode()
+    }
+
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
         if self.state.access.is_open() { self.read_all(None, operations, max_result_bytes) } else { Readout::default() }
     }
@@ -216,7 +220,21 @@ impl Service for KeyValueStore {
     }
 
     fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
-        self.edit_policy(context, edits, update)
+        self.edit_policy(context, edits, &|_| true, update)
+    }
+
+    fn change_policy_among(
+        &mut self,
+        context: &Context,
+        edits: &[u8],
+        is_client: IsClient<'_>,
+        update: UpdateClients<'_>,
+    ) -> Result<(), PolicyRefusal> {
+        self.edit_policy(context, edits, is_client, update)
+    }
+
+    fn readmits_clients(&self) -> bool {
+        self.state.rules().has_strict_policy
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

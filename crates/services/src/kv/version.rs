@@ -4,9 +4,11 @@
 //! version, which the operators switch on with an ordered change (R22).
 
 /// The store's newest version, which new clusters get.
-pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V3 as u32;
+pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 /// The version that adds accounts, users, authors and joint writes.
 pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
+/// The version from which logins, guards and leases follow a change of the policy.
+pub const STRICT_POLICY_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 
 /// A version of the store. It decides the layout of snapshots and the [`Rules`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -14,6 +16,7 @@ pub(super) enum StoreVersion {
     V1 = 1,
     V2,
     V3,
+    V4,
 }
 
 /// The behaviour that depends on the version.
@@ -31,6 +34,9 @@ pub(super) struct Rules {
     pub scans_history_lazily: bool,
     /// Leases follow the primary's clock instead of the agreed time, and recover from clocks that ran ahead.
     pub corrects_clock: bool,
+    /// A client keeps its logins when it changes its account, an account's approvals and renewals end with its rights, and the
+    /// operators together can undo a revocation by one of them.
+    pub has_strict_policy: bool,
 }
 
 impl StoreVersion {
@@ -39,7 +45,8 @@ impl StoreVersion {
         match number {
             ..=1 => Self::V1,
             2 => Self::V2,
-            3.. => Self::V3,
+            3 => Self::V3,
+            4.. => Self::V4,
         }
     }
 
@@ -51,6 +58,7 @@ impl StoreVersion {
             has_debts: self >= Self::V3,
             scans_history_lazily: self >= Self::V3,
             corrects_clock: self >= Self::V3,
+            has_strict_policy: self >= Self::V4,
         }
     }
 }

@@ -132,6 +132,18 @@ impl ChunkFiles {
         self.state().may_have_unused
     }
 
+    /// Whether a state transfer has said which files it needs, so that the others can go.
+    #[doc(hidden)]
+    pub fn has_wanted(&self) -> bool {
+        self.state().wanted.is_some()
+    }
+
+    pub(crate) fn set_wanted(&self, wanted: Option<BTreeSet<Digest>>) {
+        let mut state = self.state();
+        state.wanted = wanted;
+        state.may_have_unused = true;
+    }
+
     /// Removes the files of all chunks that have no handle.
     pub fn clear(&self) -> Result<(), DiskError> {
         self.remove_unused(&BTreeSet::new())

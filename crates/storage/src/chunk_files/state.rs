@@ -23,6 +23,8 @@ pub struct State {
     /// The error of the last write, if it failed.
     pub write_failure: Option<DiskError>,
     pub may_have_unused: bool,
+    /// The chunks of the state that is being fetched, once they are known.
+    pub wanted: Option<BTreeSet<Digest>>,
     cache_misses: u64,
     stored_bytes: u64,
     written_bytes: u64,
@@ -41,6 +43,7 @@ impl State {
             failure: None,
             write_failure: None,
             may_have_unused: false,
+            wanted: None,
             cache_misses: 0,
             stored_bytes: 0,
             written_bytes: 0,
@@ -71,7 +74,7 @@ impl State {
     }
 
     pub fn is_in_use(&self, digest: &Digest) -> bool {
-        self.handles.contains_key(digest)
+        self.handles.contains_key(digest) || self.wanted.as_ref().is_some_and(|wanted| wanted.contains(digest))
     }
 
     pub fn add(&mut self, digest: Digest, bytes: Bytes) {
@@ -167,7 +170,22 @@ fn lost(digest: &Digest, reason: String) -> DiskError {
     DiskError::new("read", &format::name(digest), io::Error::other(LostChunk(reason)))
 }
 
+/// The cause of the error that ends a run so that the replica starts from its repaired snapshot.
+#[derive(Debug, thiserror::Error)]
+#[error("its missing files have been fetched, and the replica must start again")]
+struct Repaired;
+
 impl DiskError {
+    #[doc(hidden)]
+    pub fn repaired() -> Self {
+        Self::new("load", "the newest snapshot", io::Error::other(Repaired))
+    }
+
+    /// Whether the missing chunk files of a snapshot are back. A replica that starts again continues from that snapshot.
+    pub fn is_repaired(&self) -> bool {
+        self.source.get_ref().is_some_and(|cause| cause.is::<Repaired>())
+    }
+
     /// Whether a chunk file was missing, or was damaged and has been set aside. A replica that starts again fetches the chunk from
     /// its peers.
     pub fn is_lost_chunk(&self) -> bool {

@@ -91,3 +91,26 @@ fn r14_forget_removes_transfers_up_to_the_sequence_number() {
     fetched.open(8).unwrap();
     assert_eq!((fetched.digests().count(), fetched.get(&digest(1)).unwrap()), (0, None));
 }
+
+#[test]
+fn r14_a_transfer_that_keeps_changing_its_target_keeps_only_the_chunks_of_the_last() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut disk = crate::FileDisk::open(folder.path()).unwrap();
+    let identity = crate::Identity { cluster: Digest::ZERO, owner: pbft_crypto::PublicKey::from_bytes([1; 32]) };
+    let mut snapshots = crate::Snapshots::open(disk.share(), &identity).unwrap();
+    let files = snapshots.chunk_files().unwrap().clone();
+    let mut fetched = FetchedChunks::with_files(disk.share(), files.clone());
+    fetched.open(8).unwrap();
+    let chunks =
+        |round: u8| [1000, MIN_FILE_BYTES].map(|size| vec![round; size]).map(|chunk| (pbft_chunkmap::chunk_digest(&chunk), chunk));
+    for round in 1..=20 {
+        let state = BTreeMap::from_iter([chunks(round - 1), chunks(round)].concat());
+        fetched.retain(state.into_keys().collect()).unwrap();
+        chunks(round).iter().for_each(|(digest, chunk)| fetched.put(*digest, chunk).unwrap());
+        snapshots.remove_unused_chunks(0).unwrap();
+    }
+    assert_eq!((files.counts().files, disk.size(&file_name(8)).unwrap()), (2, 3 * 1044));
+    for (digest, chunk) in [chunks(19), chunks(20)].concat() {
+        assert_eq!(fetched.get(&digest).unwrap(), Some(chunk));
+    }
+}

@@ -104,13 +104,29 @@ impl<D: Disk> SnapshotReader<D> {
     }
 
     /// Like [`next_chunk`](Self::next_chunk), but returns a handle, whose digest has been computed from the contents.
+    ///
+    /// After a damaged chunk file it still unpacks the remaining chunks, so that another source need only supply the rest.
     pub fn next_stored(&mut self) -> Result<Option<Chunk>, SnapshotError> {
-        match self.next_unpacked()? {
+        let next = self.next_unpacked();
+        if self.files.is_some() && next.as_ref().is_err_and(SnapshotError::is_damaged_chunk) {
+            self.unpack_rest()?;
+        }
+        match next? {
             Some(Item::Inline(chunk)) => Ok(Some(Arc::new(Bytes::from(chunk)))),
             Some(Item::InFile(digest)) => {
                 self.files.as_ref().and_then(|files| files.get(digest)).map(Some).ok_or_else(|| unusable_file(&digest))
             }
             None => Ok(None),
+        }
+    }
+
+    fn unpack_rest(&mut self) -> Result<(), SnapshotError> {
+        loop {
+            match self.next_unpacked() {
+                Ok(None) => return Ok(()),
+                Err(error) if !error.is_damaged_chunk() => return Err(error),
+                _ => {}
+            }
         }
     }
 

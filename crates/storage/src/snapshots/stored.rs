@@ -4,7 +4,7 @@ use super::format::{self, Item};
 use super::placement::write_stored;
 use super::reader::unusable_file;
 use super::{SnapshotError, Snapshots};
-use crate::fetched::is_fetching_beyond;
+use crate::fetched::{LostFiles, is_fetching_beyond};
 use crate::{ChunkFiles, Damage, Disk};
 use pbft_chunkmap::{Bytes, Chunk};
 use pbft_crypto::Digest;
@@ -48,15 +48,8 @@ impl<D: Disk> Snapshots<D> {
     /// It copies the intact ones even if a chunk file is damaged, so that another source need only supply the rest.
     pub fn unpack(&mut self, sequence: u64, files: Option<&ChunkFiles>) -> Result<StoredSnapshot, SnapshotError> {
         let mut reader = self.reader(sequence)?.unpacking_into(files);
-        let (mut chunks, mut damaged) = (Vec::new(), None);
-        for chunk in from_fn(|| reader.next_stored().transpose()) {
-            match chunk {
-                Ok(chunk) => chunks.push(chunk),
-                Err(error) if error.is_damaged_chunk() => damaged = damaged.or(Some(error)),
-                Err(error) => return Err(error),
-            }
-        }
-        damaged.map_or_else(|| Ok(StoredSnapshot { sequence, header: reader.into_header(), chunks }), Err)
+        let chunks = from_fn(|| reader.next_stored().transpose()).collect::<Result<_, _>>()?;
+        Ok(StoredSnapshot { sequence, header: reader.into_header(), chunks })
     }
 
     /// Checks the snapshot's own file if it belongs to a state that is kept on disk. [`ChunkFiles::scrub`] checks the chunk files.
@@ -85,11 +78,19 @@ impl<D: Disk> Snapshots<D> {
         Ok(StoredSnapshot { sequence, header, chunks })
     }
 
-    /// Removes the chunk files that no snapshot or handle needs. `saved` is the sequence number of the newest snapshot. While a later
-    /// state is being fetched, any file may be part of it, so none is removed.
+    /// The chunk files that the newest snapshot lacks.
+    #[doc(hidden)]
+    pub fn lost_files(&mut self) -> Result<Option<LostFiles>, SnapshotError> {
+        let Some((sequence, files)) = self.list()?.pop().zip(self.files.clone()) else { return Ok(None) };
+        let digests: BTreeSet<Digest> = self.references_of(sequence)?.difference(&files.digests()).copied().collect();
+        Ok((!digests.is_empty()).then_some(LostFiles { sequence, digests }))
+    }
+
+    /// Removes the chunk files that no snapshot or handle needs. `saved` is the sequence number of the newest snapshot. Any file may
+    /// be part of a later state that is being fetched, so none is removed until the transfer has that state's outline.
     pub fn remove_unused_chunks(&mut self, saved: u64) -> Result<(), SnapshotError> {
         let Some(files) = self.files.clone().filter(|files| files.counts().files > 0) else { return Ok(()) };
-        if is_fetching_beyond(&mut self.disk, saved)? {
+        if !files.has_wanted() && is_fetching_beyond(&mut self.disk, saved)? {
             return Ok(());
         }
         let (sequences, mut referenced) = (self.list()?, BTreeSet::new());

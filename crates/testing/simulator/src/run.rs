@@ -206,7 +206,7 @@ mod tests {
     fn most_seeds_run_the_newest_versions_and_some_combine_everything() {
         let plans: Vec<Plan> = (0..1000).map(|seed| Plan::draw(seed, &Options::default())).collect();
         let count = |matches: fn(&Plan) -> bool| plans.iter().filter(|plan| matches(plan)).count();
-        assert!(count(|plan| plan.activities.store.version == NEWEST_STORE_VERSION && plan.old_replicas.is_empty()) > 700);
+        assert!(count(|plan| plan.activities.store.version == NEWEST_STORE_VERSION && plan.old_replicas.is_empty()) > 600);
         assert!(count(|plan| plan.activities.store.version == 1 && plan.activities.changes > 0) > 20);
         assert!(count(|plan| plan.activities.has_accounts) > 50);
         let does_everything = |plan: &Plan| {

@@ -1,15 +1,17 @@
 //! Turns a backup in a repository into a backup directory, which every command that takes a backup can read.
 
 use crate::encryption::Identities;
+use crate::inventory::Inventory;
 use crate::manifest::{Description, Manifest};
 use crate::object::Object;
-use crate::repository::{PARALLEL_TRANSFERS, Repository};
+use crate::repository::{PARALLEL_TRANSFERS, Repository, unless_damaged};
 use crate::scratch::scratch_directory;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
 use pbft_crypto::Digest;
 use pbft_files::Kind;
 use pbft_node::ExitCode;
+use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
 use pbft_toolkit::client_home::run_until_interrupted;
 use pbft_toolkit::failure::Failure;
@@ -23,7 +25,7 @@ use tempfile::TempDir;
 const FILE: Kind = Kind { name: "a file of a backup", private: true, replaces: None };
 
 /// The options of the commands that can read from a repository.
-#[derive(clap::Args)]
+#[derive(Clone, clap::Args)]
 pub struct FetchOptions {
     /// For an encrypted repository: a file with the secret key of a recipient, from age-keygen. May be given several times.
     #[arg(long, value_name = "FILE")]
@@ -31,6 +33,8 @@ pub struct FetchOptions {
     /// For a repository: the backup with this number, as `pbft backup list` shows it, instead of the newest.
     #[arg(long, value_name = "NUMBER")]
     backup: Option<u32>,
+    #[arg(skip)]
+    allows_gaps: bool,
 }
 
 /// A source on this machine. A fetched copy is removed when this is dropped.
@@ -49,6 +53,11 @@ impl Local<'_> {
 }
 
 impl FetchOptions {
+    /// Makes a lost file a warning, for a caller that has other sources. Only the backup's main file is still needed.
+    pub fn allowing_gaps(&self) -> Self {
+        Self { allows_gaps: true, ..self.clone() }
+    }
+
     /// Refuses `--backup` for several repositories, whose numbers are unrelated.
     pub fn check_sources(&self, sources: &[PathBuf]) -> Result<(), Failure> {
         if self.backup.is_some() && sources.iter().filter(|source| Repository::is_at(source)).count() != 1 {
@@ -81,8 +90,12 @@ impl FetchOptions {
                 format_rfc3339_seconds(time),
                 escape_path(source)
             ));
-            let download = Download { repository: &repository, recipients: &manifest.recipients, identities, directory };
-            let files = stream::iter(&manifest.files).map(|(name, object)| download.file(name, *object));
+            let inventory = repository.inventory().await?;
+            let download = Download { repository: &repository, inventory, recipients: &manifest.recipients, identities, directory };
+            let files = stream::iter(&manifest.files).map(async |(name, object)| {
+                let fetched = download.any_copy(name, *object).await;
+                if self.allows_gaps && name != BACKUP_FILE { unless_damaged(fetched).map(drop) } else { fetched }
+            });
             files.buffer_unordered(PARALLEL_TRANSFERS).try_collect().await.map(|()| manifest.backup.clone())
         })
     }
@@ -102,12 +115,24 @@ impl FetchOptions {
 
 struct Download<'a> {
     repository: &'a Repository,
+    inventory: Inventory,
     recipients: &'a [String],
     identities: Identities,
     directory: &'a Path,
 }
 
 impl Download<'_> {
+    async fn any_copy(&self, name: &str, named: Object) -> Result<(), Failure> {
+        let mut failure = self.repository.missing(named);
+        for copy in self.inventory.copies(name, named) {
+            match self.file(name, copy).await {
+                Ok(()) => return Ok(()),
+                Err(of_copy) => failure = of_copy,
+            }
+        }
+        Err(failure)
+    }
+
     async fn file(&self, name: &str, object: Object) -> Result<(), Failure> {
         let path = self.directory.join(name);
         let failed = |error: io::Error| write_failure(&path, &error);

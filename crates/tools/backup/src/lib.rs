@@ -8,8 +8,10 @@
 
 #![allow(missing_docs, reason = "an internal library")]
 
+mod check;
 mod encryption;
 mod fetch;
+mod inventory;
 mod manifest;
 mod object;
 mod repository;
@@ -18,7 +20,7 @@ mod scratch;
 mod storage;
 
 pub use encryption::Recipient;
-pub use fetch::FetchOptions;
+pub use fetch::{FetchOptions, Local};
 pub use manifest::Description;
 pub use repository::Repository;
 pub use retention::Retention;

@@ -30,6 +30,13 @@ pub struct Description {
     pub encrypted: bool,
 }
 
+impl Description {
+    /// Whether the backup is encrypted, in words.
+    pub const fn protection(&self) -> &'static str {
+        if self.encrypted { "encrypted" } else { "NOT encrypted" }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 pub struct Manifest {
     pub format: u32,

@@ -1,8 +1,9 @@
-//! Adds backups to a repository, checks them and removes the expired ones.
+//! Adds backups to a repository, and removes the expired ones.
 //!
 //! A manifest is written after its objects and deleted before them, so an interruption never leaves an incomplete backup.
 
 use crate::encryption::{Recipient, encrypt};
+use crate::inventory::Inventory;
 use crate::manifest::{self, Description, HOME_FILES, Manifest, is_chunk};
 use crate::object::{ChecksumWriter, Object};
 use crate::retention::Retention;
@@ -15,7 +16,7 @@ use pbft_storage::CHUNK_DIRECTORY;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::path_failure;
 use pbft_toolkit::output::print_warning;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File};
 use std::io::{self, Seek, Write};
 use std::os::unix::fs::DirBuilderExt;
@@ -80,13 +81,13 @@ impl Repository {
 
     /// Stores a backup directory and the public files of `home`. Returns the number of bytes uploaded.
     pub async fn add(&self, backup: Description, directory: &Path, home: &Path, recipients: &[Recipient]) -> Result<u64, Failure> {
-        let stored: BTreeMap<[u8; 32], Object> = self.objects().await?.into_iter().map(|object| (object.source, object)).collect();
+        let stored = self.inventory().await?.whole;
         let keys = Vec::from_iter(recipients.iter().map(|recipient| recipient.text.clone()).collect::<BTreeSet<_>>());
         let previous = self.manifest(backup.number.saturating_sub(1)).await.map(|manifest| manifest.files).unwrap_or_default();
         let store = async |(name, path): (String, PathBuf)| {
             let source = *Digest::of("pbft backup object", &[format!("{name} {}", keys.join(" ")).as_bytes()]).as_bytes();
             // Only a chunk's name determines its contents.
-            if let Some(&object) = stored.get(&source).filter(|_| is_chunk(&name)) {
+            for &object in stored.get(&source).filter(|_| is_chunk(&name)).into_iter().flatten() {
                 let is_trusted =
                     previous.get(&name) == Some(&object) && u32::from(source[0]) % SCRUB_RUNS != backup.number % SCRUB_RUNS;
                 if is_trusted || unless_damaged(self.read_back(object).await)?.is_some() {
@@ -101,13 +102,16 @@ impl Repository {
         let (number, uploaded) = (backup.number, files.iter().map(|(_, _, bytes)| bytes).sum());
         let files = files.into_iter().map(|(name, object, _)| (name, object)).collect();
         let manifest = Manifest { format: manifest::FORMAT, backup, recipients: keys, files };
-        if self.next_number().await? != number {
+        let bytes = serde_json::to_vec_pretty(&manifest).map_err(Failure::io)?;
+        if self.next_number().await? != number || !self.0.create(&manifest_path(number), bytes).await? {
             return Err(self
                 .0
                 .invalid(MANIFESTS, "another run has added a backup meanwhile: give each replica its own repository"));
         }
-        self.0.write(&manifest_path(number), &*serde_json::to_vec_pretty(&manifest).map_err(Failure::io)?).await?;
-        self.check(number, false).await.map(|()| uploaded)
+        let inventory = self.inventory().await?;
+        let files = self.manifest(number).await?.files;
+        let lost = files.iter().find(|(file, named)| inventory.copies(file, **named).next().is_none());
+        lost.map_or(Ok(uploaded), |(_, named)| Err(self.missing(*named)))
     }
 
     /// Uploads a file and reads it back. `scratch` holds the encrypted copy meanwhile.
@@ -142,42 +146,40 @@ impl Repository {
         if writer.finish(object.source) == object { Ok(()) } else { Err(self.0.invalid(&path, problem)) }
     }
 
-    /// Checks that all objects of a backup exist and have the right size. With `read_data`, it also checks their contents.
-    pub async fn check(&self, number: u32, read_data: bool) -> Result<(), Failure> {
-        let (needed, stored) = (self.manifest(number).await?.files, self.objects().await?);
-        if let Some(object) = needed.values().find(|object| !stored.contains(object)) {
-            return Err(self
-                .0
-                .invalid(&object_path(*object), format!("backup {number} needs it, but it is missing or cut off: back up again")));
-        }
-        let reads = needed.into_values().filter(|_| read_data).map(|object| self.download(object, io::sink()));
-        stream::iter(reads).buffer_unordered(PARALLEL_TRANSFERS).try_collect().await
+    pub(crate) fn missing(&self, object: Object) -> Failure {
+        self.0.invalid(&object_path(object), "it is missing or cut off: back up again")
     }
 
     /// Removes the expired ones among `backups`, and then the objects that no backup needs. Returns the removed numbers.
     pub async fn prune(&self, backups: &[Description], retention: Retention) -> Result<Vec<u32>, Failure> {
-        let (expired, mut unused) = (retention.expired(backups), self.objects().await?);
+        let expired = retention.expired(backups);
+        let inventory = self.inventory().await?;
+        let mut unused: BTreeSet<Object> = inventory.whole.values().flatten().chain(&inventory.wrong_size).copied().collect();
         for number in &expired {
             self.0.delete(&manifest_path(*number)).await?;
         }
         // A listing may not show the newest backup yet.
         let kept: BTreeSet<u32> = self.numbers().await?.into_iter().chain(backups.iter().map(|backup| backup.number)).collect();
         for number in kept.into_iter().filter(|number| !expired.contains(number)) {
-            self.manifest(number).await?.files.values().for_each(|object| _ = unused.remove(object));
+            for (file, named) in self.manifest(number).await?.files {
+                inventory.copies(&file, named).for_each(|copy| _ = unused.remove(&copy));
+            }
         }
         let deletions = stream::iter(unused).map(async |object| self.0.delete(&object_path(object)).await);
         deletions.buffer_unordered(PARALLEL_TRANSFERS).try_collect().await.map(|()| expired)
     }
 
-    /// The objects that have the size that their names state.
-    async fn objects(&self) -> Result<BTreeSet<Object>, Failure> {
-        let whole = |name: &str, bytes| Object::try_from(name.to_owned()).ok().filter(|object| object.bytes == bytes);
-        self.0.list(OBJECTS, whole).await.map(BTreeSet::from_iter)
+    pub(crate) async fn inventory(&self) -> Result<Inventory, Failure> {
+        let mut inventory = Inventory::default();
+        for (object, bytes) in self.0.list(OBJECTS, |name, bytes| Some((Object::try_from(name.to_owned()).ok()?, bytes))).await? {
+            inventory.add(object, bytes);
+        }
+        Ok(inventory)
     }
 }
 
 /// Turns the failure for a damaged file into a warning.
-fn unless_damaged<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+pub(crate) fn unless_damaged<T>(result: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match result {
         Err(failure) if failure.code == "Invalid" => {
             print_warning(&failure.message);
@@ -228,6 +230,7 @@ mod tests {
         repository.add(backup(7), home, home, &[]).await.unwrap();
         let refusal = repository.add(backup(8), home, home, &[]).await.unwrap_err();
         assert!(refusal.to_string().contains("another run has added a backup meanwhile"), "{refusal}");
+        assert_eq!(repository.0.create(&manifest_path(1), Vec::new()).await, Ok(false));
         assert_eq!(repository.manifest(1).await.unwrap().backup.last_sequence, 7);
     }
 }

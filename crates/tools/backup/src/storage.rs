@@ -1,11 +1,11 @@
 //! Lists, reads, writes and deletes the files of a directory or an S3 bucket.
 
 use futures_util::TryStreamExt;
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::buffered::BufWriter;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt};
+use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, PutMode};
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::path_failure;
@@ -86,6 +86,25 @@ impl Storage {
         }
     }
 
+    /// Writes a file unless it exists, and returns whether it did.
+    pub async fn create(&self, path: &str, bytes: Vec<u8>) -> Result<bool, Failure> {
+        match self.store.put_opts(&path.into(), bytes.clone().into(), PutMode::Create.into()).await {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+            // The user has turned conditional writes off, or the file system has no hard links.
+            Err(error)
+                if matches!(error, object_store::Error::NotImplemented { .. }) || as_url(self.location.as_ref()).is_none() =>
+            {
+                self.write(path, &*bytes).await.map(|()| true)
+            }
+            Err(error) => {
+                let mut failure = self.failure("write", path, &error);
+                failure.message.push_str("; if the server has no conditional writes, set AWS_CONDITIONAL_PUT=disabled");
+                Err(failure)
+            }
+        }
+    }
+
     pub async fn delete(&self, path: &str) -> Result<(), Failure> {
         self.store.delete(&path.into()).await.map_err(|error| self.failure("delete", path, &error))
     }
@@ -110,13 +129,22 @@ fn open_bucket(url: &str) -> Result<PrefixStore<AmazonS3>, String> {
         return Err("a bucket's name has only letters, digits, hyphens and dots".to_owned());
     }
     // Without credentials, the library would ask a cloud's metadata service, and fail slowly and obscurely anywhere else.
-    let sources: [&[&str]; 3] =
-        [&["AWS_ACCESS_KEY_ID"], &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"], &["AWS_METADATA_ENDPOINT"]];
+    let sources: [&[&str]; 5] = [
+        &["AWS_ACCESS_KEY_ID"],
+        &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+        &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
+        &["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
+        &["AWS_METADATA_ENDPOINT"],
+    ];
     if !sources.iter().any(|names| names.iter().all(|name| std::env::var(name).is_ok_and(|value| !value.is_empty()))) {
-        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned());
+        return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod or task a role".to_owned());
     }
     // This fails only if the provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let builder = AmazonS3Builder::from_env().with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT);
+    let mut builder = AmazonS3Builder::from_env().with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT);
+    // A bucket with Object Lock refuses uploads without a checksum.
+    if builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none() {
+        builder = builder.with_checksum_algorithm(Checksum::SHA256);
+    }
     Ok(PrefixStore::new(builder.with_bucket_name(bucket).build().map_err(|error| error.to_string())?, prefix))
 }

@@ -1,12 +1,13 @@
 //! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
 
 use crate::client_home::client_failure;
-use crate::doctor::observation::{is_voting, name_replicas};
+use crate::doctor::observation::{is_cut_off, is_voting, name_replicas};
 use crate::failure::Failure;
 use pbft_client::Client;
 use pbft_crypto::Signature;
 use pbft_message::{
-    Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
+    Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, ReplicaReport, SignatureList,
+    SignedChange,
 };
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
@@ -153,8 +154,11 @@ async fn check_running(
     time: Duration,
 ) -> Result<(), Failure> {
     let reports = client.prompt_reports(time).await.into_iter().filter_map(|(_, report)| report);
-    let running: Vec<ReplicaId> =
-        reports.filter(|report| is_voting(report) && answers.contains_key(&report.replica)).map(|report| report.replica).collect();
+    // A replica that objects stops after the change, and one that is cut off from its peers adds nothing to their quorum.
+    let is_running = |report: &ReplicaReport| {
+        is_voting(report) && !is_cut_off(report) && answers.get(&report.replica).is_some_and(Result::is_ok)
+    };
+    let running: Vec<ReplicaId> = reports.filter(is_running).map(|report| report.replica).collect();
     let stays = |replica: &ReplicaId| next.current_id(current.epoch(), *replica).is_some();
     let (staying, quorum) = (running.iter().copied().filter(stays).count(), next.amended().quorum());
     if staying >= quorum {

@@ -1,7 +1,6 @@
 //! `pbft account list` and `show`: print the policy.
 
-use crate::commands::gateway::require_store;
-use crate::commands::kv::{guard_json, interval_json, store_failure};
+use crate::commands::kv::{guard_json, interval_json, require_store, store_failure};
 use crate::membership::policy_text::guard_text;
 use pbft_files::size;
 use pbft_kv::Store;
@@ -53,7 +52,10 @@ pub fn list(options: &ClientOptions) -> ExitCode {
     let guards: Vec<Value> = policy.guards.iter().map(guard_json).collect();
     let output = json!({ "ok": true, "revision": policy.revision, "accounts": accounts, "guards": guards });
     options.format.end(Ok((output, ExitCode::Yes)), |_| {
-        print_table(&["account", "clients", "reads", "writes", "space", "leases"], policy.accounts.iter().zip(&usage).map(row));
+        print_table(
+            &["account", "clients", "reads", "writes", "space", "leases", "compacts"],
+            policy.accounts.iter().zip(&usage).map(row),
+        );
         policy.guards.iter().for_each(|guard| print_text(&format!("A guard requires {}.", guard_text(guard))));
     })
 }
@@ -73,7 +75,7 @@ fn account_json((account, usage): (&Account, &AccountUsage)) -> Value {
     json!({ "name": name, "keys": keys, "read": ranges(read), "write": ranges(write), "may_compact": may_compact, "usage": usage })
 }
 
-fn row((account, usage): (&Account, &AccountUsage)) -> [String; 6] {
+fn row((account, usage): (&Account, &AccountUsage)) -> [String; 7] {
     let summary = |keys: &KeySet| match keys.intervals() {
         [] => "nothing".to_owned(),
         [only] => only.to_string(),
@@ -81,7 +83,8 @@ fn row((account, usage): (&Account, &AccountUsage)) -> [String; 6] {
     };
     let clients = if account.name == DEFAULT_ACCOUNT { "all others".to_owned() } else { account.keys.len().to_string() };
     let [space, leases] = usage_text(usage);
-    [account.name.clone(), clients, summary(&account.read), summary(&account.write), space, leases]
+    let compacts = if account.may_compact { "yes" } else { "no" }.to_owned();
+    [account.name.clone(), clients, summary(&account.read), summary(&account.write), space, leases, compacts]
 }
 
 fn usage_text(usage: &AccountUsage) -> [String; 2] {

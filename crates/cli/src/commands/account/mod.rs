@@ -2,6 +2,7 @@
 
 mod arguments;
 mod list;
+mod logins;
 mod password;
 mod propose;
 

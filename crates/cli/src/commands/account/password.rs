@@ -1,7 +1,7 @@
 //! `pbft account reset-password`: sets a password without a login.
 
-use crate::commands::gateway::{SecretOption, require_store};
-use crate::commands::kv::store_failure;
+use crate::commands::gateway::SecretOption;
+use crate::commands::kv::{require_data_access, store_failure};
 use pbft_files::{Limit, decode_text};
 use pbft_gateway::hash_password;
 use pbft_kv::Store;
@@ -57,7 +57,7 @@ impl ResetPassword {
             return Err(usage("give the password, on one line".to_owned()));
         }
         self.client.run(|cluster| async move {
-            require_store(&cluster.genesis)?;
+            require_data_access(&cluster.client)?;
             let hash = hash_password(&self.secret.path(&self.client.home), password).map_err(Failure::configuration)?;
             let store = Store::new(cluster.client).with_login(Login { user: ROOT.to_owned(), generation: None });
             let changed = store.auth(AuthCommand::User(self.user.clone(), UserCommand::SetPassword(hash.into()))).await;

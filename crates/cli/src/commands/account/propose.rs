@@ -1,14 +1,15 @@
 //! Writes a change of the policy to a proposal file, or makes it if it has enough signatures.
 
-use crate::commands::gateway::require_store;
-use crate::commands::kv::store_failure;
+use super::logins::Logins;
+use crate::commands::kv::{require_store, store_failure};
 use crate::membership::policy_text::{edit_text, edits_of};
+use crate::membership::policy_warnings::{first_policy, of_transition};
 use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::print_next_steps;
 use pbft_kv::{Error, Store};
 use pbft_message::{Chain, Configuration, PolicyChange, codec};
 use pbft_node::ExitCode;
-use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError};
+use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError, Transition};
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_text, print_warning};
@@ -45,6 +46,13 @@ struct Outcome {
     warnings: Vec<String>,
 }
 
+/// The state to which edits apply.
+struct Current {
+    chain: Chain,
+    policy: Policy,
+    logins: Logins,
+}
+
 impl PolicyOptions {
     pub fn run(&self, edits: Vec<PolicyEdit>) -> ExitCode {
         let outcome =
@@ -54,28 +62,30 @@ impl PolicyOptions {
 
     fn propose_first(&self, edits: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
         let chain = known_chain(None, Some(&self.client.home))?;
-        self.write(&chain, &if chain.head().genesis().has_accounts() { Policy::closed() } else { Policy::open() }, edits)
+        self.write(&Current { policy: first_policy(chain.head()), chain, logins: Logins::default() }, edits)
     }
 
     async fn propose(&self, cluster: Cluster, edits: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
-        let (store, chain, policy) = current(&cluster).await?;
-        let head = chain.head();
+        let (store, current) = current(&cluster).await?;
+        let head = current.chain.head();
         if self.proposal.is_some() || head.threshold() > 1 || !head.is_operator(cluster.client.id()) {
-            return self.write(&chain, &policy, edits);
+            return self.write(&current, edits);
         }
-        let (outcome, change) =
-            (Outcome::of(&edits, &policy, head)?, PolicyChange::new(head, policy.revision, codec::encode(&edits)));
+        let outcome = Outcome::of(&edits, &current)?;
+        let change = PolicyChange::new(head, current.policy.revision, codec::encode(&edits));
         let approval = SigningKey::of_home(&self.client.home)?.approve(&change.digest())?;
         store.change_policy(change, vec![approval]).await.map(|()| outcome).map_err(|error| store_failure(&store, error))
     }
 
-    fn write(&self, chain: &Chain, policy: &Policy, added: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
+    fn write(&self, current: &Current, added: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
+        let Current { chain, policy, .. } = current;
         let file = self.proposal.clone().unwrap_or_else(|| format!("policy-{}.toml", policy.revision.saturating_add(1)).into());
         let earlier = if file.is_file() { unsigned_edits(&file, chain.head(), policy)? } else { Vec::new() };
         let edits = [earlier.as_slice(), &added].concat();
-        let mut outcome = Outcome::of(&edits, policy, chain.head())?;
-        let proposal =
+        let mut outcome = Outcome::of(&edits, current)?;
+        let mut proposal =
             Proposal::new(Subject::Policy(PolicyChange::new(chain.head(), policy.revision, codec::encode(&edits))), chain);
+        proposal.warnings.clone_from(&outcome.warnings);
         if earlier.is_empty() {
             proposal.create(&file)?;
         } else {
@@ -91,20 +101,21 @@ impl PolicyOptions {
 /// Submits a signed proposal, whose subject is `change`.
 pub fn submit_policy(proposal: &Proposal, change: &PolicyChange, options: &ClientOptions) -> ExitCode {
     let outcome = options.run(|cluster| async move {
-        let (store, known, policy) = current(&cluster).await?;
-        let (chain, failed) = (proposal.chain(&known)?, |error: Error| store_failure(&store, error));
-        change.check_target(chain.head(), policy.revision).map_err(|refusal| failed(refusal.into()))?;
-        let outcome = Outcome::of(&edits_of(change)?, &policy, chain.head())?;
+        let (store, mut current) = current(&cluster).await?;
+        current.chain = proposal.chain(&current.chain)?;
+        let failed = |error: Error| store_failure(&store, error);
+        change.check_target(current.chain.head(), current.policy.revision).map_err(|refusal| failed(refusal.into()))?;
+        let outcome = Outcome::of(&edits_of(change)?, &current)?;
         store.change_policy(change.clone(), proposal.approvals.clone()).await.map(|()| outcome).map_err(failed)
     });
     Outcome::report(outcome, options)
 }
 
-async fn current(cluster: &Cluster) -> Result<(Store, Chain, Policy), Failure> {
+async fn current(cluster: &Cluster) -> Result<(Store, Current), Failure> {
     require_store(&cluster.genesis)?;
     let (store, chain) = (Store::new(cluster.client.clone()), cluster.current_chain().await?);
     let report = store.policy().await.map_err(|error| store_failure(&store, error))?;
-    Ok((store, chain, report.policy))
+    Ok((store, Current { chain, policy: report.policy, logins: Logins::fetch(cluster).await }))
 }
 
 /// The edits of a proposal to which more may be added.
@@ -128,7 +139,8 @@ fn invalid(problem: impl Display) -> Failure {
 
 impl Outcome {
     /// Checks edits as the replicas will, and describes them.
-    fn of(edits: &[PolicyEdit], policy: &Policy, configuration: &Configuration) -> Result<Self, Failure> {
+    fn of(edits: &[PolicyEdit], Current { chain, policy, logins }: &Current) -> Result<Self, Failure> {
+        let configuration = chain.head();
         let (members, settings) = (configuration.amended(), configuration.service_settings());
         if settings.version < ACCESS_STORE_VERSION {
             return Err(invalid(StoreError::Unsupported));
@@ -137,8 +149,9 @@ impl Outcome {
             return Err(invalid("the cluster has no operators, so nobody can sign a policy"));
         }
         let next = policy.edited(edits, settings.quota_bytes, members.service.max_result_bytes).map_err(invalid)?;
-        let warning =
-            |name: &str| format!("the account {name} may write every key; to end that, run pbft account revoke {name} --all");
+        let transition = Transition { before: policy, after: &next, edits };
+        let mut warnings = of_transition(&transition, configuration);
+        warnings.extend(logins.check(&transition, configuration).map_err(invalid)?);
         Ok(Self {
             ok: true,
             applied: true,
@@ -146,7 +159,7 @@ impl Outcome {
             proposal: None,
             signatures_required: configuration.threshold(),
             effects: edits.iter().map(edit_text).collect(),
-            warnings: next.unrestricted_accounts().map(|account| warning(&account.name)).collect(),
+            warnings,
         })
     }
 

@@ -31,14 +31,14 @@ pub struct List {
 
 /// Check that a repository has a recent and complete backup. This needs no key, and can run on any machine.
 ///
-/// The exit code is 1 if the newest current backup is too old, or if one of its files is missing or damaged.
+/// The exit code is 1 if the newest current backup is too old, or if a file of any backup is missing or damaged.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft backup check s3://backups/alpha --max-age 3h")]
 pub struct Check {
     /// The greatest acceptable age.
     #[arg(long, value_name = "TIME", default_value = "3h", value_parser = parse_time)]
     max_age: Duration,
-    /// Also download the backup's files and compare their checksums.
+    /// Also download the files of all backups and compare their checksums.
     #[arg(long)]
     read_data: bool,
     #[command(flatten)]
@@ -74,7 +74,12 @@ struct Found {
 impl Options {
     fn report(&self, backup: Result<Description, Failure>, verdict: &str) -> ExitCode {
         self.output.format.end(backup.map(|backup| (Found { ok: true, backup }, ExitCode::Yes)), |Found { backup, .. }| {
-            print_text(&format!("backup {} of {} {verdict}", backup.number, format_rfc3339_seconds(backup.time)));
+            print_text(&format!(
+                "backup {} of {}, which is stored {}, {verdict}",
+                backup.number,
+                format_rfc3339_seconds(backup.time),
+                backup.protection()
+            ));
         })
     }
 }
@@ -116,13 +121,13 @@ impl Check {
             let message = format!("{location} has no current backup from the last {age}: check the timer and its log");
             return Err(Failure::new(ExitCode::No, "StaleBackup", message));
         };
-        repository.check(backup.number, self.read_data).await.map(|()| backup)
+        repository.check_all(self.read_data).await.map(|()| backup)
     }
 }
 
 impl Fetch {
     pub fn run(self) -> ExitCode {
-        self.options.report(self.fetch(), &format!("is in {}", escape_path(&self.directory)))
+        self.options.report(self.fetch(), &format!("is now unencrypted in {}", escape_path(&self.directory)))
     }
 
     fn fetch(&self) -> Result<Description, Failure> {

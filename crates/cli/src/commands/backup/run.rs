@@ -65,7 +65,10 @@ impl Run {
     pub fn run(self) -> ExitCode {
         self.output.format.end(self.back_up_and_report().map(|output| (output, ExitCode::Yes)), |output| {
             let (Description { number, last_sequence, .. }, uploaded) = (&output.backup, HumanBytes(output.uploaded_bytes));
-            print_text(&format!("backup {number}: verified up to sequence number {last_sequence}; uploaded {uploaded}"));
+            let protection = output.backup.protection();
+            print_text(&format!(
+                "backup {number}: verified up to sequence number {last_sequence}; uploaded {uploaded}, {protection}"
+            ));
             output.removed.iter().for_each(|number| print_text(&format!("backup {number}: expired and removed")));
         })
     }
@@ -138,7 +141,7 @@ impl Run {
         }
         let uploaded_bytes = added?;
         if !backup.current {
-            return stale(format!("it was stored as number {}", backup.number));
+            return stale(format!("it was stored as number {}, {}", backup.number, backup.protection()));
         }
         backups.push(backup.clone());
         Ok(Output { ok: true, backup, uploaded_bytes, removed: repository.prune(&backups, self.retention).await? })

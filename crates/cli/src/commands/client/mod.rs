@@ -69,9 +69,10 @@ struct Name {
     client: ClientOptions,
 }
 
-/// Revoke a client permanently.
+/// Revoke a client.
 ///
-/// The change takes effect starting with the next request. To regain access, the client's owner must be added with new keys.
+/// The change takes effect starting with the next request. To regain access, the client's owner must be added with new keys. Only where
+/// changes need several operators, and from store version 4 on, can they readmit it together, with `pbft account grant NAME --key`.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
 struct Revoke {

@@ -205,7 +205,7 @@ impl Finalise {
 /// Refuses a genesis that requires accounts which nobody could create.
 pub fn check_accounts(genesis: &Genesis) -> Result<(), &'static str> {
     if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
-        return Err("accounts need at least one operator to sign them, and the key-value store in version 3");
+        return Err("accounts need at least one operator to sign them, and the key-value store in version 3 or later");
     }
     Ok(())
 }
@@ -222,6 +222,11 @@ pub fn warnings(genesis: &Genesis) -> Vec<String> {
     let service = &genesis.service.name;
     if !BUILT_IN_SERVICES.contains(&service.as_str()) {
         warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
+    }
+    if service == "kv" && !genesis.has_accounts() && !genesis.test_network && genesis.initial_state().is_none() {
+        let warning = "without --accounts, any one client can read and erase every key, and any one operator can add or revoke \
+                       clients, until the operators have signed a policy (pbft account)";
+        warnings.push(warning.to_owned());
     }
     warnings
 }

@@ -1,7 +1,7 @@
 //! Connects the commands of store version 2 to a [`Store`], and converts its errors to failures.
 
 use super::command_result_json;
-use super::errors::{check_service, unexpected};
+use super::errors::{require_data_access, unexpected};
 use super::receipt_file::{ReceiptOption, receipt_failure};
 use pbft_client::ReceiptError;
 use pbft_kv::{Error, Loss, Store};
@@ -33,10 +33,12 @@ pub struct StoreOptions {
 pub fn with_store<T>(options: &StoreOptions, work: impl AsyncFnOnce(&Store) -> Result<T, Error>) -> Result<T, Failure> {
     options.receipt.collect(|receipts| {
         options.client.run(|cluster| async move {
-            check_service(&cluster.genesis)?;
+            require_data_access(&cluster.client)?;
             let store = Store::new(cluster.client);
             let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
-            work(&store).await.map_err(|error| failure(&store, error))
+            let result = work(&store).await;
+            require_data_access(store.client())?;
+            result.map_err(|error| failure(&store, error))
         })
     })
 }
@@ -47,12 +49,13 @@ pub fn with_signals<T>(
     work: impl AsyncFnOnce(&Store, &mut Signals) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let home = load_client_home(&options.home)?;
-    check_service(&home.config.genesis)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;
     let result = runtime.block_on(async {
         let mut signals = Signals::new()?;
         let client = connect(&home, options.timeout)?;
+        require_data_access(&client)?;
         let result = work(&Store::new(client.clone()), &mut signals).await;
+        let result = require_data_access(&client).and(result);
         home.save_hand_offs(&client).unwrap_or_else(|error| print_warning(&error.to_string()));
         let _ = timeout(CLOSE_TIMEOUT, client.close()).await;
         result

@@ -37,6 +37,7 @@ pub use connection::failure as store_failure;
 pub use delete::Delete;
 pub use describe::describe;
 pub use elect::Elect;
+pub use errors::{require_data_access, require_store};
 pub use get::Get;
 pub use history::History;
 pub use joint::JointCommand;

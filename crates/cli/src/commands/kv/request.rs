@@ -1,7 +1,7 @@
 //! Sends one operation as a request, or retries an earlier request.
 
 use super::connection;
-use super::errors::{check_service, error_message, error_name, unexpected};
+use super::errors::{error_message, error_name, require_data_access, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
@@ -97,8 +97,10 @@ impl RequestOptions {
         timestamp: Option<u64>,
         is_range: bool,
     ) -> Result<(Blob, Position), Failure> {
-        check_service(&cluster.genesis)?;
-        let accepted = submit(cluster, receipts, operation, timestamp.map(Timestamp)).await.map_err(|error| {
+        require_data_access(&cluster.client)?;
+        let submitted = submit(cluster, receipts, operation, timestamp.map(Timestamp)).await;
+        require_data_access(&cluster.client)?;
+        let accepted = submitted.map_err(|error| {
             let mut failure = receipt_failure(&cluster.client, &error);
             let sent = match &error {
                 ReceiptError::Request(error) => timestamp_if_possibly_sent(error),

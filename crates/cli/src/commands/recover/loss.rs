@@ -6,9 +6,11 @@ use serde::Serialize;
 use std::path::PathBuf;
 
 /// One source of a recovery.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub struct Source {
     pub path: PathBuf,
+    #[serde(skip)]
+    pub has_journal: bool,
     /// Whether its journal counts toward `journals`. A backup never does.
     pub counted: bool,
     /// The reason why its journal does not count.

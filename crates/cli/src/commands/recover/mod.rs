@@ -3,18 +3,17 @@
 mod cluster_file;
 mod loss;
 mod revision;
+mod sources;
 mod work_files;
 
-use super::data::open_to_read;
 use super::genesis::write_finalised;
 use super::snapshot;
-use crate::membership::describe::reset_settings;
+use crate::membership::describe::{reset_settings, restored_access};
 use crate::membership::proposal::{Proposal, Subject};
 use crate::public_keys::KeysFile;
 use loss::Source;
 use pbft_backup::FetchOptions;
 use pbft_crypto::Digest;
-use pbft_files::parent_directory;
 use pbft_message::{Chain, ChangeError, ClientId, ClientRole, Genesis};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
@@ -30,6 +29,7 @@ use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
 use revision::{LostStore, Start};
 use serde::Serialize;
+use sources::Reader;
 use std::path::{Path, PathBuf};
 use work_files::with_work_files;
 
@@ -125,7 +125,7 @@ impl Recover {
         }
     }
 
-    /// Reads all sources. A bad one gives a warning and what is valid in it, so that a faulty replica cannot block the recovery.
+    /// Rebuilds the newest state that the sources prove.
     fn salvage<S: Service>(
         &self,
         chain: Chain,
@@ -133,35 +133,15 @@ impl Recover {
         files: Option<&ChunkFiles>,
     ) -> Result<(Salvaged<S>, Vec<Source>), Failure> {
         let genesis = chain.head().genesis().clone();
-        let (mut salvage, mut sources, mut directories) = (Salvage::new(chain).unpacking_into(files), Vec::new(), Vec::new());
-        for given in &self.sources {
-            let fetched = self.fetch.fetch(given, genesis.cluster_id(), parent_directory(&self.output))?;
-            let path = fetched.path();
-            let is_replica = path.is_dir() && !snapshot::is_backup_directory(path);
-            let added = if is_replica {
-                match open_to_read(path) {
-                    // A running replica's data is good, and would be missed.
-                    Err(failure) if failure.code == "Locked" => return Err(failure),
-                    opened => opened.and_then(|disk| {
-                        directories.push(sources.len());
-                        salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)
-                    }),
-                }
-            } else {
-                path.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", path.display())))?;
-                snapshot::open(path).and_then(|file| salvage.add_backup(file).map_err(snapshot::invalid))
-            };
-            // A source that could not be unpacked is good, and would be missed.
-            files
-                .map_or(Ok(()), ChunkFiles::check_writes)
-                .map_err(|error| Failure::io(format!("{}: {error}", self.output.display())))?;
-            let damage = added.err().map(|failure| failure.to_string());
-            if let Some(damage) = &damage {
-                let extent = if is_replica { "is used only as far as it is valid" } else { "is not used" };
-                print_warning(&format!("{} {extent}: {damage}", given.display()));
-            }
-            sources.push(Source { path: given.clone(), counted: false, reason: None, damage });
-        }
+        let mut salvage = Salvage::new(chain).unpacking_into(files);
+        let mut reader = Reader {
+            salvage: &mut salvage,
+            fetch: self.fetch.allowing_gaps(),
+            cluster: genesis.cluster_id(),
+            output: &self.output,
+            files,
+        };
+        let mut sources = reader.read_all(&self.sources)?;
         if !salvage.has_state() {
             self.load_initial(&genesis, &mut service, files)?;
         }
@@ -169,8 +149,8 @@ impl Recover {
         if salvaged.loss.recovered.0 == 0 && sources.iter().all(|source| source.damage.is_some()) {
             return Err(Failure::new(ExitCode::No, "Invalid", "none of the sources is usable"));
         }
-        for (index, doubt) in directories.into_iter().zip(&salvaged.doubts) {
-            sources.get_mut(index).into_iter().for_each(|source| source.judge(*doubt));
+        for (source, doubt) in sources.iter_mut().filter(|source| source.has_journal).zip(&salvaged.doubts) {
+            source.judge(*doubt);
         }
         Ok((salvaged, sources))
     }
@@ -201,6 +181,10 @@ impl Recover {
         let cluster_id = succession.successor.cluster_id();
         let mut proposal = Proposal::new(Subject::Succession(Box::new(succession)), chain);
         proposal.add_approvals(approval);
+        if !loss.is_complete() {
+            print_warning(&restored_access(loss.recovered.0));
+            proposal.warnings = loss::describe(&loss, &[]);
+        }
         let file = self.output.join(Proposal::SUCCESSOR_FILE);
         proposal.create(&file)?;
         let is_approved = chain.head().amended().operators.is_empty() || proposal.is_approved(chain.head())?;

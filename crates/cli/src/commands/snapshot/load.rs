@@ -2,20 +2,20 @@
 
 use super::backup_file::{invalid, open};
 use crate::commands::data::chunk_files;
-use crate::commands::kv::BUSY_PAUSE;
+use crate::commands::kv::{BUSY_PAUSE, require_data_access};
 use pbft_backup::FetchOptions;
-use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters};
+use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand, Operation, Put,
-    RangeEnd, Relation, Response, ResponseBody, Step, StepResult, StoreError, Target, Transaction,
+    AccountStatus, Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand,
+    Operation, Put, Query, RangeEnd, Relation, Response, ResponseBody, Step, StepResult, StoreError, Target, Transaction,
 };
 use pbft_storage::ChunkFiles;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_text};
+use pbft_toolkit::output::{print_stderr, print_text, print_warning};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -62,6 +62,12 @@ impl Load {
         let lost = Arc::new(read_genesis(&self.genesis)?);
         let scratch = tempfile::tempdir().map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
         let store = self.store(&lost, chunk_files(scratch.path())?.as_ref())?;
+        if restricts_access(&store) {
+            print_warning(
+                "the backup has a policy or passwords, which are not copied: only this cluster's accounts, guards and users protect \
+                 the keys. pbft recover keeps them",
+            );
+        }
         self.client.run(|cluster| put_all(cluster, store, &lost.service))
     }
 
@@ -81,6 +87,12 @@ impl Load {
         store.restore_stored(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
         Ok(store)
     }
+}
+
+fn restricts_access(store: &KeyValueStore) -> bool {
+    let answer = store.query(&Query::Accounts.encode()).unwrap_or_default();
+    let accounts: Vec<AccountStatus> = codec::decode(&answer).unwrap_or_default();
+    store.policy().is_some_and(|policy| policy.revision > 0) || accounts.iter().any(|account| account.needs_login)
 }
 
 /// An empty store with the lost cluster's limits, plus one byte of key length: [`page`] appends a byte to continue after a key.
@@ -113,6 +125,7 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
     }
     // A change may have lowered the limits of the genesis.
     let members = cluster.current_chain().await?.head().amended().clone();
+    require_data_access(&cluster.client)?;
     let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
     while let Some(start) = next {

@@ -50,6 +50,8 @@ pub struct Output {
     file: PathBuf,
     /// The bytes written. A directory gets only the chunks that it lacks.
     copied_bytes: u64,
+    /// Always false: only `pbft backup run` encrypts.
+    encrypted: bool,
     /// Whether the backup is confirmed to hold all that was acknowledged before the command started.
     pub current: bool,
     /// The reason why it is not.
@@ -60,7 +62,7 @@ impl Save {
     pub fn run(self) -> ExitCode {
         self.output.format.end(save(&self.home, &self.file, self.http).map(|output| (output, ExitCode::Yes)), |output| {
             print_text(&format!(
-                "{}: saved {}; copied {}",
+                "{}: saved {}, not encrypted; copied {}",
                 escape_path(&output.file),
                 output.extent,
                 HumanBytes(output.copied_bytes)
@@ -87,7 +89,16 @@ pub fn save(home: &Path, file: &Path, http: Option<SocketAddr>) -> Result<Output
         print_warning(warning);
     }
     let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
-    Ok(Output { ok: true, cluster_id, extent, file: file.to_owned(), copied_bytes, current: warning.is_none(), warning })
+    Ok(Output {
+        ok: true,
+        cluster_id,
+        extent,
+        file: file.to_owned(),
+        copied_bytes,
+        encrypted: false,
+        current: warning.is_none(),
+        warning,
+    })
 }
 
 /// Explains why a backup that ends at `last` may lack acknowledged writes, if it may.

@@ -5,7 +5,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::Digest;
-use pbft_files::parse_toml;
+use pbft_files::{parse_toml, undo_mail};
 use pbft_message::{Approval, Chain, Change, Epoch, HandOff, PolicyChange, Succession, codec};
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +15,10 @@ const FIRST_FORMAT: u32 = 1;
 const POLICY_FORMAT: u32 = 2;
 /// Base64 digits in a line, few enough to survive mail.
 const LINE_DIGITS: usize = 72;
+
+/// Warnings are comments, so that earlier releases still read the file. These marks begin and continue one.
+const WARNING: &str = "# warning:";
+const CONTINUED: &str = "#  ";
 
 /// The thing that operators sign.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,6 +53,8 @@ impl Subject {
 pub struct Proposal {
     pub subject: Subject,
     pub approvals: Vec<Approval>,
+    /// The warnings that the drafter got. No signature covers them.
+    pub warnings: Vec<String>,
     pub(super) hand_offs: Vec<HandOff>,
 }
 
@@ -72,7 +78,7 @@ struct Version {
 impl Proposal {
     /// An unsigned proposal for the newest epoch of `chain`.
     pub fn new(subject: Subject, chain: &Chain) -> Self {
-        Self { subject, approvals: Vec::new(), hand_offs: chain.hand_offs().to_vec() }
+        Self { subject, approvals: Vec::new(), warnings: Vec::new(), hand_offs: chain.hand_offs().to_vec() }
     }
 
     pub(super) fn parse(text: &str) -> Result<Self, String> {
@@ -80,6 +86,7 @@ impl Proposal {
         if text.contains("ed25519-secret:") || text.contains("PRIVATE KEY-----") {
             return Err("it holds a secret key, not a proposal".to_owned());
         }
+        let text = &*undo_mail(text);
         match parse_toml::<Version>(text).map_err(|error| error.to_string())?.format {
             None => return Err("it is not a proposal: pbft member, operator, change, account and recover write those".to_owned()),
             Some(format) if !(FIRST_FORMAT.into()..=POLICY_FORMAT.into()).contains(&format) => {
@@ -90,7 +97,7 @@ impl Proposal {
         let Document { hand_offs, subject, signatures, .. } = parse_toml(text).map_err(|error| error.to_string())?;
         let bytes = STANDARD.decode(hand_offs.split_whitespace().collect::<String>()).ok();
         let hand_offs = bytes.and_then(|bytes| codec::decode(&bytes).ok()).ok_or("hand_offs is damaged: copy the file again")?;
-        Ok(Self { subject, approvals: signatures, hand_offs })
+        Ok(Self { subject, approvals: signatures, warnings: read_warnings(text), hand_offs })
     }
 
     pub(super) fn text(&self) -> Result<String, toml::ser::Error> {
@@ -99,6 +106,37 @@ impl Proposal {
         let (subject, signatures) = (self.subject.clone(), self.approvals.clone());
         let format = if matches!(subject, Subject::Policy(_)) { POLICY_FORMAT } else { FIRST_FORMAT };
         let document = Document { format, hand_offs: lines.join("\n"), subject, signatures };
-        Ok(format!("{HEADER}\n{}", toml::to_string_pretty(&document)?))
+        let warnings: String = self.warnings.iter().map(|warning| as_comment(warning)).collect();
+        Ok(format!("{HEADER}\n{warnings}{}", toml::to_string_pretty(&document)?))
     }
+}
+
+fn as_comment(warning: &str) -> String {
+    let mut comment = String::new();
+    let mut line = WARNING.to_owned();
+    for word in words(warning) {
+        if line.len().saturating_add(word.len()) >= LINE_DIGITS {
+            comment.extend([&line, "\n"]);
+            line = CONTINUED.to_owned();
+        }
+        line.extend([" ", word]);
+    }
+    format!("{comment}{line}\n")
+}
+
+fn read_warnings(text: &str) -> Vec<String> {
+    let mut warnings: Vec<Vec<&str>> = Vec::new();
+    for line in text.lines().map(str::trim_start) {
+        if let Some(start) = line.strip_prefix(WARNING) {
+            warnings.push(words(start).collect());
+        } else if let Some((rest, warning)) = line.strip_prefix(CONTINUED).zip(warnings.last_mut()) {
+            warning.extend(words(rest));
+        }
+    }
+    warnings.iter().map(|words| words.join(" ")).collect()
+}
+
+/// A comment cannot hold control characters.
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|char: char| char.is_whitespace() || char.is_control()).filter(|word| !word.is_empty())
 }

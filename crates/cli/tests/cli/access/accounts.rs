@@ -2,7 +2,7 @@
 
 use super::{AS_BETA, AS_OPERATOR, new_client, signing_key, with_accounts};
 use crate::background::Background;
-use crate::harness::{Network, eventually};
+use crate::harness::{Network, Shell, assert_contains, eventually};
 use serde_json::json;
 use std::fs;
 
@@ -127,4 +127,70 @@ fn r28_a_ceremony_with_accounts_gives_no_rights_before_the_first_policy() {
     assert!(!is_noted());
     network.succeed("account grant default --write .. --home operator");
     eventually("the note", || is_noted().then_some(()));
+    network.succeed("account revoke default --write a --home operator");
+    eventually("the next note", || network.line("doctor --home operator").text().find("outside some ranges"));
+}
+
+#[test]
+fn r28_the_operators_together_readmit_a_client_that_one_has_revoked_and_no_request_runs_twice() {
+    let network = Network::start(None);
+    new_client(&network, "second");
+    network.succeed(&format!("operator add second.toml --threshold 2 {AS_OPERATOR}"));
+    let timestamp = network.succeed("put a first")["timestamp"].clone();
+    // The second client has never sent a request.
+    for home in ["net/client-0", "net/client-1"] {
+        network.succeed(&format!("client revoke {} {AS_OPERATOR}", signing_key(&network, home)));
+        network.redirect(&format!("key show --home {home}"), "victim.toml");
+        network.succeed(&format!("account grant default --key victim.toml {AS_OPERATOR}"));
+    }
+    network.refuse(&format!("client add victim.toml {AS_OPERATOR}"), "Revoked");
+    let submit = |file: &str| {
+        [AS_OPERATOR, "--home second"].iter().for_each(|home| _ = network.succeed(&format!("proposal sign {file} {home}")));
+        network.line(&format!("proposal submit {file} {AS_OPERATOR}")).code
+    };
+    assert_eq!(submit("policy-1.toml"), 0);
+    network.succeed(&format!("put a second {AS_BETA}"));
+    assert_eq!(network.line(&format!("put a first --timestamp {timestamp}")).code, 4);
+    assert_eq!(network.line("get a").text().trim(), "second");
+
+    // The signers get the warnings that need the present policy from the file.
+    let drafted = network.succeed(&format!("account revoke default --write x --key {}", signing_key(&network, "net/client-1")));
+    let shown = network.succeed("proposal show policy-2.toml");
+    assert_eq!((&shown["warnings"], &shown["unverified_warnings"]), (&drafted["warnings"], &json!(1)));
+    assert_eq!(submit("policy-2.toml"), 0);
+    network.succeed("account grant default --key victim.toml");
+    assert_eq!(submit("policy-3.toml"), 4, "a revocation by all is final");
+}
+
+#[test]
+fn r28_doctor_and_a_metric_report_the_accounts_whose_clients_are_refused() {
+    let network = with_accounts(Some("wrong-replier"));
+    network.succeed("put alpha/1 1");
+    network.succeed(&format!("account quota alpha 143 {AS_OPERATOR}"));
+    network.succeed(&format!("account revoke beta --all {AS_OPERATOR}"));
+    for (home, expected) in [(AS_BETA, [true, true]), (AS_OPERATOR, [true, false])] {
+        eventually("the findings", || {
+            let said = network.line(&format!("doctor {home}"));
+            (["AccountFull: the account alpha", "NoRights"].map(|words| said.text().contains(words)) == expected).then_some(())
+        });
+    }
+    eventually("the metric", || network.metrics(1).find("pbft_fullest_account_percent 100\n"));
+}
+
+#[test]
+fn r28_a_signer_works_out_the_warnings_although_the_drafter_has_removed_them() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/operator");
+    shell.succeed("testnet --replicas 4 --output net --service-version 3");
+    for edit in ["create a --read .. --compact", "guard j --approvals 1 --of a", "revoke a --all", "revoke default --read-write .."]
+    {
+        shell.succeed(&format!("account {edit} --offline"));
+    }
+    shell.script("sed -i '/^#/d' policy-1.toml");
+    let said = shell.line("proposal sign policy-1.toml").stderr;
+    for words in
+        ["default may compact", "read the keys of all other", "erase the record", "still read and approve", "keeps its locks"]
+    {
+        assert_contains(&said, words);
+    }
 }

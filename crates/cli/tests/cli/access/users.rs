@@ -4,7 +4,7 @@ use super::{AS_BETA, AS_OPERATOR, new_client, with_accounts};
 use crate::gateway::http::{Gateway, base64};
 use crate::gateway::import::save_snapshot;
 use crate::gateway::{CA, CERTIFICATE, KEY};
-use crate::harness::{assert_error, path};
+use crate::harness::{Network, assert_contains, assert_error, eventually, path};
 use serde_json::{Value, json};
 use std::fs;
 
@@ -150,4 +150,32 @@ fn r28_a_snapshot_a_hash_and_a_lock_reach_only_the_callers_keys() {
     assert_error(target.json(&import[..3]), 4, "PermissionDenied");
     let (code, summary) = target.json(&import);
     assert_eq!((code, json!(["keys", "leases", "revision"].map(|name| &summary[name]))), (0, json!([1, 1, 4])), "{summary}");
+}
+
+#[test]
+fn r28_a_gateway_that_gets_an_account_keeps_asking_for_passwords() {
+    let network = Network::start_with(None, &["--service-version", "3"]);
+    let mut gateway = Gateway::start(&network, "net/client-0", &[]);
+    enable_users(&mut gateway);
+    network.succeed("status --wait-stable");
+    network.redirect("key show", "shop.toml");
+    let create = format!("account create shop --key shop.toml --read-write shop/ {AS_OPERATOR}");
+    assert_contains(network.shell().fail(&create, 4, "InvalidChange"), "shop asks for no password");
+    network.succeed(&format!("change version --service 4 {AS_OPERATOR}"));
+    assert_contains(network.line(&create).stderr, "shop gets a copy of the users");
+
+    gateway.token = None;
+    assert_eq!(gateway.error("kv/range", key("shop/salary")), "400 3 etcdserver: user name is empty");
+    assert_eq!(gateway.error("auth/authenticate", json!({ "name": "root", "password": "guessed" })), FAILED);
+    eventually("the log", || gateway.process.log().find(r#"event="login_failed" user="root" peer="127.0.0.1:"#));
+    gateway.log_in("root", "root-password");
+    assert_eq!(gateway.put("shop/salary", "1")["header"]["revision"], "2");
+
+    // A new client inherits no users, and copies of the keys say that they have lost their passwords.
+    new_client(&network, "other");
+    network.succeed(&format!("account create other --key other.toml --read-write shop/ {AS_OPERATOR}"));
+    let import = format!("import --endpoints {} --user root:root-password --prefix shop/ --overwrite --home other", gateway.url);
+    assert_eq!(network.succeed(&import)["drops_logins"], true);
+    assert_eq!(network.succeed("snapshot save net/replica-0 backup")["encrypted"], false);
+    assert_contains(network.line("snapshot load backup --genesis net/genesis.toml --home other").stderr, "which are not copied");
 }

@@ -32,7 +32,11 @@ fn a_clients_card_is_never_taken_for_a_replicas() {
 #[test]
 fn any_change_to_the_cluster_file_changes_its_words_and_is_pointed_out() {
     let (founders, shell) = Founders::new("replica,operator");
-    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS}"))["warnings"], json!([]));
+    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS} --accounts"))["warnings"], json!([]));
+    assert_contains(
+        shell.line(&format!("ceremony combine {CARDS}")).stderr,
+        "without --accounts, any one client can read and erase",
+    );
     let (genuine, command) = (shell.read("cluster.toml"), adopt(&shell, "cluster.toml", "alpha"));
     shell.succeed("keygen --output stranger");
     for (from, to, sign) in [
@@ -111,4 +115,16 @@ fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
     assert_contains(outcome.stderr, "two underscores separate a table from its key");
     let outcome = shell.with("PBFT_CONFIG_REPLICA", "first").line("snapshot restore none --home alpha/replica");
     assert!(outcome.stderr.contains("PBFT_CONFIG_REPLICA") && !outcome.stderr.contains("underscores"), "{}", outcome.stderr);
+}
+
+#[test]
+fn cards_and_the_cluster_file_survive_being_pasted_into_a_mail() {
+    let (_founders, shell) = Founders::new("replica,operator");
+    let words = shell.succeed(&format!("ceremony combine {CARDS}"))["words"].clone();
+    let mailers = ["sed 's/^/> /'", "fold -w 72", "fmt -s -w 72", "fold -s -w 76 | sed 's/^/>> /'"];
+    for (number, (card, mailer)) in CARDS.split(' ').zip(mailers).enumerate() {
+        shell.script(&format!("cat {card} | {mailer} > {number}.card; cat cluster.toml | {mailer} > mailed.toml"));
+        assert_eq!(shell.succeed("ceremony show mailed.toml")["words"], words, "{mailer}");
+    }
+    assert_eq!(shell.succeed("ceremony combine 0.card 1.card 2.card 3.card")["words"], words);
 }

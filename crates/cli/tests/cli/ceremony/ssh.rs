@@ -34,6 +34,8 @@ fn operators_sign_proposals_and_requests_with_a_passphrase_or_through_the_agent(
     with_agent.script("ssh-keygen -t ed25519 -N '' -f held; ssh-add held; ssh-keygen -t ed25519 -a 1 -N 'two words' -f locked");
     shell.write("passphrase", "two words\r\n");
     let with_passphrase = shell.with("PBFT_PASSPHRASE_FILE", "passphrase");
+    shell.script("ssh-keygen -t ed25519 -a 1 -N 'two words' -Z 3des-cbc -f old");
+    with_passphrase.succeed("ceremony card three --roles operator --operator-key old");
     with_agent.succeed("ceremony card one --roles operator --operator-key held.pub");
     with_passphrase.succeed("ceremony card two --roles operator --operator-key locked");
     shell.script("cmp held.pub one/operator/keys/signing.key; cmp locked two/operator/keys/signing.key");

@@ -145,3 +145,14 @@ fn r30_an_import_from_a_source_that_has_moved_on_ends_above_its_revision() {
     let summary: Value = serde_json::from_str(&import.log()).unwrap();
     assert_eq!(json!(["source_revision", "missed_revisions", "revision"].map(|name| &summary[name])), json!([2, 2, 5]));
 }
+
+#[test]
+fn an_entry_that_is_too_large_is_named() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    gateway.put("large", vec![0; 300_000]);
+    save_snapshot(&gateway, &network);
+    network.succeed("change parameters max_request_bytes=262144 --home net/operator");
+    let said = network.shell().fail("import --snapshot snapshot.db --overwrite", 4, "TooLarge");
+    assert!(said.contains("key \"large\" has a value of 300000 bytes"), "{said}");
+}

@@ -13,7 +13,7 @@ use pbft_crypto::Digest;
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Snapshot;
 use pbft_replica::{ExecutorCommand, FromExecutor, save_snapshot_with};
-use pbft_storage::{ChunkFiles, FileDisk, SnapshotError, Snapshots};
+use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -132,11 +132,10 @@ impl SnapshotThread {
     }
 
     /// Removes the files that an older state or a backup kept when the last snapshot was saved. Without an intact snapshot, the files
-    /// may be what is left of a damaged state, which a transfer will reuse.
+    /// may be what is left of a damaged state, so they stay until a transfer knows which it will reuse.
     fn remove_unused_chunks(&mut self) {
-        let Some(saved) = self.saved.filter(|_| self.snapshots.chunk_files().is_some_and(ChunkFiles::may_have_unused)) else {
-            return;
-        };
+        let Some(files) = self.snapshots.chunk_files().filter(|files| files.may_have_unused()) else { return };
+        let Some(saved) = self.saved.or(files.has_wanted().then_some(0)) else { return };
         if let Err(error) = self.snapshots.remove_unused_chunks(saved) {
             tracing::warn!(event = "removal_failed", %error, "cannot remove unused files of the state; the next snapshot tries again");
         }

@@ -8,6 +8,7 @@ pub mod rate_limit;
 pub mod stalls;
 
 use crate::setup::config::LogFormat;
+use crate::setup::variables::unknown_variables;
 use crate::telemetry::log::escaped::{EscapedJson, escaped_fields};
 use crate::telemetry::log::output::Output;
 use crate::telemetry::log::rate_limit::LogRateLimiter;
@@ -38,5 +39,8 @@ pub fn start_logging(format: LogFormat) {
             tracing::error!(event = "panic", thread = name, place, said, "a thread panicked: this is a bug");
             output::flush();
         }));
+        for warning in unknown_variables() {
+            tracing::warn!(event = "unknown_variable", "{warning}");
+        }
     }
 }

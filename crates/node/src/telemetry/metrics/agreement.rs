@@ -132,9 +132,8 @@ fn held(writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
 
 fn evidence(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let mut counts: BTreeMap<(String, &'static str), u64> = BTreeMap::new();
-    for evidence in inspector.shared.evidence().iter() {
-        let (accused, kind) = (evidence.accused().0.to_string(), evidence.kind().name());
-        let count = counts.entry((accused, kind)).or_default();
+    for (accused, kind, _) in inspector.shared.lies() {
+        let count = counts.entry((accused.0.to_string(), kind.name())).or_default();
         *count = count.saturating_add(1);
     }
     let total = counts.values().fold(0_u64, |sum, count| sum.saturating_add(*count));

@@ -72,6 +72,8 @@ fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.counter("pbft_chunks_scrubbed", "Chunk files that were checked in the background.", counts.scrubbed)?;
     let unmigrated = inspector.shared.meters.unmigrated_entries.load(Ordering::Relaxed);
     writer.gauge("pbft_unmigrated_entries", "Entries that are still to move to disk after a change of version.", unmigrated)?;
+    let percent = inspector.shared.meters.fullest_account_percent.load(Ordering::Relaxed);
+    writer.gauge("pbft_fullest_account_percent", "Highest use of a writing account's quota or leases, in percent.", percent)?;
     let damaged = inspector.shared.damaged_chunks.load(Ordering::Relaxed);
     writer.counter("pbft_chunks_damaged", "Times that a chunk file was found damaged or missing.", damaged)
 }

@@ -43,11 +43,32 @@ impl Compactor<'_> {
             self.compaction.awaited_snapshot = None;
             return (None, true);
         }
-        let Some(sequence) = self.compaction.started_snapshot.take() else { return (None, false) };
+        let Some(sequence) = self.compaction.started_snapshot.take() else {
+            let base = self.skip_to_target();
+            let adopt = base.is_some();
+            return (base, adopt);
+        };
         let Some(base) = self.next_compaction_point(sequence) else { return (None, false) };
         let adopt = durable == Some(sequence);
         self.compaction.awaited_snapshot = (!adopt).then_some(sequence);
         (Some(base), adopt)
+    }
+
+    /// Builds a compaction point for a replica that keeps chasing newer states. It saves no snapshot, so batches that it will never
+    /// execute would fill its disk. A target that has moved by more than the log's window shows that a quorum executes without it (R14).
+    fn skip_to_target(&mut self) -> Option<Vec<Record>> {
+        let Some(target) = self.ordering.transferring else {
+            self.compaction.first_target = None;
+            return None;
+        };
+        let first = *self.compaction.first_target.get_or_insert(target);
+        if target.above(first) <= self.context.genesis().parameters.log_window {
+            return None;
+        }
+        self.compaction.first_target = Some(target);
+        let base = self.live_records(target)?;
+        self.compaction.awaited_snapshot = None;
+        Some(base)
     }
 
     /// Builds the compaction point for a snapshot. Returns `None` if execution could not be replayed from that snapshot. The

@@ -31,6 +31,8 @@ pub(crate) struct Compaction {
     pub(super) awaited_snapshot: Option<SequenceNumber>,
     /// The number of consecutive snapshots without a compaction point.
     pub(super) missed: u32,
+    /// The target of the running state transfer when it began, or when the journal was last compacted for it.
+    pub(super) first_target: Option<SequenceNumber>,
 }
 
 impl Checkpoints {

@@ -1,7 +1,7 @@
 //! The executor's part in access control: it checks the signatures on a policy, and keeps clients apart (R28).
 
 use super::BatchExecutor;
-use crate::execution::membership;
+use crate::execution::membership::{self, Revocation};
 use crate::service::{Context, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{Approval, ClientId, MembershipOperation, PolicyChange, PolicyRefusal};
@@ -42,6 +42,15 @@ impl<S: Service> BatchExecutor<S> {
         is_change && self.policy_revision() > 0 && self.configuration().threshold() > 1
     }
 
+    /// One operator's word is final only where it suffices for every change.
+    pub(super) fn revocation_by_one_operator(&self) -> Revocation {
+        if self.service.readmits_clients() && self.configuration().threshold() > 1 {
+            Revocation::Reversible
+        } else {
+            Revocation::Permanent
+        }
+    }
+
     pub(super) fn change_policy(
         &mut self,
         context: &Context,
@@ -50,10 +59,17 @@ impl<S: Service> BatchExecutor<S> {
     ) -> Result<(), PolicyRefusal> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
+        let mut updated = None;
         let mut update = |operations: Vec<MembershipOperation>| {
-            membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated)
+            let table = updated.as_ref().unwrap_or(&self.clients);
+            membership::updated(table, &self.cluster, operations).map(|table| updated = Some(table))
         };
-        self.service.change_policy(context, &change.edits, &mut update)?;
+        let is_client = |client: ClientId| self.clients.status(client).is_some();
+        let result = self.service.change_policy_among(context, &change.edits, &is_client, &mut update);
+        if let Some(table) = updated {
+            self.clients = table;
+        }
+        result?;
         self.clients.follow_policy(self.service.policy());
         self.clients_changed = true;
         Ok(())

@@ -96,6 +96,12 @@ impl KeySet {
         !self.overlapping(keys).is_empty()
     }
 
+    /// How many of the two ends of all keys the set reaches. What is left after a revocation from all keys reaches at least one.
+    pub(super) fn open_ends(&self) -> usize {
+        let ends = [self.contains(FIRST_KEY), self.0.last().is_some_and(|last| last.end.is_none())];
+        ends.into_iter().filter(|is_open| *is_open).count()
+    }
+
     /// The interval that holds `key`.
     pub(in crate::kv) fn around(&self, key: &[u8]) -> Option<&Interval> {
         self.0.get(self.0.partition_point(|own| own.ends_by(key))).filter(|own| *own.start <= *key)

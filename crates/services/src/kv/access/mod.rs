@@ -5,18 +5,22 @@
 
 mod caller;
 mod edit;
+mod exposure;
 mod joint;
 mod key_set;
 mod policy;
 mod state;
+mod transition;
 mod users;
 mod writer;
 
 pub(super) use caller::Caller;
 pub use edit::{AccountEdit, PolicyEdit, PolicyError};
+pub use exposure::Exposure;
 pub(super) use joint::Proposal;
 pub use key_set::{Interval, KeySet};
 pub use policy::{Account, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_USER_NAME_BYTES, Policy, Right};
 pub(super) use policy::{DEFAULT_ID, MAX_LEASES};
 pub(super) use state::{ACCESS_CHUNKS, Access, AccessChunks};
+pub use transition::{Move, Transition};
 pub(super) use writer::Writer;

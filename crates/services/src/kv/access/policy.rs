@@ -94,6 +94,11 @@ impl Policy {
         self.accounts.iter().filter(|account| account.write.covers(&Interval::prefix("")))
     }
 
+    /// The account with this name.
+    pub fn account(&self, name: &str) -> Option<&Account> {
+        self.accounts.iter().find(|account| account.name == name)
+    }
+
     pub(in crate::kv) fn name(&self, id: AccountId) -> &str {
         self.accounts.get(usize::from(id)).map_or("", |account| &account.name)
     }

@@ -4,6 +4,7 @@ use super::caller::Caller;
 use super::joint::Proposal;
 use super::key_set::KeySet;
 use super::policy::{AccountId, DEFAULT_ID, MAX_ACCOUNTS, Policy};
+use super::transition::Move;
 use super::users::Users;
 use crate::kv::{Denial, LeaseId, RightsVersion};
 use pbft_message::{ClientId, codec};
@@ -102,6 +103,13 @@ impl Access {
 
     pub fn set_policy(&mut self, policy: Policy) {
         *self = Self::new(policy, std::mem::take(&mut self.chunks.accounts));
+    }
+
+    /// Gives the new account of a client the users of its old one.
+    pub fn copy_users(&mut self, moved: Move) {
+        if let Some(users) = self.data(moved.from).map(|data| data.users.copied_to(moved.to)) {
+            self.change(moved.to, |data| data.users = users);
+        }
     }
 
     pub fn summary(&self) -> PolicySummary {

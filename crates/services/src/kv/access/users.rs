@@ -101,8 +101,7 @@ impl Users {
     /// The users of `account` after a change.
     pub fn changed(&self, command: &AuthCommand, account: AccountId) -> Result<Self, StoreError> {
         let mut next = Self { revision: self.revision.saturating_add(1), ..self.clone() };
-        // With the account in it, a token is useless in any other, even if their gateways share a secret.
-        let generation = next.revision << AccountId::BITS | u64::from(account);
+        let generation = next.generation(account);
         match command {
             AuthCommand::Enable => {
                 require(self.user(ROOT).ok_or(AuthError::NoRootUser)?.roles.contains(ROOT), AuthError::NoRootRole)?;
@@ -126,6 +125,18 @@ impl Users {
         next.bytes = codec::encoded_size(&next);
         Refusal::UsersSize.check(next.bytes, MAX_BYTES)?;
         Ok(next)
+    }
+
+    /// With the account in it, a token is useless in any other, even if their gateways share a secret.
+    fn generation(&self, account: AccountId) -> u64 {
+        self.revision << AccountId::BITS | u64::from(account)
+    }
+
+    /// The same users and passwords for another account. Everyone must log in again there.
+    pub(super) fn copied_to(&self, account: AccountId) -> Self {
+        let mut copy = self.clone();
+        copy.users.values_mut().for_each(|user| user.generation = self.generation(account));
+        copy
     }
 
     fn change_user(&mut self, name: &str, command: &UserCommand, generation: u64) -> Result<(), AuthError> {

@@ -20,6 +20,8 @@ pub enum Query {
     EventsUnder(Cursor, RightsVersion),
     /// Asks for the number of accounts that may write every key, as a `u64`.
     UnrestrictedAccounts,
+    /// Asks for the [`AccountStatus`](super::AccountStatus) of each account, as a `Vec` in the policy's order.
+    Accounts,
 }
 
 /// A value that grows whenever a client's rights, or those of its users, may have changed.

@@ -1,7 +1,7 @@
 //! The results of the commands on accounts, authors and joint writes.
 
 use super::{Denial, LeaseId, RightsVersion, Transaction};
-use crate::kv::{Entry, Guard, KeyRange, KeySet, Policy};
+use crate::kv::{Entry, Exposure, Guard, KeyRange, KeySet, Policy};
 use pbft_crypto::Digest;
 use pbft_message::ClientId;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,36 @@ pub struct AccountUsage {
     pub leases: u64,
     /// The limit on that number.
     pub max_leases: u64,
+}
+
+impl AccountUsage {
+    /// The percentage in use of the quota or of the leases, whichever is higher. A quota of 0 counts as used up.
+    pub(in crate::kv) fn percent(&self) -> u64 {
+        let of_quota = self.used_bytes.saturating_mul(100).checked_div(self.quota_bytes).unwrap_or(100);
+        of_quota.max(self.leases.saturating_mul(100).checked_div(self.max_leases).unwrap_or(0))
+    }
+}
+
+/// The facts about an account that monitoring needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct AccountStatus {
+    /// The name.
+    pub name: String,
+    /// Whether the asker belongs to it.
+    pub is_own: bool,
+    /// Whether it may read some key.
+    pub may_read: bool,
+    /// Whether it may write some key.
+    pub may_write: bool,
+    /// Whether it has ever had a user or a role.
+    pub has_users: bool,
+    /// Whether it has enabled authentication.
+    pub needs_login: bool,
+    /// The way in which it endangers the others.
+    pub exposure: Option<Exposure>,
+    /// The percentage in use of its quota or its leases. It is 0 if it may not write, or if it has the whole store.
+    pub used_percent: u64,
 }
 
 /// The keys that a caller may watch.

@@ -74,7 +74,7 @@ impl State {
         // Renewals may be ordered out of turn, and a late old one must not shorten the lease.
         let earlier = self.leases.get(id).filter(|lease| !lease.had_grace).map_or(0, |lease| lease.deadline);
         let deadline = start.saturating_add(ttl.saturating_mul(SECOND)).max(earlier);
-        self.leases.put(id, Lease { ttl, deadline, had_grace: false, account });
+        self.leases.put(id, Lease { ttl, deadline, had_grace: false, account, needs_check: false });
         LeaseInfo { id, granted_ttl: ttl, ttl, keys: Vec::new() }
     }
 

@@ -23,6 +23,37 @@ pub(in crate::kv) struct Lease {
     /// The owner. A chunk lists the owners after its leases, unless all belong to the default account, as in version 2.
     #[serde(skip)]
     pub account: AccountId,
+    /// Whether the owner has lost a right to write since the last renewal, so that the next must check the keys (R28). A chunk lists
+    /// such leases after the owners, if it has any.
+    #[serde(skip)]
+    pub needs_check: bool,
+}
+
+/// The lists in a chunk.
+#[derive(Serialize, Deserialize)]
+struct Lists {
+    leases: Vec<(LeaseId, Lease)>,
+    owners: Vec<AccountId>,
+    to_check: BTreeSet<LeaseId>,
+}
+
+impl Lists {
+    fn encode(&self) -> Vec<u8> {
+        if !self.to_check.is_empty() {
+            codec::encode(self)
+        } else if self.owners.iter().any(|owner| *owner != DEFAULT_ID) {
+            codec::encode(&(&self.leases, &self.owners))
+        } else {
+            codec::encode(&self.leases)
+        }
+    }
+
+    fn decode(chunk: &[u8]) -> Result<Self, codec::DecodeError> {
+        match codec::decode(chunk).map(|leases| (leases, Vec::new())).or_else(|_| codec::decode(chunk)) {
+            Ok((leases, owners)) => Ok(Self { leases, owners, to_check: BTreeSet::new() }),
+            Err(_) => codec::decode(chunk),
+        }
+    }
 }
 
 impl Lease {
@@ -40,8 +71,9 @@ impl LeaseBuckets {
     /// A bucket's chunk; empty if it holds no lease.
     pub fn chunk(&self, bucket: u32) -> Vec<u8> {
         let Some(leases) = self.0.get(&bucket).filter(|leases| !leases.is_empty()) else { return Vec::new() };
-        let (list, owners): (Vec<_>, Vec<AccountId>) = leases.iter().map(|(id, lease)| ((id, lease), lease.account)).unzip();
-        if owners.iter().all(|owner| *owner == DEFAULT_ID) { codec::encode(&list) } else { codec::encode(&(list, owners)) }
+        let to_check = leases.iter().filter(|(_, lease)| lease.needs_check).map(|(id, _)| *id).collect();
+        let (leases, owners) = leases.iter().map(|(id, lease)| ((*id, *lease), lease.account)).unzip();
+        Lists { leases, owners, to_check }.encode()
     }
 }
 
@@ -66,11 +98,11 @@ impl Leases {
     pub fn restore(chunks: Vec<Vec<u8>>) -> Result<Self, String> {
         let mut leases = Self::default();
         for chunk in chunks.into_iter().filter(|chunk| !chunk.is_empty()) {
-            let decoded = codec::decode(&chunk).map(|list| (list, Vec::new())).or_else(|_| codec::decode(&chunk));
-            let (list, owners): (Vec<(LeaseId, Lease)>, Vec<AccountId>) =
-                decoded.map_err(|error| format!("a list of leases has a {error}"))?;
-            let owners = owners.into_iter().chain(std::iter::repeat(DEFAULT_ID));
-            list.into_iter().zip(owners).for_each(|((id, lease), account)| leases.put(id, Lease { account, ..lease }));
+            let lists = Lists::decode(&chunk).map_err(|error| format!("a list of leases has a {error}"))?;
+            let owners = lists.owners.into_iter().chain(std::iter::repeat(DEFAULT_ID));
+            for ((id, lease), account) in lists.leases.into_iter().zip(owners) {
+                leases.put(id, Lease { account, needs_check: lists.to_check.contains(&id), ..lease });
+            }
         }
         leases.changed.clear();
         Ok(leases)
@@ -121,6 +153,13 @@ impl Leases {
         self.count = self.count.saturating_add(1);
         self.by_deadline.entry(lease.account).or_default().insert((lease.deadline, id));
         self.short_by_start.extend(lease.start_if_short().map(|start| (start, id)));
+    }
+
+    /// Makes the next renewal of each of an account's leases check its keys.
+    pub fn require_check(&mut self, account: AccountId) {
+        for id in Vec::from_iter(self.of(account)) {
+            self.bucket_mut(id).entry(id).and_modify(|lease| lease.needs_check = true);
+        }
     }
 
     pub fn remove(&mut self, id: LeaseId) {

@@ -2,38 +2,85 @@
 
 use super::KeyValueStore;
 use super::call::Call;
-use crate::kv::access::AccountId;
+use crate::kv::access::{Account, AccountId, Move, Transition};
 use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
-use crate::kv::{AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
+use crate::kv::{AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
 use pbft_message::{ClientId, PolicyRefusal, codec};
-use pbft_protocol::service::{Context, UpdateClients};
+use pbft_protocol::service::{Context, IsClient, UpdateClients};
 
 impl KeyValueStore {
     /// Anyone who holds a signed change that does not apply can send it again and again, so a refusal leaves a debt.
-    pub(super) fn edit_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+    pub(super) fn edit_policy(
+        &mut self,
+        context: &Context,
+        edits: &[u8],
+        is_client: IsClient<'_>,
+        update: UpdateClients<'_>,
+    ) -> Result<(), PolicyRefusal> {
         let debtor = self.policy_debtor(context.client);
         if self.is_in_debt(context, debtor) {
             return Err(PolicyRefusal::Busy);
         }
-        self.try_edit_policy(edits, update).inspect_err(|_| {
+        self.try_edit_policy(edits, is_client, update).inspect_err(|_| {
             let work = Work::new(MAX_WORK);
             work.afford(Task::CheckPolicy);
             self.charge(context.client, debtor, &work);
         })
     }
 
-    fn try_edit_policy(&mut self, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+    fn try_edit_policy(&mut self, edits: &[u8], is_client: IsClient<'_>, update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         let edits: Vec<PolicyEdit> = codec::decode(edits).or(Err(PolicyRefusal::Edits))?;
-        let next =
-            self.state.access.policy().edited(&edits, self.state.quota, self.limits.result_bytes).or(Err(PolicyRefusal::Edits))?;
+        let before = self.state.access.policy();
+        let mut next = before.edited(&edits, self.state.quota, self.limits.result_bytes).or(Err(PolicyRefusal::Edits))?;
+        let mut moves = Vec::new();
+        let mut narrowed = Vec::new();
+        if self.state.rules().has_strict_policy {
+            let transition = Transition { before, after: &next, edits: &edits };
+            moves = self.state.moves_that_need_users(&transition, is_client)?;
+            narrowed.extend(transition.narrowed_writers());
+            next.guards = transition.guards_without_expelled();
+        }
         update(edits.iter().filter_map(PolicyEdit::membership_operation).collect())?;
         self.state.access.set_policy(next);
+        moves.into_iter().for_each(|moved| self.state.access.copy_users(moved));
+        narrowed.into_iter().for_each(|account| self.state.leases.require_check(account));
         Ok(())
     }
 }
 
 impl State {
+    /// The moves after which a gateway would no longer ask for passwords, one for each new account. Fails if such an account is in
+    /// use: it must neither lose its own users, nor have its clients locked out.
+    fn moves_that_need_users(&self, transition: &Transition<'_>, is_client: IsClient<'_>) -> Result<Vec<Move>, PolicyRefusal> {
+        let needs_login = |id: AccountId| self.access.data(id).is_some_and(|data| data.users.is_enabled);
+        let is_unused =
+            |id: AccountId| transition.was_vacant(id) && self.access.data(id).is_none_or(|data| data.users.revision == 0);
+        let mut moves = transition.moves();
+        moves.retain(|moved| needs_login(moved.from) && !needs_login(moved.to) && is_client(moved.client));
+        moves.dedup_by_key(|moved| moved.to);
+        if moves.iter().all(|moved| is_unused(moved.to)) { Ok(moves) } else { Err(PolicyRefusal::Edits) }
+    }
+
+    pub(super) fn account_statuses(&self, asker: Option<ClientId>) -> Vec<AccountStatus> {
+        let policy = self.access.policy();
+        let status = |(id, account): (AccountId, &Account)| AccountStatus {
+            name: account.name.clone(),
+            is_own: asker.is_some_and(|asker| self.access.account_of(asker) == id),
+            may_read: !account.read.intervals().is_empty(),
+            may_write: !account.write.intervals().is_empty(),
+            has_users: self.access.data(id).is_some_and(|data| data.users.revision > 0),
+            needs_login: self.access.data(id).is_some_and(|data| data.users.is_enabled),
+            exposure: policy.exposure_of(account),
+            used_percent: if policy.accounts.len() > 1 && !account.write.intervals().is_empty() {
+                self.account_usage(id).percent()
+            } else {
+                0
+            },
+        };
+        (0..=AccountId::MAX).zip(&policy.accounts).map(status).collect()
+    }
+
     pub(super) fn policy_report(&self, work: &Work) -> Result<PolicyReport, StoreError> {
         let policy = self.access.policy();
         // Each step is paid before it is done, so that a client in debt causes little work.

@@ -49,7 +49,7 @@ impl State {
             }
             Command::Compact { .. } | Command::Approve { .. } => caller.check_root(),
             Command::Grant { .. } if caller.account.write.intervals().is_empty() => Err(Denial::Account),
-            Command::Renew { id, .. } => self.check_lease_use(caller, *id, work),
+            Command::Renew { id, .. } => self.check_renewal(caller, *id, work),
             Command::Revoke { id } => {
                 self.check_owner(caller, *id)?;
                 match self.access.proposal(caller.id, *id) {
@@ -76,6 +76,18 @@ impl State {
 
     fn check_owner(&self, caller: &Caller<'_>, id: LeaseId) -> Result<(), Denial> {
         if self.leases.get(id).is_some_and(|lease| lease.account != caller.id) { Err(Denial::Lease) } else { Ok(()) }
+    }
+
+    /// A lease must not keep keys, such as locks, that its account may no longer write.
+    fn check_renewal(&self, caller: &Caller<'_>, id: LeaseId, work: &Work) -> Result<(), Denial> {
+        self.check_lease_use(caller, id, work)?;
+        if self.leases.get(id).is_none_or(|lease| !lease.needs_check) {
+            return Ok(());
+        }
+        if caller.account.write.intervals().is_empty() {
+            return Err(Denial::Account);
+        }
+        if caller.is_root() { self.check_leased_keys(caller, Right::Write, id, work) } else { Ok(()) }
     }
 
     /// Checks that the caller may renew a lease or attach a key to it. Only the owner has attached keys, so root needs no scan.

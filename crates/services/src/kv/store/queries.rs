@@ -30,6 +30,7 @@ impl KeyValueStore {
             Ok(Query::Usage) => Some(codec::encode(&self.usage())),
             Ok(Query::AgreedTime) => Some(codec::encode(&self.agreed_time)),
             Ok(Query::UnrestrictedAccounts) => Some(codec::encode(&access.policy().unrestricted_accounts().count())),
+            Ok(Query::Accounts) => Some(codec::encode(&self.state.account_statuses(client))),
             _ => Some(Vec::new()),
         }
     }

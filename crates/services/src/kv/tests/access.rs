@@ -1,5 +1,7 @@
 //! Tests the limits and formats of access control. The simulator compares its decisions with a model.
 
+mod transitions;
+
 use super::chunks;
 use super::import::{entry, page};
 use super::version_2::{Fixture, SECOND, delete, transaction};

@@ -31,7 +31,7 @@ pub fn text(bytes: &[u8]) -> String {
 impl Fixture {
     /// A store of the newest version.
     pub fn new() -> Self {
-        Self::of_version(3)
+        Self::of_version(NEWEST_STORE_VERSION)
     }
 
     pub fn of_version(version: u32) -> Self {

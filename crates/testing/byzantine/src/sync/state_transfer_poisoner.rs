@@ -41,6 +41,10 @@ fn poison(rng: &mut Rng, reply: StateReply) -> Option<StateReply> {
             pieces.iter_mut().for_each(|piece| corrupt(kind, piece));
             Some(StateReply::Chunks { sequence, part, pieces })
         }
+        (kind @ 2..=6, StateReply::File { digest, piece: Some(mut piece) }) => {
+            corrupt(kind, &mut piece);
+            Some(StateReply::File { digest, piece: Some(piece) })
+        }
         (_, honest) => Some(honest),
     }
 }

@@ -63,7 +63,7 @@ impl World {
     pub fn is_expected(&self, process: u32, error: &DiskError) -> bool {
         let node = &self.processes[process as usize];
         self.situations.reach_if(error.is_lost_chunk() && node.correct, Situation::DamagedChunkFound);
-        is_injected(error) || (error.is_lost_chunk() && (node.has_rotten_chunks || !node.correct))
+        is_injected(error) || ((error.is_lost_chunk() || error.is_repaired()) && (node.has_rotten_chunks || !node.correct))
     }
 
     /// Checks a start from a damaged disk: either no promise is lost, or the start fails with an error that locates the damage.

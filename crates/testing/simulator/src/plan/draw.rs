@@ -38,6 +38,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
         _ if !plan.old_replicas.is_empty() => 1,
         0 => 1,
         1 | 2 => 2,
+        3 => 3,
         _ => NEWEST_STORE_VERSION,
     };
     // Every watch gets every value from every replica, which the links of a wide-area run could not carry.
@@ -53,7 +54,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
     plan.activities = Activities {
         store: ServiceSettings { version, quota_bytes },
         // Clusters with an earlier store were started by a release that has only the first protocol.
-        protocol: if version < NEWEST_STORE_VERSION { 1 } else { NEWEST_PROTOCOL },
+        protocol: if version < 3 { 1 } else { NEWEST_PROTOCOL },
         changes,
         has_queries: workload != Workload::Any || rng.percent(if changes > 0 { 60 } else { 25 }),
         coalesces: !plan.is_wide_area && rng.percent(40),

@@ -101,7 +101,7 @@ impl Exercise<'_> {
             self.begin_batch();
             if !self.has_policy() || self.rng.percent(40) {
                 let edits = draw_policy_edits(&mut self.rng, &self.oracle.model.access, CLIENTS);
-                self.oracle.change_policy(&self.context, &codec::encode(&edits));
+                let _ = self.oracle.change_policy(&self.context, &codec::encode(&edits));
             }
             for _ in 0..12 {
                 self.try_rights();

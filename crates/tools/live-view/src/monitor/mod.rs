@@ -80,7 +80,14 @@ impl Monitor<'_> {
         let Some((chain, reports)) = &latest.reports else { return };
         self.supervisor.into_iter().for_each(|supervisor| proofs.learn_recipients(supervisor));
         let local = self.supervisor.map(|supervisor| supervisor.local(chain));
-        self.hub.publish(&state::line(chain, reports, &self.addresses, &self.names, &latest.findings, proofs, local.as_ref()));
+        let mut findings = latest.findings.clone();
+        // A diagnosis waits for the missing replicas, and the page must not look healthy meanwhile.
+        let replicas = chain.head().amended().replica_count();
+        if reports.len() < replicas && Diagnosis::new(findings.clone()).ok {
+            let message = format!("only {} of {replicas} replicas answer", reports.len());
+            findings.insert(0, Finding::warning("Unreachable", None, message, "The diagnosis is under way"));
+        }
+        self.hub.publish(&state::line(chain, reports, &self.addresses, &self.names, &findings, proofs, local.as_ref()));
     }
 
     async fn poll(&self, latest: &RefCell<Latest>) {
@@ -162,7 +169,7 @@ impl Monitor<'_> {
 
     /// Like `pbft doctor`, keeps only the findings of two consecutive observations.
     async fn diagnose(&self, latest: &RefCell<Latest>) {
-        let timeout = self.timeout.max(DIAGNOSIS_TIMEOUT);
+        let timeout = self.timeout.clamp(DIAGNOSIS_TIMEOUT, MAX_REPORT_TIMEOUT);
         let (observer, mut before) = (Observer::of_client(self.client.clone(), self.addresses.clone(), timeout), Vec::new());
         loop {
             let found = diagnose(&observer, DIAGNOSIS_TIMEOUT).await;

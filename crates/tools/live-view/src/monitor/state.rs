@@ -8,6 +8,7 @@ use pbft_byzantine::Strategy;
 use pbft_message::{Chain, ReplicaReport};
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::doctor::Finding;
+use pbft_toolkit::doctor::observation::{is_voting, non_voting_reason};
 use pbft_toolkit::observer::Reports;
 use serde_json::{Value, json};
 
@@ -38,7 +39,9 @@ pub fn line(
         };
         let is_faulty = match local {
             Some(local) => local.is_faulty(id, members.replica_count(), quorum) || report.is_some_and(never_votes),
-            None => report.is_none_or(never_votes) || proofs.accuses(key),
+            None => {
+                report.is_none_or(|report| !is_voting(report) && non_voting_reason(report) != "recovering") || proofs.accuses(key)
+            }
         };
         faults = faults.saturating_add(is_faulty.into());
         listed.push(json!({ "id": id, "key": key, "organisation": names.of_key(key), "address": address.for_clients(addresses) }));

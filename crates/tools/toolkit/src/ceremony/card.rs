@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::files::{input_name, read_input, write_file};
 use clap::ValueEnum;
 use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
-use pbft_files::{Kind, Limit, address_mistake, decode_text, decode_text_lossy, parse_toml};
+use pbft_files::{Kind, Limit, address_mistake, decode_text, decode_text_lossy, parse_toml, undo_mail};
 use pbft_message::{ClientEntry, ClientId, ReplicaEntry, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -112,6 +112,7 @@ impl Card {
 
     /// Parses and verifies a card. Returns `None` if the text is another kind of file.
     pub fn parse(text: &str) -> Result<Option<Self>, String> {
+        let text = &*undo_mail(text);
         if !has_format(text, "card_format", FORMAT)? {
             return Ok(None);
         }
@@ -173,7 +174,9 @@ pub(super) fn has_format(text: &str, setting: &str, expected: u32) -> Result<boo
     if !text.contains(setting) {
         return Ok(false);
     }
-    match parse_toml::<Table>(text).map_err(|error| error.to_string())?.get(setting).and_then(toml::Value::as_integer) {
+    let document: Table =
+        parse_toml(text).map_err(|error| format!("{error}. If mail has changed it, ask for it as an attachment"))?;
+    match document.get(setting).and_then(toml::Value::as_integer) {
         Some(format) if format != i64::from(expected) => Err(format!("it has format {format}: use the pbft that wrote it")),
         format => Ok(format.is_some()),
     }

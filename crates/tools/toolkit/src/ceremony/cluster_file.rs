@@ -7,7 +7,7 @@ use crate::profile::Profile;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::{Kind, Limit, address_mistake, decode_text_lossy, parse_toml, read_text};
+use pbft_files::{Kind, Limit, address_mistake, decode_text_lossy, parse_toml, read_text, undo_mail};
 use pbft_message::{Chain, ClientEntry, Genesis, HandOff, ReplicaEntry, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -81,6 +81,7 @@ impl ClusterFile {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
+        let text = &*undo_mail(text);
         if !has_format(text, "cluster_format", FORMAT)? {
             return Err("it is not a cluster file: pbft ceremony combine writes those".to_owned());
         }

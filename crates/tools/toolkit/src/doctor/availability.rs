@@ -1,7 +1,7 @@
 //! Finds unreachable replicas, loss of quorum, and more faults than the cluster tolerates.
 
 use super::finding::Finding;
-use super::observation::{Observation, name_replicas};
+use super::observation::{Observation, is_cut_off, name_replicas};
 use pbft_message::ReplicaId;
 use pbft_network::DialProblem;
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
         Some(DialProblem::Refused) => warning(
             "RefusesClient",
             format!("replica {id} at {address} refuses this client's transport key"),
-            "Check that both use the same genesis (pbft genesis show), that the client is not revoked (pbft client list), that no \
+            "Check that both use the same genesis (pbft genesis show), that the client is not revoked (an operator's pbft client list), that no \
              key rotation is unfinished (pbft key rotate-transport --finish), and that the address is the replica's client port",
         ),
         Some(DialProblem::Version) => warning(
@@ -83,10 +83,10 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
             _ if observed.has_lost_quorum() => {
                 "Check that it is running. If it is not, look in its log for the cause and start it again"
             }
-            _ => {
+            _ => &observed.advise_change(
                 "Check that it is running. If it is not, look in its log for the cause and start it again; if its disk is lost, \
-                  run pbft member replace"
-            }
+                  run pbft member replace",
+            ),
         };
         return Finding::warning("Unreachable", Some(id.0), message, action);
     }
@@ -101,7 +101,7 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     let (voters, quorum, undetermined) = (observed.voters(), observed.genesis.quorum(), observed.undetermined());
     let present: BTreeSet<ReplicaId> = voters.union(&observed.recovering()).copied().collect();
     if present.len() >= quorum {
-        return None;
+        return partition(observed, &present);
     }
     if !observed.has_lost_quorum() {
         let observer = observed.seen_by.map_or_else(|| "this client".to_owned(), |id| format!("replica {id}"));
@@ -135,6 +135,15 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     Some(Finding::critical("NoQuorum", None, message, action))
 }
 
+/// Reports replicas that would be a quorum if they reached each other.
+fn partition(observed: &Observation, present: &BTreeSet<ReplicaId>) -> Option<Finding> {
+    let cut_off: Vec<ReplicaId> = present.iter().copied().filter(|id| observed.reports.get(id).is_some_and(is_cut_off)).collect();
+    let others = present.len().saturating_sub(cut_off.len()).saturating_add(observed.undetermined().len());
+    let message = format!("no quorum: {} cannot reach enough of the others; ordering has stopped", name_replicas(cut_off));
+    let action = "Repair the network between the replicas. Ordering then resumes";
+    (others < observed.genesis.quorum()).then(|| Finding::critical("NoQuorum", None, message, action))
+}
+
 fn faults(observed: &Observation) -> Option<Finding> {
     let (voters, recovering, undetermined) = (observed.voters(), observed.recovering(), observed.undetermined());
     let not_faulty = |id: &ReplicaId| voters.contains(id) || recovering.contains(id) || undetermined.contains(id);
@@ -157,6 +166,25 @@ fn faults(observed: &Observation) -> Option<Finding> {
 mod tests {
     use super::super::fixture::{codes, healthy, without};
     use super::*;
+
+    #[test]
+    fn replicas_that_answer_the_client_but_not_each_other_are_no_quorum() {
+        let mut observed = without(&[]);
+        for (id, expected) in [(0, vec![]), (1, vec![("NoQuorum", None)])] {
+            observed.reports.get_mut(&ReplicaId(id)).unwrap().condition.unready = Some(("no_quorum".to_owned(), String::new()));
+            assert_eq!(codes(&find(&observed)), expected);
+        }
+    }
+
+    #[test]
+    fn a_quorum_that_a_repair_restores_is_not_given_up() {
+        let mut observed = without(&[]);
+        for report in observed.reports.values_mut().take(2) {
+            report.condition.silence = Some("halted".to_owned());
+            report.alarm = Some(pbft_protocol::agreement::Alarm::Diverged(report.executed).to_string());
+        }
+        assert!(find(&observed)[0].action.starts_with("Bring back 1 of these: 0 (stopped voting, and needs pbftd repair)"));
+    }
 
     #[test]
     fn one_missing_replica_is_a_warning_and_two_are_no_quorum() {

@@ -6,14 +6,27 @@ use pbft_message::ReplicaReport;
 
 /// The lead of the agreed time over the clocks from which it is reported, in microseconds.
 const MAX_LEAD: u64 = 60_000_000;
+/// Half of the lead of a client's clock at which the store refuses its leases (R25).
+const MAX_CLIENT_LEAD: u64 = 15_000_000;
 
 /// Warns at half of the limit, like the `PbftClocksDiffer` alert. All clocks were read within one round trip.
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let mut clocks: Vec<u64> = observed.reports.values().map(|report| report.condition.clock).collect();
     clocks.sort_unstable();
     // With a quorum of reports, f faulty replicas cannot move the median outside the range of the correct clocks.
-    let Some(median) = clocks.get(clocks.len() / 2).copied() else { return Vec::new() };
-    observed.reports.values().filter_map(|report| skewed(report, median)).chain(time_ahead(observed, median)).collect()
+    // If they form two equal groups, this machine's clock decides between them.
+    let middle = [clocks.len().saturating_sub(1) / 2, clocks.len() / 2].into_iter().filter_map(|index| clocks.get(index).copied());
+    let Some(median) = middle.min_by_key(|clock| clock.abs_diff(observed.own_clock)) else { return Vec::new() };
+    let of_replicas = observed.reports.values().filter_map(|report| skewed(report, median));
+    of_replicas.chain(time_ahead(observed, median)).chain(client_ahead(observed, median)).collect()
+}
+
+fn client_ahead(observed: &Observation, median: u64) -> Option<Finding> {
+    let lead = observed.own_clock.checked_sub(median).filter(|lead| *lead > MAX_CLIENT_LEAD && observed.uses_data)?;
+    let seconds = lead / 1_000_000;
+    let message =
+        format!("this machine's clock is {seconds} s ahead of the replicas'; beyond 30 s, its leases and locks are refused");
+    Some(Finding::warning("ClientClockAhead", None, message, "Synchronise the clocks with NTP (chrony, systemd-timesyncd)"))
 }
 
 /// The agreed time never goes back, so it shows that the clocks were ahead.
@@ -57,6 +70,14 @@ mod tests {
     use super::super::fixture::{codes, healthy};
     use super::*;
     use pbft_message::ReplicaId;
+
+    #[test]
+    fn the_own_clock_is_checked_and_decides_between_two_equal_groups() {
+        let mut observed = healthy();
+        observed.reports.values_mut().take(2).for_each(|report| report.condition.clock = 1_010_000_000);
+        assert_eq!(codes(&find(&observed)), [("ClockSkew", Some(0)), ("ClockSkew", Some(1))]);
+        assert_eq!(codes(&find(&Observation { own_clock: 1_016_000_000, ..healthy() })), [("ClientClockAhead", None)]);
+    }
 
     #[test]
     fn an_agreed_time_that_is_over_a_minute_ahead_is_reported_if_a_correct_replica_claims_it() {

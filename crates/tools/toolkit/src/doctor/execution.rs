@@ -7,7 +7,24 @@ use pbft_message::{Awaited, ReplicaId, ReplicaReport, SequenceNumber};
 use std::collections::BTreeMap;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    observed.reports.values().filter_map(behind).chain(checkpoint(observed)).chain(states(observed)).collect()
+    observed
+        .reports
+        .values()
+        .filter_map(behind)
+        .chain(stateless(observed))
+        .chain(checkpoint(observed))
+        .chain(states(observed))
+        .collect()
+}
+
+/// Reports that more replicas lack their state than the cluster can spare. Waiting helps only while each file has a copy.
+fn stateless(observed: &Observation) -> Option<Finding> {
+    let count = observed.reports.values().filter(|report| matches!(unready_reason(report), "damaged" | "transferring")).count();
+    let spare = observed.genesis.replica_count().saturating_sub(observed.genesis.quorum());
+    let message = format!("{count} replicas lack their state, so requests stop until they have fetched it");
+    let action = "Start every replica, because any may hold the last copy of a file. If this persists while none of them has a state, \
+                  restore a backup with pbft snapshot restore, or run pbft recover";
+    (count > spare).then(|| Finding::critical("TooFewStates", None, message, action))
 }
 
 fn behind(report: &ReplicaReport) -> Option<Finding> {
@@ -19,7 +36,7 @@ fn behind(report: &ReplicaReport) -> Option<Finding> {
             Some(Finding::warning("Transferring", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
         "damaged" => {
-            let action = "Wait: it repairs itself from the other replicas and keeps its vote. Then check its disk";
+            let action = "It repairs itself if any running replica has the file, and keeps its vote. Then check its disk";
             Some(Finding::warning("StateDamaged", Some(id.0), format!("replica {id} is {}", unready_message(report)), action))
         }
         "behind" => {
@@ -87,6 +104,9 @@ mod tests {
         assert_eq!(codes(&find(&unready(1, "behind"))), [("Behind", Some(1))]);
         assert_eq!(codes(&find(&unready(1, "transferring"))), [("Transferring", Some(1))]);
         assert_eq!(codes(&find(&unready(1, "damaged"))), [("StateDamaged", Some(1))]);
+        let mut two = unready(1, "damaged");
+        two.reports.extend(unready(2, "damaged").reports.remove_entry(&ReplicaId(2)));
+        assert_eq!(codes(&find(&two))[2..], [("TooFewStates", None)]);
         let mut full = healthy();
         full.reports.get_mut(&ReplicaId(2)).unwrap().condition.awaited = Some(Awaited::Checkpoints(SequenceNumber(64), 2));
         assert_eq!(codes(&find(&full)), [("NoStableCheckpoint", Some(2))]);

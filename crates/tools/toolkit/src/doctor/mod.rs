@@ -25,10 +25,12 @@ use crate::observer::Observer;
 use crate::service_options::enforced_quota;
 use observation::Observation;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The findings of one observation.
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
+    // The replicas read their clocks after this, so a slow answer cannot make this one seem ahead.
+    let own_clock = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()).unwrap_or(u64::MAX);
     let (reports, links, raised_timeouts) =
         tokio::join!(observer.reports(), observer.link_reports(link_timeout), observer.raised_timeouts(link_timeout));
     // Collecting the reports has brought the epoch up to date.
@@ -39,8 +41,8 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
             None => (BTreeMap::new(), BTreeMap::new()),
         }
     };
-    let ((used_bytes, agreed_times), unrestricted_accounts) =
-        tokio::join!(sizes_and_times, observer.unrestricted_accounts(link_timeout));
+    let ((used_bytes, agreed_times), unrestricted_accounts, accounts) =
+        tokio::join!(sizes_and_times, observer.unrestricted_accounts(link_timeout), observer.accounts(link_timeout));
     let reports = match reports {
         Ok(reports) => reports,
         Err(failure) => {
@@ -61,6 +63,11 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         used_bytes,
         agreed_times,
         unrestricted_accounts,
+        accounts,
+        uses_data: observer.uses_data(),
+        own_clock,
+        epoch: observer.chain().epoch(),
+        store_version: observer.chain().head().service_version(),
     })
 }
 

@@ -1,8 +1,9 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
 use crate::observer::{MAX_SILENCE_MS, RaisedTimeouts, accused};
-use pbft_message::{Genesis, Lie, LinkReport, PeerReport, ReplicaId, ReplicaReport};
+use pbft_message::{Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport};
 use pbft_network::DialProblem;
+use pbft_services::kv::AccountStatus;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -23,6 +24,14 @@ pub struct Observation {
     pub used_bytes: BTreeMap<ReplicaId, u64>,
     /// The number of accounts that may write every key, according to each replica that answered.
     pub unrestricted_accounts: BTreeMap<ReplicaId, u64>,
+    /// The accounts, according to each replica that answered. Builds before 0.1.3 do not.
+    pub accounts: BTreeMap<ReplicaId, Vec<AccountStatus>>,
+    /// Whether the home is a client's, and not an operator's or a replica's.
+    pub uses_data: bool,
+    /// This machine's clock, in microseconds since 1970.
+    pub own_clock: u64,
+    pub epoch: Epoch,
+    pub store_version: u32,
     /// The agreed time of the last batch, according to each replica that answered.
     pub agreed_times: BTreeMap<ReplicaId, u64>,
     /// The reason for each failed connection from this client.
@@ -79,7 +88,13 @@ impl Observation {
 
     /// Completes advice that ends in a membership change, which only a quorum can order.
     pub(super) fn advise_change(&self, advice: &str) -> String {
-        if self.has_lost_quorum() { format!("{advice}, which needs a quorum first") } else { advice.to_owned() }
+        if self.genesis.operators.is_empty() || self.epoch.0 >= MAX_EPOCH {
+            format!("{advice}. This cluster can make no such change, so it needs a successor first (pbft recover)")
+        } else if self.has_lost_quorum() {
+            format!("{advice}, which needs a quorum first")
+        } else {
+            advice.to_owned()
+        }
     }
 
     /// The observing replica, if it hears from too few peers to form a quorum with them.
@@ -105,9 +120,11 @@ impl Observation {
         accused(&self.lies)
     }
 
-    /// Whether the replica is a learner or has halted, so that restarting it does not restore its vote.
+    /// Whether the replica is a learner or has halted, so that neither a restart nor a repair restores its vote.
     pub fn never_votes_again(&self, replica: ReplicaId) -> bool {
-        self.reports.get(&replica).is_some_and(|report| matches!(non_voting_reason(report), "learner" | "halted"))
+        self.reports
+            .get(&replica)
+            .is_some_and(|report| matches!(non_voting_reason(report), "learner" | "halted") && !is_repairable(report))
     }
 
     /// A note in parentheses to print after the id of an unhealthy replica. Empty for a healthy one.
@@ -115,6 +132,7 @@ impl Observation {
         match self.reports.get(&replica) {
             None => " (does not answer)",
             Some(report) if non_voting_reason(report) == "learner" => " (a learner)",
+            Some(report) if is_repairable(report) => " (stopped voting, and needs pbftd repair)",
             Some(report) if non_voting_reason(report) == "halted" => " (stopped voting)",
             Some(report) if unready_reason(report) == "disk_full" => " (its disk is full)",
             Some(report) if unready_reason(report) == "still" => " (stalled)",
@@ -151,6 +169,16 @@ pub fn unready_message(report: &ReplicaReport) -> String {
 /// Whether a replica reports that it votes.
 pub fn is_voting(report: &ReplicaReport) -> bool {
     report.condition.silence.is_none() && !["starting", "disk_full", "still"].contains(&unready_reason(report))
+}
+
+/// Whether a replica reports that it reaches no quorum of voting peers.
+pub fn is_cut_off(report: &ReplicaReport) -> bool {
+    unready_reason(report) == "no_quorum"
+}
+
+/// Whether a repair ends a replica's halt. The released report has only the alarm's text.
+fn is_repairable(report: &ReplicaReport) -> bool {
+    non_voting_reason(report) == "halted" && report.alarm.as_ref().is_some_and(|alarm| alarm.contains("pbftd repair"))
 }
 
 /// The name of the reason why a replica does not vote. Empty if it reports none.

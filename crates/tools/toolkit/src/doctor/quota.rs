@@ -5,21 +5,23 @@ use super::observation::Observation;
 use pbft_files::size;
 
 /// The percentage of the quota from which the store is filling up.
-const WARNING_PERCENT: u64 = 80;
+pub(super) const WARNING_PERCENT: u64 = 80;
 /// The percentage from which it counts as full. A write is refused before it exceeds the quota, so 100 is rarely reached.
-const CRITICAL_PERCENT: u64 = 95;
+pub(super) const CRITICAL_PERCENT: u64 = 95;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let Some((bytes, quota)) = observed.supported(&observed.used_bytes).zip(observed.quota) else { return Vec::new() };
     let percent = bytes.saturating_mul(100).checked_div(quota).unwrap_or(0);
     let message = format!("the store uses {percent}% of its quota of {} ({bytes} bytes)", size::display(quota));
+    let force = if observed.missing().next().is_some() { " (with --force while a replica is down)" } else { "" };
+    let action = observed.advise_change(&format!("Delete keys, or raise the quota with pbft change quota{force}"));
     match percent {
         ..WARNING_PERCENT => Vec::new(),
         WARNING_PERCENT..CRITICAL_PERCENT => {
-            vec![Finding::warning("StoreFills", None, message, "Delete keys, or raise the quota with pbft change quota")]
+            vec![Finding::warning("StoreFills", None, message, action)]
         }
         CRITICAL_PERCENT.. => {
-            let action = "Delete keys, or raise the quota with pbft change quota. Refused writes then succeed again";
+            let action = format!("{action}. Refused writes then succeed again");
             vec![Finding::critical("StoreFull", None, format!("{message}, and refuses writes that would exceed it"), action)]
         }
     }

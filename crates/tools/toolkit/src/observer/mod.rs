@@ -3,19 +3,18 @@
 mod local_replica;
 mod raised_timeout;
 
-pub use local_replica::{MAX_SILENCE_MS, NOT_VOTING, Reports};
+pub use local_replica::{LocalReplica, MAX_SILENCE_MS, NOT_VOTING, Reports};
 pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
 use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
 use crate::evidence::Proof;
 use crate::failure::Failure;
-use local_replica::LocalReplica;
 use pbft_client::{Client, ClientHome, HomeError};
 use pbft_message::{Address, Chain, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, codec};
 use pbft_network::DialProblem;
 use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
-use pbft_services::kv::{ACCESS_STORE_VERSION, Query};
+use pbft_services::kv::{ACCESS_STORE_VERSION, AccountStatus, Query};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
@@ -267,6 +266,19 @@ impl Observer {
         }
     }
 
+    /// Collects the replicas' lists of the accounts, which only a client can ask for.
+    pub async fn accounts(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<AccountStatus>> {
+        match &self.source {
+            Source::Client(client) if self.members().service.name == "kv" => self.ask_store(client, Query::Accounts, time).await,
+            _ => BTreeMap::new(),
+        }
+    }
+
+    /// Whether the home is a client's, and not an operator's or a replica's.
+    pub fn uses_data(&self) -> bool {
+        matches!(&self.source, Source::Client(client) if !client.chain().head().is_operator(client.id()))
+    }
+
     /// The answers to a query, until a quorum has given one. Builds that do not know the query give none.
     async fn ask_store<T: Serialize + DeserializeOwned>(
         &self,
@@ -277,10 +289,15 @@ impl Observer {
         let mut claims = BTreeMap::new();
         let collect = async {
             let Ok(mut answers) = client.query_service(query.encode()).await else { return };
+            let mut unable: usize = 0;
             while claims.len() < self.members().quorum()
+                && unable < self.members().weak_quorum()
                 && let Some((replica, answer)) = answers.next().await
             {
-                claims.extend(codec::decode(&answer).ok().map(|claim| (replica, claim)));
+                match codec::decode(&answer) {
+                    Ok(claim) => _ = claims.insert(replica, claim),
+                    Err(_) => unable = unable.saturating_add(1),
+                }
             }
         };
         let _ = timeout(time, collect).await;

@@ -29,8 +29,7 @@ impl ReferenceModel {
         } else if found < required {
             Err(ChangeError::TooFewSignatures { found, required }.into())
         } else {
-            self.store.change_policy(context, &change.edits);
-            Ok(())
+            self.store.change_policy(context, &change.edits)
         };
         self.situations.reach_if(result.is_err(), Situation::PolicyRefused);
         Some(codec::encode(&result).into())

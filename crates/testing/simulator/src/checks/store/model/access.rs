@@ -171,8 +171,37 @@ impl Access {
         sender.keys.includes(keys) && keys.write & self.guarded() == 0
     }
 
-    /// Applies an edit, which must be valid.
-    pub fn edit(&mut self, edit: PolicyEdit) {
+    /// The rights after valid edits, or `None` if the store must refuse them because a client would no longer need a login.
+    pub fn edited(&self, edits: &[PolicyEdit], version: u32) -> Option<Self> {
+        let mut next = Self { revision: self.revision + 1, ..self.clone() };
+        edits.iter().for_each(|edit| next.edit(edit.clone()));
+        if version < 4 {
+            return Some(next);
+        }
+        for (old, new) in self.accounts.iter().zip(&next.accounts) {
+            for guard in &mut next.guards {
+                let keys = interval_bits(&guard.keys);
+                guard.accounts.retain(|name| *name != old.name || old.keys.read & keys == 0 || new.keys.read & keys != 0);
+            }
+        }
+        for (client, (to, user)) in &next.members {
+            let (from, earlier_user) = self.member(*client);
+            let old = &self.accounts[from];
+            let new = &mut next.accounts[*to];
+            if user.is_some() || earlier_user.is_some() || !old.needs_login || new.needs_login {
+                continue;
+            }
+            if new.changes > 0 || self.members.values().any(|(account, _)| account == to) {
+                return None;
+            }
+            let Account { changes, mut users, roles, .. } = old.clone();
+            users.values_mut().for_each(|user| user.generation = changes * 256 + *to as u64);
+            *new = Account { needs_login: true, changes, users, roles, ..new.clone() };
+        }
+        Some(next)
+    }
+
+    fn edit(&mut self, edit: PolicyEdit) {
         match edit {
             PolicyEdit::Account(name, AccountEdit::Create) => self.accounts.push(Account { name, ..Account::default() }),
             PolicyEdit::Account(name, edit) => {

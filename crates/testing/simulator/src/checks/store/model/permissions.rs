@@ -24,6 +24,9 @@ impl Model {
                 account.may_compact && sender.is_root && self.access.allows(sender, Keys { read: 0, write })
             }
             Command::Grant { .. } => account.keys.write != 0,
+            Command::Renew { id, .. } if self.version() >= 4 && self.leases.contains_key(id) => {
+                may_use(*id) && account.keys.write != 0 && has_keys(*id, account.keys.write)
+            }
             Command::Renew { id, .. } => may_use(*id),
             Command::Revoke { id } => {
                 let is_proposer = self.proposals.get(id).is_none_or(|proposal| proposal.proposer.author.user == sender.author.user);

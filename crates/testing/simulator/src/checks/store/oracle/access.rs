@@ -5,7 +5,7 @@ use crate::checks::invariant::Invariant;
 use crate::checks::situation::Situation;
 use crate::checks::store::model::access::{Keys, Sender};
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, codec};
+use pbft_message::{ClientId, PolicyRefusal, codec};
 use pbft_protocol::service::{Context, Service};
 use pbft_services::kv::{
     AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, Response, ResponseBody, StoreError,
@@ -14,12 +14,21 @@ use std::rc::Rc;
 
 impl Oracle {
     /// Applies edits that the operators have drawn for this revision of the policy.
-    pub fn change_policy(&mut self, context: &Context, edits: &[u8]) {
+    pub fn change_policy(&mut self, context: &Context, edits: &[u8]) -> Result<(), PolicyRefusal> {
         let result = self.stores.call(|store| store.change_policy(context, edits, &mut |_| Ok(())));
-        let (edits, access): (Vec<PolicyEdit>, _) = (codec::decode(edits).unwrap(), Rc::make_mut(&mut self.model.access));
-        self.verdict.expect(result.is_ok(), Invariant::RightsHold, || format!("the store refuses {edits:?}"));
-        access.revision += 1;
-        edits.into_iter().for_each(|edit| access.edit(edit));
+        // An earlier refusal has left a debt, which the model does not follow.
+        if result == Err(PolicyRefusal::Busy) {
+            return result;
+        }
+        let edits: Vec<PolicyEdit> = codec::decode(edits).unwrap();
+        let expected = self.model.access.edited(&edits, self.model.version());
+        self.verdict.expect(result.is_ok() == expected.is_some(), Invariant::RightsHold, || {
+            format!("the store answers {result:?} to {edits:?}")
+        });
+        if let Some(access) = expected {
+            self.model.access = Rc::new(access);
+        }
+        result
     }
 
     /// Whether the model lets a client run an operation. If not, the `result` must be an error.

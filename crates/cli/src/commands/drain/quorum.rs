@@ -1,0 +1,63 @@
+//! Checks that the cluster can do without a replica.
+
+use pbft_message::{ReplicaId, ReplicaReport};
+use pbft_node::ExitCode;
+use pbft_toolkit::client_home::run_until_interrupted;
+use pbft_toolkit::doctor::observation::{is_voting, name_replicas};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::observer::{LocalReplica, Reports};
+use pbft_toolkit::output::print_warning;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// The time that the peers get to show that they vote. One may just have restarted.
+const PATIENCE: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Fails if the cluster has a quorum only with the replica in `home`.
+pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
+    let replica = LocalReplica::load(home, http)?;
+    let began = Instant::now();
+    run_until_interrupted(async {
+        loop {
+            let waited = began.elapsed();
+            let Ok(reports) = replica.reports().await else {
+                print_warning(
+                    "the replica does not answer over HTTP (see --http), so it is unknown whether the others are a quorum",
+                );
+                return Ok(());
+            };
+            let Some(own) = reports.get(&replica.id()).filter(|own| is_voting(own)) else { return Ok(()) };
+            let members = replica.chain().head().amended().clone();
+            // If the quorum is lost already, stopping another replica harms no client.
+            if reports.len() < members.quorum() {
+                print_warning("this replica hears from less than a quorum already");
+                return Ok(());
+            }
+            let working = working_peers(own, &reports, waited, members.parameters.log_window);
+            if working.len() >= members.quorum() {
+                return Ok(());
+            }
+            if waited >= PATIENCE {
+                let absent = name_replicas(members.replica_ids().filter(|id| *id != own.replica && !working.contains(id)));
+                let message = format!(
+                    "this would stop the cluster: only {} other replicas vote and keep up, and a quorum is {}. First bring back {absent}, \
+                     or give --force. Nothing was stopped",
+                    working.len(),
+                    members.quorum()
+                );
+                return Err(Failure::new(ExitCode::Refused, "WouldLoseQuorum", message));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    })
+}
+
+/// The peers that vote, keep up and have spoken during the wait. One that crashed a moment ago still looks connected.
+fn working_peers(own: &ReplicaReport, reports: &Reports, waited: Duration, max_lag: u64) -> Vec<ReplicaId> {
+    let heard = own.condition.peers.iter().filter(|peer| peer.silent.is_some_and(|silent| Duration::from_millis(silent) < waited));
+    let is_working = |peer: &&ReplicaReport| is_voting(peer) && own.executed.above(peer.executed) <= max_lag;
+    heard.filter_map(|peer| reports.get(&peer.replica)).filter(is_working).map(|peer| peer.replica).collect()
+}

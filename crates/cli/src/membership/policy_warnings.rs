@@ -1,0 +1,116 @@
+//! Says how a change of the policy widens access, or protects less than it seems to.
+
+use pbft_message::Configuration;
+use pbft_services::kv::{
+    Account, AccountEdit, DEFAULT_ACCOUNT, Guard, Interval, Policy, PolicyEdit, Right, STRICT_POLICY_STORE_VERSION, Transition,
+};
+
+/// The warning for those who cannot ask the replicas which accounts have enabled authentication.
+pub const UNKNOWN_LOGINS: &str = "in store version 3, a gateway that changes its account leaves its users behind, and asks for no \
+     password unless the new account has enabled authentication: first run pbft change version --service 4";
+
+/// Whether logins, guards and leases follow a change of the policy.
+pub fn is_strict(configuration: &Configuration) -> bool {
+    configuration.service_version() >= STRICT_POLICY_STORE_VERSION
+}
+
+/// The policy with which a cluster starts.
+pub fn first_policy(configuration: &Configuration) -> Policy {
+    if configuration.genesis().has_accounts() { Policy::closed() } else { Policy::open() }
+}
+
+/// The warnings that a signer's own program can work out without a network. It knows only the first policy.
+pub fn for_signer(edits: &[PolicyEdit], revision: u64, configuration: &Configuration) -> Vec<String> {
+    let before = first_policy(configuration);
+    let mut warnings = match before.edited(edits, u64::MAX, usize::MAX) {
+        Ok(after) if revision == before.revision => {
+            of_transition(&Transition { before: &before, after: &after, edits }, configuration)
+        }
+        _ => edits.iter().filter_map(of_edit).collect(),
+    };
+    let adds_gateway = |edit: &PolicyEdit| matches!(edit, PolicyEdit::Account(_, AccountEdit::AddKey { user: None, .. }));
+    if !is_strict(configuration) && edits.iter().any(adds_gateway) {
+        warnings.push(UNKNOWN_LOGINS.to_owned());
+    }
+    warnings
+}
+
+/// All warnings, apart from those about logins.
+pub fn of_transition(transition: &Transition<'_>, configuration: &Configuration) -> Vec<String> {
+    let Transition { before, after, edits } = *transition;
+    let mut warnings: Vec<String> = after.accounts.iter().filter_map(|account| of_account(after, account)).collect();
+    warnings.extend(edits.iter().filter_map(of_edit));
+    warnings.extend(edits.iter().filter_map(|edit| of_replacement(before, edit)));
+    for (guard, kept) in after.guards.iter().zip(transition.guards_without_expelled()) {
+        warnings.extend(of_expulsion(guard, &kept, configuration));
+    }
+    if !is_strict(configuration) && transition.narrowed_writers().next().is_some() {
+        let warning = "in store version 3, an account that loses the right to write still renews its leases, and so keeps its locks: \
+                       revoke its keys too, or run pbft change version --service 4";
+        warnings.push(warning.to_owned());
+    }
+    warnings
+}
+
+fn of_account(policy: &Policy, account: &Account) -> Option<String> {
+    let name = &account.name;
+    Some(format!("the account {name} {}; to end that, run pbft account revoke {name} --all", policy.exposure_of(account)?))
+}
+
+fn of_edit(edit: &PolicyEdit) -> Option<String> {
+    Some(match edit {
+        PolicyEdit::Account(name, AccountEdit::Grant(right, keys)) if name == DEFAULT_ACCOUNT => {
+            format!("every client that no account lists can then {} {keys}", right.verb())
+        }
+        PolicyEdit::Account(name, AccountEdit::Grant(right, keys)) if *keys == Interval::prefix("") => {
+            let verb = if *right == Right::Read { "read" } else { "overwrite and delete" };
+            format!("{name:?} can then {verb} the keys of all other accounts")
+        }
+        PolicyEdit::Account(name, AccountEdit::Compaction(true)) => {
+            format!("{name:?} can then erase the record of who wrote what, and end the other accounts' watches")
+        }
+        PolicyEdit::Account(_, AccountEdit::AddKey { keys, user: Some(user) }) => {
+            format!(
+                "client {} then acts as {user:?} without a password, and so would every caller of a gateway with its key",
+                keys.signing_key
+            )
+        }
+        PolicyEdit::Unguard(keys) => format!("without a guard, any account that may write {keys} can do so alone"),
+        _ => return None,
+    })
+}
+
+/// The warning for an edit that replaces a stricter guard, or a key's binding to a user.
+fn of_replacement(before: &Policy, edit: &PolicyEdit) -> Option<String> {
+    match edit {
+        PolicyEdit::Guard(new) => {
+            let Guard { keys, accounts, threshold } = before.guards.iter().find(|old| old.keys == new.keys)?;
+            let is_weaker = new.threshold < *threshold || new.accounts.iter().any(|name| !accounts.contains(name));
+            is_weaker.then(|| format!("this weakens the guard on {keys}, which now needs {threshold} of {accounts:?}"))
+        }
+        PolicyEdit::Account(_, AccountEdit::AddKey { keys, user: None }) => {
+            let old = before.accounts.iter().flat_map(|account| &account.keys).find(|old| old.client == keys.signing_key)?;
+            Some(format!("client {} is now bound to the user {:?}, and can then act as any user", old.client, old.user.as_ref()?))
+        }
+        _ => None,
+    }
+}
+
+fn of_expulsion(guard: &Guard, kept: &Guard, configuration: &Configuration) -> Option<String> {
+    let Guard { keys, accounts, threshold } = guard;
+    let expelled: Vec<&String> = accounts.iter().filter(|name| !kept.accounts.contains(name)).collect();
+    if expelled.is_empty() {
+        return None;
+    }
+    Some(if !is_strict(configuration) {
+        format!(
+            "in store version 3, {expelled:?} can still read and approve joint writes to {keys}: replace that guard with pbft account guard"
+        )
+    } else if kept.accounts.len() < *threshold as usize {
+        format!(
+            "the guard on {keys} loses {expelled:?}, so no write can get its {threshold} approvals: replace it with pbft account guard"
+        )
+    } else {
+        format!("the guard on {keys} loses {expelled:?}, and then needs {threshold} of {:?}", kept.accounts)
+    })
+}
