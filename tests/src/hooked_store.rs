@@ -3,7 +3,7 @@
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, PolicyRefusal, ServiceParameters};
 use pbft_protocol::service::{
-    ClockReading, Context, IsClient, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use pbft_services::kv::KeyValueStore;
 use std::sync::Arc;
@@ -110,20 +110,6 @@ impl<F: FnMut(&mut KeyValueStore, &Context, u32) + Send + 'static> Service for H
 
     fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         self.store.change_policy(context, edits, update)
-    }
-
-    fn change_policy_among(
-        &mut self,
-        context: &Context,
-        edits: &[u8],
-        is_client: IsClient<'_>,
-        update: UpdateClients<'_>,
-    ) -> Result<(), PolicyRefusal> {
-        self.store.change_policy_among(context, edits, is_client, update)
-    }
-
-    fn readmits_clients(&self) -> bool {
-        self.store.readmits_clients()
     }
 
     fn is_open_to_operators(&self, question: &[u8]) -> bool {

@@ -54,7 +54,7 @@ pub enum MembershipOperation {
         /// The client's permissions.
         role: ClientRole,
     },
-    /// Revokes a client permanently, from the next request on.
+    /// Revokes a client, from the next request on. Only a change of the policy may undo that (R28).
     Revoke {
         /// The client to revoke.
         client: ClientId,

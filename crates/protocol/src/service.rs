@@ -176,22 +176,6 @@ pub trait Service: Send + 'static {
         Err(PolicyRefusal::Edits)
     }
 
-    /// Like [`change_policy`](Self::change_policy), for a service that treats new clients differently from those that it has had.
-    fn change_policy_among(
-        &mut self,
-        context: &Context,
-        edits: &[u8],
-        _is_client: IsClient<'_>,
-        update: UpdateClients<'_>,
-    ) -> Result<(), PolicyRefusal> {
-        self.change_policy(context, edits, update)
-    }
-
-    /// Whether a change of the policy may readmit a client that one of several operators has revoked alone (R28).
-    fn readmits_clients(&self) -> bool {
-        false
-    }
-
     /// Whether operators may ask a question without ordering. Unlike [`is_status_query`](Self::is_status_query), it does not affect
     /// execution, so a later build may allow more.
     fn is_open_to_operators(&self, question: &[u8]) -> bool {
@@ -270,8 +254,12 @@ pub struct PolicySummary {
 /// Adds and revokes clients, all or none. Adding a known client replaces its transport key and role.
 pub type UpdateClients<'a> = &'a mut dyn FnMut(Vec<MembershipOperation>) -> Result<(), MembershipError>;
 
-/// Whether the cluster has, or has had, a client with this key.
-pub type IsClient<'a> = &'a dyn Fn(ClientId) -> bool;
+/// Whether the cluster has, or has had, a client with this key. The question goes through `update` and changes nothing: a new
+/// method of [`Service`] would not pass through the wrappers that were written for earlier releases.
+#[doc(hidden)]
+pub fn is_known_client(update: UpdateClients<'_>, client: ClientId) -> bool {
+    update(vec![MembershipOperation::List { after: Some(client) }]) != Err(MembershipError::Unknown(client))
+}
 
 /// The answer of [`Service::read`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -36,7 +36,11 @@ impl NeededSnapshot {
     }
 
     /// Fails unless the journal's directory holds the needed snapshot or a newer one, intact. Call it after the last record.
-    pub fn check<D: Disk>(self, disk: D, journal: &Inspection) -> Result<(), SnapshotError> {
+    pub fn check<D: Disk>(self, mut disk: D, journal: &Inspection) -> Result<(), SnapshotError> {
+        // A long state transfer compacts the journal without a snapshot (R14).
+        if Snapshots::of(&mut disk, &journal.summary.identity).is_fetching()? {
+            return Ok(());
+        }
         self.choose(disk, journal, checked, |sequence| *sequence).map(drop)
     }
 

@@ -109,7 +109,7 @@ fn warn_of_wider_access(summary: &Summary) {
     }
     if summary.extended_grants > 0 {
         print_warning(&format!(
-            "{} existing roles and users have gained the rights of their namesakes in etcd",
+            "{} roles and users existed already, and now also have the rights of their namesakes in etcd",
             summary.extended_grants
         ));
     }

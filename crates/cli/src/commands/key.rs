@@ -13,7 +13,7 @@ use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::testnet::random_key;
 use serde::Serialize;
 use std::fs;
-use std::os::unix::fs::{MetadataExt, chown};
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 /// File in `keys/` that holds the new transport key until the rotation is finished.
@@ -129,10 +129,10 @@ fn next_replica_keys(home: &Path) -> Result<PublicKeys, Failure> {
     let public = |file: &Path| {
         if !file.exists() {
             write_secret_key(file, &random_key()?).map_err(Failure::io)?;
+            // The replica must be able to read the key, also if root has created it.
+            let owned = home.join("keys/signing.key").metadata().and_then(|present| lchown(file, Some(present.uid()), None));
+            owned.map_err(|error| Failure::io(format!("cannot give {} to the owner of signing.key: {error}", file.display())))?;
         }
-        // The replica must be able to read the key, also if root has created it.
-        let owned = home.join("keys/signing.key").metadata().and_then(|present| chown(file, Some(present.uid()), None));
-        owned.map_err(|error| Failure::io(format!("cannot give {} to the owner of signing.key: {error}", file.display())))?;
         read_secret_key(file).map(|key| key.public()).map_err(Failure::configuration)
     };
     Ok(PublicKeys { signing_key: public(&signing)?, transport_key: public(&transport)? })

@@ -1,11 +1,12 @@
 //! Says in plain words what a proposal does.
 
 use super::policy_text::{edit_text, edits_of};
-use super::policy_warnings::for_signer;
+use super::policy_warnings::{for_signer, is_strict};
 use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use pbft_services::kv::ACCESS_STORE_VERSION;
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_text, print_warning};
@@ -92,6 +93,10 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         .then(|| "after this first change, no replica can go back to a build that lacks membership changes".to_owned());
     let is_raised = next.protocol_version() > current.protocol_version() || next.service_version() > current.service_version();
     let raised = is_raised.then(|| "after this change, no replica can go back to a release that lacks these versions".to_owned());
+    let guards = (current.service_version() == ACCESS_STORE_VERSION && is_strict(next)).then(|| {
+        "an account that lost its rights before this change stays in its guards: afterwards, repeat pbft account revoke --all for it"
+            .to_owned()
+    });
     let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
         .then(|| "any single operator can then take over the cluster".to_owned());
     let outgrown = (after.max_faulty() > before.max_faulty()).then(|| {
@@ -100,7 +105,7 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     });
     Description {
         effects,
-        warnings: [first, lone, outgrown, stranded_clients(current, next), quota_warning(current, next), raised]
+        warnings: [first, lone, outgrown, stranded_clients(current, next), quota_warning(current, next), raised, guards]
             .into_iter()
             .flatten()
             .collect(),

@@ -86,11 +86,15 @@ fn of_replacement(before: &Policy, edit: &PolicyEdit) -> Option<String> {
         PolicyEdit::Guard(new) => {
             let Guard { keys, accounts, threshold } = before.guards.iter().find(|old| old.keys == new.keys)?;
             let is_weaker = new.threshold < *threshold || new.accounts.iter().any(|name| !accounts.contains(name));
-            is_weaker.then(|| format!("this weakens the guard on {keys}, which now needs {threshold} of {accounts:?}"))
+            is_weaker.then(|| format!("this weakens the guard on {keys}, which at present needs {threshold} of {accounts:?}"))
         }
         PolicyEdit::Account(_, AccountEdit::AddKey { keys, user: None }) => {
             let old = before.accounts.iter().flat_map(|account| &account.keys).find(|old| old.client == keys.signing_key)?;
-            Some(format!("client {} is now bound to the user {:?}, and can then act as any user", old.client, old.user.as_ref()?))
+            Some(format!(
+                "client {} is bound to the user {:?} at present, and can then act as any user",
+                old.client,
+                old.user.as_ref()?
+            ))
         }
         _ => None,
     }

@@ -47,6 +47,14 @@ fn a_replicas_next_keys_belong_to_the_owner_of_its_present_key() {
     assert_eq!(pbft(&["key", "rotate", "--home", path(&home)]).code, 0);
     let owner = |name: &str| home.join("keys").join(name).metadata().unwrap().uid();
     assert_eq!(pbft_node::NEXT_KEY_FILES.map(owner), [owner("signing.key"); 2]);
+
+    // A link in the place of a key must not give its target away.
+    let [next, _] = pbft_node::NEXT_KEY_FILES;
+    fs::remove_file(home.join("keys").join(next)).unwrap();
+    std::os::unix::fs::symlink("../config.toml", home.join("keys").join(next)).unwrap();
+    let before = owner(next);
+    assert_ne!(pbft(&["key", "rotate", "--home", path(&home)]).code, 0);
+    assert_eq!(owner(next), before);
 }
 
 #[test]

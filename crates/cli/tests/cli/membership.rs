@@ -31,7 +31,8 @@ fn copy(from: &Path, to: &Path) {
 
 /// Asserts that the replicas refuse this client's connections. Retries, because a lagging replica may still accept them.
 fn assert_refused(home: &Path) {
-    let ask = || pbft(&["get", "a", "--home", path(home), "--timeout", "2s", "-o", "json"]);
+    let [first, second] = if home.ends_with("operator") { ["client", "list"] } else { ["get", "a"] };
+    let ask = || pbft(&[first, second, "--home", path(home), "--timeout", "2s", "-o", "json"]);
     let is_refused = |outcome: &Outcome| (outcome.code, &outcome.json()["error"]["code"]) == (4, &json!("ConnectionRefused"));
     assert!((0..10).any(|_| is_refused(&ask())), "{:?}", ask());
 }

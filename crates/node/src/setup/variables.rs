@@ -35,7 +35,17 @@ const KNOWN: [&str; 29] = [
     "PBFT_TIMEOUT",
 ];
 /// The variables of the project's tests and build scripts, which the programs inherit.
-const OF_DEVELOPMENT: [&str; 5] = ["PBFT_BINARIES", "PBFT_CI_CACHE", "PBFT_FAIL_POINT", "PBFT_RELEASED", "PBFT_TEST_"];
+const OF_DEVELOPMENT: [&str; 9] = [
+    "PBFT_BIN",
+    "PBFT_BINARIES",
+    "PBFT_CI_CACHE",
+    "PBFT_ETCD_",
+    "PBFT_FAIL_POINT",
+    "PBFT_PORT",
+    "PBFT_RELEASED",
+    "PBFT_TEST_",
+    "PBFT_WRITE_DOCS",
+];
 
 /// A warning for each unknown variable of this process. None shows a value, which may be a secret.
 #[doc(hidden)]

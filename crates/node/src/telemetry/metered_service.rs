@@ -4,7 +4,7 @@ use crate::telemetry::cpu::thread_cpu;
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, PolicyRefusal};
 use pbft_protocol::service::{
-    ClockReading, Context, IsClient, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -123,20 +123,6 @@ impl<S: Service> Service for Metered<S> {
 
     fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         self.service.change_policy(context, edits, update)
-    }
-
-    fn change_policy_among(
-        &mut self,
-        context: &Context,
-        edits: &[u8],
-        is_client: IsClient<'_>,
-        update: UpdateClients<'_>,
-    ) -> Result<(), PolicyRefusal> {
-        self.service.change_policy_among(context, edits, is_client, update)
-    }
-
-    fn readmits_clients(&self) -> bool {
-        self.service.readmits_clients()
     }
 
     fn is_open_to_operators(&self, question: &[u8]) -> bool {

@@ -244,6 +244,7 @@ fn r14_a_replica_that_chases_newer_states_drops_the_batches_that_it_skips() {
     };
     assert!(committed(&cluster).contains(&81));
     cluster.with_replica(3, |replica, now| replica.handle_transfer_stalled(now));
+    cluster.run(10);
     assert_eq!(committed(&cluster), [121, 122]);
     cluster.restart(3);
     cluster.run_until(10_000, |cluster| cluster.replica(3).executed() == SequenceNumber(122));

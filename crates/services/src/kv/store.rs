@@ -26,7 +26,7 @@ use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunk
 use pbft_invariant::Checked;
 use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
-    ClockReading, Context, IsClient, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use std::sync::Arc;
 
@@ -220,21 +220,7 @@ impl Service for KeyValueStore {
     }
 
     fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
-        self.edit_policy(context, edits, &|_| true, update)
-    }
-
-    fn change_policy_among(
-        &mut self,
-        context: &Context,
-        edits: &[u8],
-        is_client: IsClient<'_>,
-        update: UpdateClients<'_>,
-    ) -> Result<(), PolicyRefusal> {
-        self.edit_policy(context, edits, is_client, update)
-    }
-
-    fn readmits_clients(&self) -> bool {
-        self.state.rules().has_strict_policy
+        self.edit_policy(context, edits, update)
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

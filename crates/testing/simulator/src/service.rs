@@ -62,7 +62,6 @@ impl Service for TestService {
         fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>>;
         fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout;
         fn is_open_to_operators(&self, question: &[u8]) -> bool;
-        fn readmits_clients(&self) -> bool;
         fn policy(&self) -> Option<PolicySummary>;
         fn storage_failure(&self) -> Option<StorageError>;
     }

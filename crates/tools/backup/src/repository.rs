@@ -62,7 +62,8 @@ impl Repository {
     pub(crate) async fn manifest(&self, number: u32) -> Result<Manifest, Failure> {
         let (path, mut bytes) = (manifest_path(number), Vec::new());
         self.0.read(&path, manifest::MAX_BYTES, &mut bytes).await?;
-        Manifest::parse(&bytes, number).map_err(|problem| self.0.invalid(&path, problem))
+        Manifest::parse(&bytes, number)
+            .map_err(|problem| self.0.invalid(&path, format!("{problem}; nothing is pruned until you delete this file")))
     }
 
     /// All backups, oldest first. A damaged manifest gives only a warning, so that it hides no other backup.

@@ -1,56 +1,70 @@
-//! Checks that a gateway still asks for passwords after it has changed its account (R28).
+//! Checks what a change of the policy does to the protection that the policy does not show: passwords, and the roles of clients (R28).
 
 use crate::membership::policy_warnings::{UNKNOWN_LOGINS, is_strict};
-use pbft_message::{ClientId, Configuration, MembershipOperation, MembershipResult};
-use pbft_services::kv::{AccountId, AccountStatus, Move, Transition};
+use pbft_message::{ClientId, ClientRole, ClientStatus, Configuration, MembershipOperation, MembershipResult};
+use pbft_services::kv::{Account, AccountEdit, AccountId, AccountStatus, Move, PolicyEdit, Transition};
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::observer::Observer;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the replicas say about logins. It is empty without a network, and their earlier builds say nothing.
 #[derive(Default)]
 pub struct Logins {
-    /// Each replica's list of the accounts.
-    claims: Vec<Vec<AccountStatus>>,
+    /// The accounts that ask for passwords, according to f + 1 replicas.
+    protected: BTreeSet<AccountId>,
+    /// The accounts that have ever had users.
+    with_users: BTreeSet<AccountId>,
+    /// Whether a quorum has answered, so that these sets lack no account.
+    is_complete: bool,
     /// All clients of the cluster. Only an operator can list them.
-    clients: Option<BTreeSet<ClientId>>,
+    clients: Option<BTreeMap<ClientId, ClientStatus>>,
 }
 
 impl Logins {
     pub async fn fetch(cluster: &Cluster) -> Self {
         let observer = Observer::of_client(cluster.client.clone(), cluster.addresses.clone(), cluster.timeout);
-        let claims = Vec::from_iter(observer.accounts(cluster.timeout).await.into_values());
-        let is_needed = claims.iter().flatten().any(|account| account.needs_login);
-        let may_list = cluster.client.chain().head().is_operator(cluster.client.id());
-        Self { claims, clients: if is_needed && may_list { list_clients(cluster).await } else { None } }
+        let claims = observer.accounts(cluster.timeout).await;
+        let head = cluster.client.chain().head().clone();
+        let accounts_with = |fact: fn(&AccountStatus) -> bool| {
+            let support = |id: AccountId| claims.values().filter(|all| all.get(usize::from(id)).is_some_and(fact)).count();
+            (0..=AccountId::MAX).filter(|id| support(*id) >= head.amended().weak_quorum()).collect()
+        };
+        Self {
+            protected: accounts_with(|account| account.needs_login),
+            with_users: accounts_with(|account| account.has_users),
+            is_complete: claims.len() >= head.amended().quorum(),
+            clients: if head.is_operator(cluster.client.id()) { list_clients(cluster).await } else { None },
+        }
     }
 
     /// Returns the warnings, or the reason to refuse the change.
     pub fn check(&self, transition: &Transition<'_>, configuration: &Configuration) -> Result<Vec<String>, String> {
-        let members = configuration.amended();
-        let moves = transition.moves();
-        if self.claims.len() < members.quorum() && !is_strict(configuration) && !moves.is_empty() {
-            return Ok(vec![UNKNOWN_LOGINS.to_owned()]);
-        }
-        let holds = |id: AccountId, fact: fn(&AccountStatus) -> bool| {
-            self.claims.iter().filter(|accounts| accounts.get(usize::from(id)).is_some_and(fact)).count() >= members.weak_quorum()
-        };
-        let name = |id: AccountId| transition.after.accounts.get(usize::from(id)).map_or("", |account| &account.name);
         let mut warnings = Vec::new();
+        let moves = transition.moves();
+        if !self.is_complete && !is_strict(configuration) && !moves.is_empty() {
+            warnings.push(UNKNOWN_LOGINS.to_owned());
+        }
+        let name = |id: AccountId| transition.after.accounts.get(usize::from(id)).map_or("", |account| &account.name);
+        // For each account that gets users, the account from which they are copied.
+        let mut sources: BTreeMap<AccountId, AccountId> = BTreeMap::new();
         for Move { client, from, to } in moves {
-            if !holds(from, |account| account.needs_login) || holds(to, |account| account.needs_login) {
+            if !self.protected.contains(&from) || self.protected.contains(&to) {
                 continue;
             }
-            let takes_users = is_strict(configuration) && transition.was_vacant(to) && !holds(to, |account| account.has_users);
-            let is_listed = from != 0 || members.clients.iter().any(|entry| entry.signing_key == client);
-            let is_client = if is_listed { Some(true) } else { self.clients.as_ref().map(|all| all.contains(&client)) };
+            let is_listed = from != 0 || configuration.amended().clients.iter().any(|entry| entry.signing_key == client);
+            let is_client = if is_listed { Some(true) } else { self.clients.as_ref().map(|all| all.contains_key(&client)) };
+            let has_other_users = self.with_users.contains(&to) || sources.get(&to).is_some_and(|source| *source != from);
+            let takes_users = is_strict(configuration) && transition.was_vacant(to) && !has_other_users;
+            if takes_users && is_client == Some(true) {
+                sources.insert(to, from);
+            }
             let [from, to] = [from, to].map(name);
             let effect = if takes_users {
                 format!("{to} gets a copy of the users, roles and passwords of {from}, so that client {client} still needs a login")
             } else {
                 format!(
                     "client {client} needs a login in {from}, but {to} asks for no password: first run etcdctl auth enable at a gateway \
-                     of {to}, or move the client to a new account in store version 4"
+                     of {to}, or move the client to a new account of its own in store version 4"
                 )
             };
             warnings.push(match is_client {
@@ -62,21 +76,49 @@ impl Logins {
                 None => format!("unless the client is new, {effect}"),
             });
         }
+        let is_protected = |id: &AccountId| self.protected.contains(id) || sources.contains_key(id);
+        let accounts = (0..=AccountId::MAX).zip(&transition.after.accounts);
+        let protected: Vec<&Account> = accounts.filter(|(id, _)| is_protected(id)).map(|(_, account)| account).collect();
+        warnings.extend(transition.edits.iter().filter_map(|edit| bypassed_passwords(edit, &protected)));
+        warnings.extend(transition.edits.iter().filter_map(|edit| self.lifted_role(edit)));
         Ok(warnings)
+    }
+
+    fn lifted_role(&self, edit: &PolicyEdit) -> Option<String> {
+        let PolicyEdit::Account(name, AccountEdit::AddKey { keys, .. }) = edit else { return None };
+        let client = keys.signing_key;
+        let state = match self.clients.as_ref()?.get(&client)? {
+            ClientStatus::Client { role: ClientRole::Read, .. } => "read-only",
+            ClientStatus::Revoked => "revoked",
+            _ => return None,
+        };
+        Some(format!("client {client} is {state} at present, and can then write whatever {name} may"))
     }
 }
 
-async fn list_clients(cluster: &Cluster) -> Option<BTreeSet<ClientId>> {
-    let mut all: Vec<ClientId> = Vec::new();
+/// The warning for a grant that opens the keys of a `protected` account to one without passwords.
+fn bypassed_passwords(edit: &PolicyEdit, protected: &[&Account]) -> Option<String> {
+    let PolicyEdit::Account(name, AccountEdit::Grant(right, keys)) = edit else { return None };
+    if protected.iter().any(|account| account.name == *name) {
+        return None;
+    }
+    // The default account comes first, and says least about whose keys these are.
+    let owner = &protected.iter().rfind(|account| account.keys_with(*right).overlaps(keys))?.name;
+    Some(format!("{name} asks for no password, and can then {} keys for which the users of {owner} need one", right.verb()))
+}
+
+async fn list_clients(cluster: &Cluster) -> Option<BTreeMap<ClientId, ClientStatus>> {
+    let mut all = BTreeMap::new();
+    let mut after = None;
     loop {
-        let operation = MembershipOperation::List { after: all.last().copied() };
-        let accepted = cluster.client.request(vec![operation.encode()]).await.ok()?;
+        let accepted = cluster.client.request(vec![MembershipOperation::List { after }.encode()]).await.ok()?;
         let Ok(MembershipResult::Clients { clients, more }) = MembershipResult::decode(accepted.results.first()?) else {
             return None;
         };
-        all.extend(clients.iter().map(|(client, _)| *client));
-        if !more || clients.is_empty() {
-            return Some(all.into_iter().collect());
+        after = clients.last().map(|(client, _)| *client).filter(|_| more);
+        all.extend(clients);
+        if after.is_none() {
+            return Some(all);
         }
     }
 }

@@ -12,7 +12,7 @@ use pbft_node::ExitCode;
 use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError, Transition};
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_text, print_warning};
+use pbft_toolkit::output::{Format, print_text, print_warning};
 use pbft_toolkit::signing_key::SigningKey;
 use serde::Serialize;
 use std::fmt::Display;
@@ -71,7 +71,11 @@ impl PolicyOptions {
         if self.proposal.is_some() || head.threshold() > 1 || !head.is_operator(cluster.client.id()) {
             return self.write(&current, edits);
         }
-        let outcome = Outcome::of(&edits, &current)?;
+        let mut outcome = Outcome::of(&edits, &current)?;
+        if self.client.format == Format::Table {
+            // The operator must see them also if the change then times out.
+            outcome.warnings.drain(..).for_each(|warning| print_warning(&warning));
+        }
         let change = PolicyChange::new(head, current.policy.revision, codec::encode(&edits));
         let approval = SigningKey::of_home(&self.client.home)?.approve(&change.digest())?;
         store.change_policy(change, vec![approval]).await.map(|()| outcome).map_err(|error| store_failure(&store, error))

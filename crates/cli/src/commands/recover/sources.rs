@@ -32,7 +32,10 @@ impl Reader<'_> {
                     self.read(local.path(), &mut source)?;
                     damaged.extend(source.damage.is_some().then_some(local));
                 }
-                Err(failure) if failure.code == "Invalid" => source.damage = Some(failure.to_string()),
+                Err(failure) if failure.code == "Invalid" => {
+                    let advice = "fetch an earlier backup with pbft backup fetch --backup NUMBER, and give that too";
+                    source.damage = Some(format!("{failure}. Nothing of this repository is used: {advice}"));
+                }
                 Err(failure) => return Err(failure),
             }
             if let Some(damage) = &source.damage {

@@ -169,13 +169,23 @@ fn r28_a_gateway_that_gets_an_account_keeps_asking_for_passwords() {
     assert_eq!(gateway.error("auth/authenticate", json!({ "name": "root", "password": "guessed" })), FAILED);
     eventually("the log", || gateway.process.log().find(r#"event="login_failed" user="root" peer="127.0.0.1:"#));
     gateway.log_in("root", "root-password");
-    assert_eq!(gateway.put("shop/salary", "1")["header"]["revision"], "2");
+    assert_eq!(gateway.put("shop/salary", "1")["header"], "2");
 
     // A new client inherits no users, and copies of the keys say that they have lost their passwords.
     new_client(&network, "other");
-    network.succeed(&format!("account create other --key other.toml --read-write shop/ {AS_OPERATOR}"));
+    let said = network.line(&format!("account create other --key other.toml --read-write shop/ {AS_OPERATOR}")).stderr;
+    assert_contains(said, "other asks for no password, and can then write keys for which the users of shop need one");
     let import = format!("import --endpoints {} --user root:root-password --prefix shop/ --overwrite --home other", gateway.url);
     assert_eq!(network.succeed(&import)["drops_logins"], true);
     assert_eq!(network.succeed("snapshot save net/replica-0 backup")["encrypted"], false);
     assert_contains(network.line("snapshot load backup --genesis net/genesis.toml --home other").stderr, "which are not copied");
+}
+
+#[test]
+fn r28_signers_learn_that_an_account_lifts_a_clients_read_only_role() {
+    let network = Network::start(None);
+    new_client(&network, "reader");
+    network.succeed(&format!("client add reader.toml --role read {AS_OPERATOR}"));
+    let said = network.line(&format!("account create shop --key reader.toml --read-write shop/ {AS_OPERATOR}")).stderr;
+    assert_contains(said, "is read-only at present, and can then write whatever shop may");
 }

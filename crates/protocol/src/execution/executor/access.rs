@@ -4,7 +4,9 @@ use super::BatchExecutor;
 use crate::execution::membership::{self, Revocation};
 use crate::service::{Context, Service};
 use pbft_crypto::PublicKey;
-use pbft_message::{Approval, ClientId, MembershipOperation, PolicyChange, PolicyRefusal};
+use pbft_message::{Approval, ClientId, MembershipError, MembershipOperation, PolicyChange, PolicyRefusal};
+
+const READMITTING_STORE_VERSION: u32 = 4;
 
 impl<S: Service> BatchExecutor<S> {
     /// Whether the holder of the transport key `peer` may learn about a client's requests. Under a policy, only that client may.
@@ -42,9 +44,14 @@ impl<S: Service> BatchExecutor<S> {
         is_change && self.policy_revision() > 0 && self.configuration().threshold() > 1
     }
 
+    /// Whether the service is the key-value store, or a wrapper of it, at a version whose policy can readmit a client.
+    fn has_strict_policy(&self) -> bool {
+        self.service.starts_at_genesis_version() && self.configuration().service_version() >= READMITTING_STORE_VERSION
+    }
+
     /// One operator's word is final only where it suffices for every change.
     pub(super) fn revocation_by_one_operator(&self) -> Revocation {
-        if self.service.readmits_clients() && self.configuration().threshold() > 1 {
+        if self.has_strict_policy() && self.configuration().threshold() > 1 {
             Revocation::Reversible
         } else {
             Revocation::Permanent
@@ -59,17 +66,15 @@ impl<S: Service> BatchExecutor<S> {
     ) -> Result<(), PolicyRefusal> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
-        let mut updated = None;
-        let mut update = |operations: Vec<MembershipOperation>| {
-            let table = updated.as_ref().unwrap_or(&self.clients);
-            membership::updated(table, &self.cluster, operations).map(|table| updated = Some(table))
+        let has_strict_policy = self.has_strict_policy();
+        let mut update = |operations: Vec<MembershipOperation>| match *operations {
+            // The question of `is_known_client`.
+            [MembershipOperation::List { after: Some(client) }] if has_strict_policy => {
+                self.clients.status(client).map(drop).ok_or(MembershipError::Unknown(client))
+            }
+            _ => membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated),
         };
-        let is_client = |client: ClientId| self.clients.status(client).is_some();
-        let result = self.service.change_policy_among(context, &change.edits, &is_client, &mut update);
-        if let Some(table) = updated {
-            self.clients = table;
-        }
-        result?;
+        self.service.change_policy(context, &change.edits, &mut update)?;
         self.clients.follow_policy(self.service.policy());
         self.clients_changed = true;
         Ok(())

@@ -55,7 +55,10 @@ impl Transition<'_> {
     /// The guards after the change, without the accounts that lose all rights, or their last right to read a guard's keys.
     /// An account that never had that right, such as a notary, stays.
     pub fn guards_without_expelled(&self) -> Vec<Guard> {
-        let mut stripped: Vec<&String> = Vec::new();
+        let has_rights = |account: &Account| !account.read.intervals().is_empty() || !account.write.intervals().is_empty();
+        let pairs = self.before.accounts.iter().zip(&self.after.accounts);
+        let emptied = pairs.filter(|(old, new)| has_rights(old) && !has_rights(new));
+        let mut stripped: Vec<&String> = emptied.map(|(old, _)| &old.name).collect();
         for edit in self.edits {
             if let PolicyEdit::Account(name, AccountEdit::RevokeAll) = edit
                 && !stripped.contains(&name)

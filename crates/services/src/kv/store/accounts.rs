@@ -7,29 +7,23 @@ use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
 use crate::kv::{AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
 use pbft_message::{ClientId, PolicyRefusal, codec};
-use pbft_protocol::service::{Context, IsClient, UpdateClients};
+use pbft_protocol::service::{Context, UpdateClients, is_known_client};
 
 impl KeyValueStore {
     /// Anyone who holds a signed change that does not apply can send it again and again, so a refusal leaves a debt.
-    pub(super) fn edit_policy(
-        &mut self,
-        context: &Context,
-        edits: &[u8],
-        is_client: IsClient<'_>,
-        update: UpdateClients<'_>,
-    ) -> Result<(), PolicyRefusal> {
+    pub(super) fn edit_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         let debtor = self.policy_debtor(context.client);
         if self.is_in_debt(context, debtor) {
             return Err(PolicyRefusal::Busy);
         }
-        self.try_edit_policy(edits, is_client, update).inspect_err(|_| {
+        self.try_edit_policy(edits, update).inspect_err(|_| {
             let work = Work::new(MAX_WORK);
             work.afford(Task::CheckPolicy);
             self.charge(context.client, debtor, &work);
         })
     }
 
-    fn try_edit_policy(&mut self, edits: &[u8], is_client: IsClient<'_>, update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+    fn try_edit_policy(&mut self, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         let edits: Vec<PolicyEdit> = codec::decode(edits).or(Err(PolicyRefusal::Edits))?;
         let before = self.state.access.policy();
         let mut next = before.edited(&edits, self.state.quota, self.limits.result_bytes).or(Err(PolicyRefusal::Edits))?;
@@ -37,7 +31,7 @@ impl KeyValueStore {
         let mut narrowed = Vec::new();
         if self.state.rules().has_strict_policy {
             let transition = Transition { before, after: &next, edits: &edits };
-            moves = self.state.moves_that_need_users(&transition, is_client)?;
+            moves = self.state.moves_that_need_users(&transition, update)?;
             narrowed.extend(transition.narrowed_writers());
             next.guards = transition.guards_without_expelled();
         }
@@ -51,15 +45,16 @@ impl KeyValueStore {
 
 impl State {
     /// The moves after which a gateway would no longer ask for passwords, one for each new account. Fails if such an account is in
-    /// use: it must neither lose its own users, nor have its clients locked out.
-    fn moves_that_need_users(&self, transition: &Transition<'_>, is_client: IsClient<'_>) -> Result<Vec<Move>, PolicyRefusal> {
+    /// use: it must neither lose its own users, nor have its clients locked out. Nor can it take the users of two accounts.
+    fn moves_that_need_users(&self, transition: &Transition<'_>, update: UpdateClients<'_>) -> Result<Vec<Move>, PolicyRefusal> {
         let needs_login = |id: AccountId| self.access.data(id).is_some_and(|data| data.users.is_enabled);
         let is_unused =
             |id: AccountId| transition.was_vacant(id) && self.access.data(id).is_none_or(|data| data.users.revision == 0);
         let mut moves = transition.moves();
-        moves.retain(|moved| needs_login(moved.from) && !needs_login(moved.to) && is_client(moved.client));
-        moves.dedup_by_key(|moved| moved.to);
-        if moves.iter().all(|moved| is_unused(moved.to)) { Ok(moves) } else { Err(PolicyRefusal::Edits) }
+        moves.retain(|moved| needs_login(moved.from) && !needs_login(moved.to) && is_known_client(update, moved.client));
+        moves.dedup_by_key(|moved| (moved.from, moved.to));
+        let have_one_source = moves.is_sorted_by(|one, next| one.to < next.to);
+        if have_one_source && moves.iter().all(|moved| is_unused(moved.to)) { Ok(moves) } else { Err(PolicyRefusal::Edits) }
     }
 
     pub(super) fn account_statuses(&self, asker: Option<ClientId>) -> Vec<AccountStatus> {

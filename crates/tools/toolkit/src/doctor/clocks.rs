@@ -36,7 +36,7 @@ fn time_ahead(observed: &Observation, median: u64) -> Option<Finding> {
         "the agreed time is {} s ahead of the replicas' clocks, which have been set back; leases may expire that much too late",
         lead / 1_000_000
     );
-    let action = "Check the time source. Store version 3 (pbft change version --service 3) corrects new leases and those of up to 60 s \
+    let action = "Check the time source. Store version 3 or later (pbft change version) corrects new leases and those of up to 60 s \
                   by itself; revoke any other whose holder is gone";
     Some(Finding::warning("TimeAhead", None, message, action))
 }

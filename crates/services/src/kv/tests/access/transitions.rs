@@ -1,6 +1,7 @@
 //! Tests that logins, guards and leases follow a change of the policy (R28).
 
 use super::*;
+use pbft_message::{MembershipError, MembershipOperation};
 
 fn enable_logins(fixture: &mut Fixture) {
     let root = |command| AuthCommand::User(ROOT.to_owned(), command);
@@ -21,8 +22,11 @@ fn renew(fixture: &mut Fixture, id: LeaseId) -> Result<(), StoreError> {
 fn r28_a_gateway_takes_its_passwords_into_a_new_account_and_a_new_client_gets_none() {
     let mut fixture = Fixture::new();
     enable_logins(&mut fixture);
-    let is_client = |known| known == client(1);
-    fixture.store.change_policy_among(&fixture.context, &codec::encode(&edits()), &is_client, &mut |_| Ok(())).unwrap();
+    let mut update = |operations: Vec<MembershipOperation>| match *operations {
+        [MembershipOperation::List { after: Some(asked) }] if asked != client(1) => Err(MembershipError::Unknown(asked)),
+        _ => Ok(()),
+    };
+    fixture.store.change_policy(&fixture.context, &codec::encode(&edits()), &mut update).unwrap();
     let mut fixture = fixture.restored();
     assert_eq!(fixture.by(1).run(Put::new("a", "")), Err(Denial::NoLogin.into()));
     let with_generation = |generation| ResponseBody::Auth(AuthResult::Credentials { hash: b"hash"[..].into(), generation });
@@ -104,4 +108,24 @@ fn r28_the_default_account_is_exposed_until_its_last_wide_right_is_gone() {
         policy = policy.edited(&[edit("default", change)], 1 << 30, 1 << 20).unwrap();
         assert_eq!(Vec::from_iter(policy.accounts.iter().map(|account| policy.exposure_of(account))), [exposure, None, None]);
     }
+}
+
+#[test]
+fn r28_a_new_account_takes_the_users_of_only_one_other() {
+    let mut fixture = Fixture::with_accounts();
+    enable_logins(fixture.by(1));
+    enable_logins(fixture.by(2));
+    let joined_by = |other| [AccountEdit::Create, key(1), key(other)].map(|one| edit("c", one));
+    assert_eq!(fixture.edit(&joined_by(2)), Err(PolicyRefusal::Edits));
+    assert_eq!(fixture.by(9).edit(&joined_by(3)), Ok(()));
+}
+
+#[test]
+fn r29_an_account_that_could_only_write_leaves_its_guards_with_its_last_right() {
+    let mut fixture = Fixture::with_accounts();
+    let grant = edit("c", AccountEdit::Grant(Right::Write, Interval::prefix("j")));
+    fixture.edit(&[edit("c", AccountEdit::Create), edit("c", key(4)), grant, guard("j", &["a", "b", "c"], 2)]).unwrap();
+    let JointWrite { id, digest, .. } = fixture.joint(proposal(b"")).unwrap();
+    fixture.edit(&[edit("c", AccountEdit::Revoke(Right::Write, Interval::prefix("j")))]).unwrap();
+    assert_eq!(fixture.by(4).run(Command::Approve { id, digest }), Err(Denial::Account.into()));
 }

@@ -181,16 +181,26 @@ impl Access {
         for (old, new) in self.accounts.iter().zip(&next.accounts) {
             for guard in &mut next.guards {
                 let keys = interval_bits(&guard.keys);
-                guard.accounts.retain(|name| *name != old.name || old.keys.read & keys == 0 || new.keys.read & keys != 0);
+                let loses_guard = old.keys.read & keys != 0 && new.keys.read & keys == 0;
+                let loses_all = old.keys.read | old.keys.write != 0 && new.keys.read | new.keys.write == 0;
+                guard.accounts.retain(|name| *name != old.name || !(loses_guard || loses_all));
             }
         }
+        let mut sources = BTreeMap::new();
         for (client, (to, user)) in &next.members {
             let (from, earlier_user) = self.member(*client);
             let old = &self.accounts[from];
             let new = &mut next.accounts[*to];
-            if user.is_some() || earlier_user.is_some() || !old.needs_login || new.needs_login {
+            if user.is_some() || earlier_user.is_some() || !old.needs_login {
                 continue;
             }
+            if sources.get(to).is_some_and(|source| *source != from) {
+                return None;
+            }
+            if new.needs_login {
+                continue;
+            }
+            sources.insert(to, from);
             if new.changes > 0 || self.members.values().any(|(account, _)| account == to) {
                 return None;
             }
