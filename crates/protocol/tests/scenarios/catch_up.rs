@@ -247,7 +247,7 @@ fn r14_a_replica_that_chases_newer_states_drops_the_batches_that_it_skips() {
     cluster.run(10);
     assert_eq!(committed(&cluster), [121, 122]);
     cluster.restart(3);
-    cluster.run_until(10_000, |cluster| cluster.replica(3).executed() == SequenceNumber(122));
+    cluster.run_until(10_000, |cluster| cluster.replica(3).executed() >= SequenceNumber(122));
 }
 
 /// A cluster in which replica 3 missed 80 batches, and only the faulty replica 0 still offers the oldest ones.

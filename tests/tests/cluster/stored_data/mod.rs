@@ -53,7 +53,11 @@ impl Stored {
 
     /// Asserts that a command prints everything that the release printed.
     fn assert_output(&self, arguments: &str, name: &str) {
-        let (actual, expected) = (self.pbft(arguments), self.expected(name));
+        let (mut actual, expected) = (self.pbft(arguments), self.expected(name));
+        // A later release may warn of more.
+        if let (Some(Value::Array(warnings)), Some(released)) = (actual.get_mut("warnings"), expected["warnings"].as_array()) {
+            warnings.retain(|warning| released.contains(warning));
+        }
         assert!(includes(&actual, &expected), "pbft {arguments}\nprints   {actual}\nexpected {expected}");
     }
 
