@@ -7,7 +7,7 @@ import select
 import socket
 import struct
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -32,16 +32,20 @@ def message(fields: dict[int, int | bytes]) -> bytes:
 
 def parse(data: bytes) -> dict[int, Any]:
     """Decodes a protobuf message of integers and byte strings. The last value of a repeated field wins."""
-    fields: dict[int, Any] = {}
+    return dict(fields_of(data))
+
+
+def fields_of(data: bytes) -> Iterator[tuple[int, Any]]:
+    """The number and the value of each field, in order."""
     position = 0
     while position < len(data):
         tag, position = _read_varint(data, position)
         value, position = _read_varint(data, position)
         if tag & 7 == 2:
-            fields[tag >> 3], position = data[position : position + value], position + value
+            yield tag >> 3, data[position : position + value]
+            position += value
         else:
-            fields[tag >> 3] = value
-    return fields
+            yield tag >> 3, value
 
 
 def _varint(value: int) -> bytes:

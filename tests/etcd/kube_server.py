@@ -53,21 +53,21 @@ class Server:
             file.write(f"{self.token},admin,admin,system:masters\n")
         self.tls = ssl.create_default_context(cafile=f"{folder}/cert")
 
-    def start(self) -> float:
+    def start(self, uncached: str = "secrets", seconds: float = 25) -> float:
         """Starts the server, and returns the seconds that it took to become ready."""
         flags = f"""--etcd-servers={self.etcd} --bind-address=127.0.0.1 --secure-port={self.port}
             --advertise-address=127.0.0.1 --endpoint-reconciler-type=none --service-cluster-ip-range=10.0.0.0/24
             --tls-cert-file=cert --tls-private-key-file=key --token-auth-file=tokens --authorization-mode=RBAC
             --service-account-issuer=smoke --service-account-key-file=key --service-account-signing-key-file=key
             --etcd-prefix={self.prefix} --etcd-compaction-interval={self.compaction}s --event-ttl=2s
-            --lease-reuse-duration-seconds=1 --watch-cache-sizes=secrets#0 {os.environ.get("KUBE_FLAGS", "")}"""
+            --lease-reuse-duration-seconds=1 --watch-cache-sizes={uncached}#0 {os.environ.get("KUBE_FLAGS", "")}"""
         began = time.monotonic()
         with open(f"{self.folder}/log", "a") as log:
             self.process = subprocess.Popen(
                 [f"{self.programs}/kube-apiserver", *flags.split()],
                 cwd=self.folder, env=self.environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log,
             )
-        until("kube-apiserver is ready", 25, self.is_ready)
+        until("kube-apiserver is ready", seconds, self.is_ready)
         return time.monotonic() - began
 
     def is_ready(self) -> bool:

@@ -3,7 +3,7 @@
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, PolicyRefusal, ServiceParameters};
 use pbft_protocol::service::{
-    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use pbft_services::kv::KeyValueStore;
 use std::sync::Arc;
@@ -90,6 +90,14 @@ impl<F: FnMut(&mut KeyValueStore, &Context, u32) + Send + 'static> Service for H
 
     fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
         self.store.read(operations, max_result_bytes)
+    }
+
+    fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
+        self.store.fetch(client, question, progress)
+    }
+
+    fn extra_replay_bytes(&self) -> u64 {
+        self.store.extra_replay_bytes()
     }
 
     fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {

@@ -1,5 +1,6 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
+mod fetch;
 mod membership;
 mod read;
 mod receipt;
@@ -16,6 +17,7 @@ use crate::handshake::ClientHandshake;
 use crate::members::Members;
 use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, Executed, ExternalSigner};
+use fetch::Fetcher;
 use pbft_message::{
     Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, FastPathReport, LinkReport, ReplicaId,
     ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, TimeoutReport, Timestamp,
@@ -63,6 +65,7 @@ pub struct Client {
     clock: Arc<Clock>,
     /// The end of the last query for the timestamp floor. Locked during a query, so that requests refused together share one.
     floor_queried: Arc<Mutex<Option<Instant>>>,
+    fetcher: Arc<Fetcher>,
 }
 
 impl Client {
@@ -117,7 +120,13 @@ impl Client {
         let driver = Driver::new(session, signer, clock.clone(), endpoint.clone(), members, connected_sender, chain_sender);
         tokio::spawn(driver.run(commands_receiver, inbound));
         let (last_query, floor_queried) = (Arc::default(), Arc::default());
-        Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried })
+        let fetcher = Arc::new(Fetcher::new(id, chain.borrow().head().amended()));
+        Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried, fetcher })
+    }
+
+    /// The time for which a call waits for the cluster.
+    pub const fn timeout(&self) -> Duration {
+        self.timeout
     }
 
     /// The client's ID: its public signing key.

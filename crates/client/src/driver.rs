@@ -163,6 +163,11 @@ impl Driver {
             Command::Operation(operation, caller) => self.coalescer.push(operation, caller),
             Command::Read(read) => self.reads.push(read),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
+            Command::Fetch { fetch, replicas, answers } => {
+                // The others are not asked, because they count as having answered.
+                let answered = (0..).map(ReplicaId).take(self.members.count()).filter(|id| !replicas.contains(id)).collect();
+                self.start_query(fetch.query, PendingQuery { message: ClientMessage::Fetch(fetch), answered, answers });
+            }
             Command::Repeat(query) => self.ask_all(query),
             Command::Close(closed) => return Some(closed),
         }
@@ -365,8 +370,12 @@ impl Driver {
     }
 
     fn on_query(&mut self, query: u64, message: ClientMessage, answers: AnswerSender) {
+        self.start_query(query, PendingQuery { message, answered: BTreeSet::new(), answers });
+    }
+
+    fn start_query(&mut self, query: u64, pending: PendingQuery) {
         self.queries.retain(|_, pending_query| !pending_query.answers.is_closed());
-        self.queries.insert(query, PendingQuery { message, answered: BTreeSet::new(), answers });
+        self.queries.insert(query, pending);
         self.ask_all(query);
     }
 
@@ -437,6 +446,7 @@ impl Driver {
             | ReplicaMessage::Ready { query, .. }
             | ReplicaMessage::PastEvidence { query, .. }
             | ReplicaMessage::ServiceAnswer { query, .. }
+            | ReplicaMessage::Fetched { query, .. }
             | ReplicaMessage::Attestation { query, .. }
             | ReplicaMessage::TimestampFloor { query, .. } => self.on_answer(*query, replica, message),
         }

@@ -51,7 +51,8 @@ impl From<EtcdError> for Status {
             EtcdError::Compacted => (Code::OutOfRange, "mvcc: required revision has been compacted"),
             EtcdError::FutureRevision => (Code::OutOfRange, "mvcc: required revision is a future revision"),
             EtcdError::NoSpace => (Code::ResourceExhausted, "mvcc: database space exceeded"),
-            EtcdError::TooManyRequests => (Code::ResourceExhausted, "too many requests"),
+            // etcd's Go client knows etcd's own error by its text, and ends its watches for good after it.
+            EtcdError::TooManyRequests => return gateway_error(Code::Unavailable, "too many requests; the call had no effect"),
             EtcdError::LeaseNotFound => (Code::NotFound, "requested lease not found"),
             EtcdError::LeaseExists => (Code::FailedPrecondition, "lease already exists"),
             EtcdError::TtlTooLarge => (Code::OutOfRange, "too large lease TTL"),

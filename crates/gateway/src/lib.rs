@@ -18,6 +18,7 @@
 //! then check. [`import`] works the other way round, as a client of etcd.
 
 mod api;
+mod compaction;
 mod database;
 mod errors;
 mod etcd_address;
@@ -36,16 +37,19 @@ mod tls;
 mod transport;
 mod watch;
 
+pub use compaction::AutoCompaction;
 pub use etcd_client::EtcdClient;
 pub use login::{SecretError, hash_password};
 pub use pem::PemError;
-pub use server::{BindError, Gateway, GatewayConfig};
+pub use server::{BindError, Gateway, GatewayConfig, ListenUrl};
 pub use tls::TlsFiles;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The etcd version that the gateway reports. Clients enable features by it.
 pub const ETCD_VERSION: &str = "3.5.24";
+/// The cluster and storage version that belongs to it.
+const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 
 /// Locks a mutex. A panic in one call must not fail all later ones.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

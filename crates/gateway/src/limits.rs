@@ -19,34 +19,36 @@ pub const MAX_PIPELINED_RENEWALS: usize = 128;
 /// The requests that one stream buffers while it is busy with earlier ones. Beyond them, flow control makes the client wait.
 pub const MAX_BACKLOG_BYTES: usize = 1 << 20;
 /// Passwords that wait to be hashed. One is hashed at a time, so wrong passwords in bulk take at most one core.
-pub const MAX_WAITING_PASSWORDS: usize = 128;
+pub const MAX_WAITING_PASSWORDS: usize = MAX_CONNECTIONS;
 /// Tokens whose last use is remembered. A further one is valid for [`TOKEN_LIFETIME`] from its issue.
 pub const MAX_ACTIVE_TOKENS: usize = 65_536;
 /// The time for which a token is valid after its issue, or after its last use at this gateway.
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(300);
 
-/// The size of a request as protobuf. This is etcd's default.
+/// The size of a request as protobuf, unless it is configured. This is etcd's default.
 pub const MAX_REQUEST_BYTES: usize = 1536 << 10;
-/// The size of a gRPC message that is still read, so that a request slightly too large gets etcd's error.
-pub const MAX_GRPC_MESSAGE_BYTES: usize = 2 << 20;
-/// The same for JSON, whose base64 is a third larger.
-pub const MAX_JSON_MESSAGE_BYTES: usize = 3 << 20;
+/// A gRPC message is still read if it exceeds the limit by this much, so that it gets etcd's error.
+pub const GRPC_MARGIN_BYTES: usize = 512 << 10;
 /// The size of a request's headers.
 pub const MAX_HEADER_BYTES: u32 = 16 << 10;
-/// Operations in a transaction, counted as etcd does.
+/// Operations in a transaction, counted as etcd does, unless it is configured.
 pub const MAX_TXN_OPERATIONS: usize = 128;
-/// Comparisons and operations in a transaction and all that are nested in it.
+/// Comparisons and operations in a transaction and all that are nested in it, unless the configured limit needs more.
 pub const MAX_TXN_TOTAL_OPERATIONS: usize = 4096;
 /// Levels of nested transactions, the outermost included.
 pub const MAX_TXN_DEPTH: usize = 32;
-/// The size of the entries in the response to a range, each counted with [`ENTRY_OVERHEAD_BYTES`].
-pub const MAX_RANGE_BYTES: usize = 256 << 20;
+/// The size of the response to a range. gRPC's clients accept no more.
+pub const MAX_RANGE_BYTES: usize = i32::MAX as usize;
+/// Memory for the responses of more than one page. The rest of them goes to temporary files.
+pub const SPOOL_MEMORY_BYTES: usize = 256 << 20;
 /// The memory that an entry or event needs besides its keys and values.
 pub const ENTRY_OVERHEAD_BYTES: usize = 128;
-/// Ranges of several keys that are read at once.
+/// Sorted ranges that are read at once, and separately pages of RangeStream.
 pub const MAX_CONCURRENT_RANGES: usize = 32;
-/// Ranges of more than one page that are read at once.
-pub const MAX_CONCURRENT_LARGE_RANGES: usize = 2;
+/// Ranges of more than one page that are read or sent at once. It bounds their temporary files.
+pub const MAX_CONCURRENT_LARGE_RANGES: usize = 8;
+/// Requests of one watch stream that share a read of the store's status.
+pub const MAX_SHARED_CREATIONS: usize = 512;
 /// Snapshots and hashes that are made at once. Each reads all of its caller's keys.
 pub const MAX_CONCURRENT_SCANS: usize = 2;
 /// Commands on leases that a snapshot or an import has in flight.
@@ -77,9 +79,7 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const RECEIVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The time after which a connection is closed if the client's host does not answer, or accepts none of the pending data.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(45);
-/// The time for which a client may leave a part of a snapshot unread.
-pub const SNAPSHOT_STALL_TIMEOUT: Duration = Duration::from_secs(60);
-/// The longest wait of a range, a hash or a snapshot for its turn.
-pub const RANGE_QUEUE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The time for which a client may leave a part of a snapshot or of a large range unread.
+pub const DOWNLOAD_STALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time after which an unread watch response costs its client the connection, if others are waiting for the memory.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(2);

@@ -49,6 +49,7 @@ static METHODS: &[Method] = &[
     method(KV, "DeleteRange", Kind::Write, &["kv/deleterange"]),
     method(KV, "Txn", Kind::Write, &["kv/txn"]),
     method(KV, "Compact", Kind::Write, &["kv/compaction"]),
+    method(KV, "RangeStream", Kind::ServerStream, &[]),
     method(WATCH, "Watch", Kind::BidirectionalStream, &["watch"]),
     method(LEASE, "LeaseGrant", Kind::Write, &["lease/grant"]),
     method(LEASE, "LeaseRevoke", Kind::Write, &["lease/revoke", "kv/lease/revoke"]),

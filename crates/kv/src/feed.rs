@@ -6,8 +6,8 @@ use crate::store::Store;
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, codec};
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Command, Event, EventPage, Query, ResponseBody, Revision, RevisionAssembler, Rights, RightsVersion,
-    StoreError, agreed_page,
+    ACCESS_STORE_VERSION, Command, Event, EventPage, EventsQuestion, PageQuestion, Query, RangeEvents, ResponseBody, Revision,
+    RevisionAssembler, Rights, RightsVersion, StoreError, agreed_page,
 };
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -53,6 +53,20 @@ impl Store {
     /// Like [`feed`](Self::feed), for a caller that already knows this version of its [rights](Self::rights).
     pub fn feed_under(&self, revision: u64, rights: RightsVersion) -> Feed {
         Feed { store: self.without_receipts(), assembler: RevisionAssembler::new(revision), rights }
+    }
+
+    /// The first past events of a range of keys, with at least one whole revision (R34). Returns `None` if the replicas decline: a
+    /// [`Feed`] then gives the events, or the reason.
+    #[doc(hidden)]
+    pub async fn past_events(&self, question: EventsQuestion) -> Option<RangeEvents> {
+        let mut all = RangeEvents { events: Vec::new(), next: question.from };
+        loop {
+            let next = PageQuestion::Events(EventsQuestion { from: all.next, ..question.clone() });
+            all.append(codec::decode(&self.client().fetch(next.encode()).await?).ok()?);
+            if !all.needs_more() {
+                return Some(all);
+            }
+        }
     }
 }
 

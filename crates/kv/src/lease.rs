@@ -1,9 +1,8 @@
 //! [`Lease`], which a background task keeps alive.
 
-use crate::store::RETRY_PAUSE;
 use crate::{Error, Loss, Store};
 use pbft_client::ClientError;
-use pbft_services::kv::{Command, LeaseId, StoreError};
+use pbft_services::kv::{Command, LeaseId, RETRY_PAUSE, StoreError};
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;

@@ -2,11 +2,11 @@
 
 use crate::lease::revoke;
 use crate::retry::read_until_answered;
-use crate::store::RETRY_PAUSE;
 use crate::{Error, Lease, Loss, Queue, Store, Update, Watch};
+use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, KeyRange, Operand, Put, Range, Relation, Response, ResponseBody, StoreError,
-    Transaction,
+    Action, ActionResult, Command, Condition, KeyRange, Put, RETRY_PAUSE, Range, Response, ResponseBody, Standing, StoreError,
+    Ticket, Transaction,
 };
 use tokio::runtime::Handle;
 use tokio::time::sleep;
@@ -30,8 +30,7 @@ use tokio::time::sleep;
 /// ```
 pub struct Lock {
     lease: Lease,
-    key: Vec<u8>,
-    token: u64,
+    ticket: Ticket,
     is_released: bool,
 }
 
@@ -47,8 +46,8 @@ impl Lock {
 
     pub(crate) async fn acquire_with_value(lease: Lease, name: &[u8], value: &[u8]) -> Result<Self, Error> {
         let queue = Queue::new(name);
-        let key = queue.key_of(lease.id());
-        let mut lock = Self { lease, key, token: 0, is_released: false };
+        let ticket = Ticket { key: queue.key_of(lease.id()).into(), token: 0 };
+        let mut lock = Self { lease, ticket, is_released: false };
         match lock.wait_in_queue(&queue, value).await {
             Ok(()) => Ok(lock),
             Err(Error::Store(StoreError::LeaseNotFound)) => Err(Error::Lost(Loss::Ended)),
@@ -58,12 +57,12 @@ impl Lock {
 
     /// The fencing token: the revision that created the key. It is above the token of every earlier holder.
     pub const fn token(&self) -> u64 {
-        self.token
+        self.ticket.token
     }
 
     /// The holder's key.
     pub fn key(&self) -> &[u8] {
-        &self.key
+        &self.ticket.key
     }
 
     /// The lease. Keys that are attached to it are deleted together with the lock.
@@ -73,7 +72,7 @@ impl Lock {
 
     /// A condition that is true exactly while the lock is held, for transactions that only the holder may run.
     pub fn guard(&self) -> Condition {
-        created_at(&self.key, self.token)
+        self.ticket.guard()
     }
 
     /// Completes when the lock can no longer be relied on: its lease is [lost](Lease::lost), or its key was deleted.
@@ -97,27 +96,26 @@ impl Lock {
 
     /// The action that writes the holder's key.
     pub(crate) fn put(&self, value: &[u8]) -> Action {
-        Action::Put(Put { lease: Some(self.lease.id()), ..Put::new(&self.key, value) })
+        Action::Put(Put { lease: Some(self.lease.id()), ..Put::new(&self.ticket.key, value) })
     }
 
     async fn wait_in_queue(&mut self, queue: &Queue, value: &[u8]) -> Result<(), Error> {
-        self.token = self.enqueue(value).await?;
+        self.ticket.token = self.enqueue(value).await?;
         loop {
-            let (revision, predecessor) = self.predecessor(queue).await?;
-            match predecessor {
-                Some(key) => wait_for_deletion(self.store(), queue.keys(), revision, &[&key, &self.key]).await?,
+            match self.standing(queue.keys()).await? {
+                (revision, Standing::Behind(key)) => self.wait_for_deletion(queue.keys(), revision, &key).await?,
                 // After an outage the key may be first while the lease is in doubt.
-                None if self.lease.valid_for().is_zero() => sleep(RETRY_PAUSE).await,
-                None => return Ok(()),
+                (_, Standing::First) if self.lease.valid_for().is_zero() => sleep(RETRY_PAUSE).await,
+                (_, Standing::First) => return Ok(()),
+                (_, Standing::Lost) => return Err(Error::Lost(Loss::Ended)),
             }
         }
     }
 
     /// Creates the key unless it exists, and returns its create revision.
     async fn enqueue(&self, value: &[u8]) -> Result<u64, Error> {
-        let read = Action::Range(Range { keys_only: true, ..Range::new(KeyRange::key(&self.key)) });
-        let create =
-            Transaction { conditions: vec![created_at(&self.key, 0)], success: vec![self.put(value)], failure: vec![read.clone()] };
+        let read = Action::Range(Range { keys_only: true, ..Range::new(KeyRange::key(&self.ticket.key)) });
+        let create = Transaction { conditions: vec![self.guard()], success: vec![self.put(value)], failure: vec![read.clone()] };
         let (create, read) = (Command::Transaction(vec![create]), Command::Action(read));
         loop {
             let before = self.lease.revision().ok_or(Error::Lost(Loss::Ended))?;
@@ -144,8 +142,10 @@ impl Lock {
         let mut feed = self.store().feed(before.saturating_add(1));
         while feed.position() <= last {
             match feed.advance().await {
-                Ok(Update::Rights(rights)) => rights.check_read(&KeyRange::key(&self.key)).map_err(StoreError::Denied)?,
-                Ok(Update::Revisions(next)) if next.iter().flat_map(|next| &next.events).any(|event| *event.key == *self.key) => {
+                Ok(Update::Rights(rights)) => rights.check_read(&KeyRange::key(&self.ticket.key)).map_err(StoreError::Denied)?,
+                Ok(Update::Revisions(next))
+                    if next.iter().flat_map(|next| &next.events).any(|event| *event.key == *self.ticket.key) =>
+                {
                     return Ok(true);
                 }
                 Ok(_) => {}
@@ -156,30 +156,31 @@ impl Lock {
         Ok(false)
     }
 
-    /// The store's revision, and the key that is directly before this one in the queue.
-    async fn predecessor(&self, queue: &Queue) -> Result<(u64, Option<Vec<u8>>), Error> {
-        match self.execute_guarded(Action::Range(queue.predecessor(self.token))).await? {
-            (revision, ActionResult::Range(read)) => Ok((revision, read.entries.first().map(|entry| entry.key.to_vec()))),
-            _ => Err(Error::UnexpectedResult),
-        }
+    /// The store's revision, and the key's place among `keys`.
+    async fn standing(&self, keys: KeyRange) -> Result<(u64, Standing), Error> {
+        let (revision, results) = read_until_answered(self.store(), &self.ticket.find_standing(keys)).await?;
+        Ok((revision, Standing::of(&results)))
     }
 
-    /// Runs a read if the key still exists, and returns the store's revision and the result.
-    async fn execute_guarded(&self, action: Action) -> Result<(u64, ActionResult), Error> {
-        let guarded = Transaction { conditions: vec![self.guard()], success: vec![action], failure: Vec::new() };
-        let (revision, mut results) = read_until_answered(self.store(), &Command::Transaction(vec![guarded])).await?;
-        match results.pop().ok_or(Error::UnexpectedResult)? {
-            ActionResult::Transaction { .. } => Err(Error::Lost(Loss::Ended)),
-            result => Ok((revision, result)),
+    /// Waits until `key` or the own one is deleted after `revision`. Also returns if compaction may have hidden that, so read again.
+    async fn wait_for_deletion(&self, range: KeyRange, revision: u64, key: &Blob) -> Result<(), Error> {
+        let mut watch = Watch::new(self.store(), range, revision.saturating_add(1));
+        loop {
+            match watch.next().await {
+                Ok(next) if next.events.iter().any(|event| self.ticket.is_woken_by(event, key)) => return Ok(()),
+                Ok(_) => {}
+                Err(Error::Store(StoreError::Compacted { .. })) => return Ok(()),
+                Err(error) => return Err(error),
+            }
         }
     }
 
     async fn key_deleted(&self) {
-        let own = KeyRange::key(&self.key);
+        let own = KeyRange::key(&self.ticket.key);
         loop {
-            let waited = match self.execute_guarded(Action::Range(Range { count_only: true, ..Range::new(own.clone()) })).await {
-                Ok((revision, _)) => wait_for_deletion(self.store(), own.clone(), revision, &[&self.key]).await,
-                Err(Error::Lost(_)) => return,
+            let waited = match self.standing(own.clone()).await {
+                Ok((_, Standing::Lost)) => return,
+                Ok((revision, _)) => self.wait_for_deletion(own.clone(), revision, &self.ticket.key).await,
                 Err(error) => Err(error),
             };
             // A lasting failure stops the renewals too, and so ends the wait.
@@ -195,23 +196,6 @@ impl Drop for Lock {
         if let (false, Ok(runtime)) = (self.is_released, Handle::try_current()) {
             let (store, id) = (self.store().clone(), self.lease.id());
             runtime.spawn(async move { revoke(&store, id).await });
-        }
-    }
-}
-
-fn created_at(key: &[u8], revision: u64) -> Condition {
-    Condition { keys: KeyRange::key(key), relation: Relation::Equal, operand: Operand::CreateRevision(revision.cast_signed()) }
-}
-
-/// Waits until one of `keys` is deleted after `revision`. Also returns if compaction may have hidden that, so read again afterwards.
-async fn wait_for_deletion(store: &Store, range: KeyRange, revision: u64, keys: &[&[u8]]) -> Result<(), Error> {
-    let mut watch = Watch::new(store, range, revision.saturating_add(1));
-    loop {
-        match watch.next().await {
-            Ok(next) if next.events.iter().any(|event| event.entry.is_none() && keys.contains(&&*event.key)) => return Ok(()),
-            Ok(_) => {}
-            Err(Error::Store(StoreError::Compacted { .. })) => return Ok(()),
-            Err(error) => return Err(error),
         }
     }
 }

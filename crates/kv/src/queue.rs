@@ -1,6 +1,6 @@
 //! [`Queue`], the layout of the keys of a lock or an election.
 
-use pbft_services::kv::{KeyRange, LeaseId, Range, Sort, SortField};
+use pbft_services::kv::{KeyRange, LeaseId, Range, Sort, SortField, Ticket};
 
 /// The contenders for one name, in the layout that etcd's clients use.
 ///
@@ -32,11 +32,6 @@ impl Queue {
 
     /// The read of the key that is directly before the one that `create_revision` created.
     pub fn predecessor(&self, create_revision: u64) -> Range {
-        Range {
-            keys_only: true,
-            sort: Some(Sort { field: SortField::CreateRevision, descending: true }),
-            create_revisions: (0, create_revision.saturating_sub(1)),
-            ..self.first()
-        }
+        Ticket::predecessor(self.keys(), create_revision)
     }
 }

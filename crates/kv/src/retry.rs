@@ -1,11 +1,41 @@
-//! Repeats reads until the cluster answers.
+//! Repeats commands as the store's [`RetryPolicy`] decides.
 
-use crate::store::RETRY_PAUSE;
 use crate::{Error, Store};
 use pbft_client::ClientError;
 use pbft_message::RequestRefusal;
-use pbft_services::kv::{ActionResult, Command, Response, ResponseBody, StoreError};
-use tokio::time::sleep;
+use pbft_services::kv::{ActionResult, Command, Response, ResponseBody, RetryPolicy, Setback};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The repetitions of one call.
+pub struct Retries {
+    policy: RetryPolicy,
+    began: Instant,
+}
+
+impl Retries {
+    /// For a call that waits for a busy store for this time, and reports an outage.
+    pub fn within(time: Duration) -> Self {
+        Self { policy: RetryPolicy::within(time), began: Instant::now() }
+    }
+
+    /// For a call that waits through overload and outages.
+    pub fn until_answered() -> Self {
+        Self { policy: RetryPolicy::UNTIL_ANSWERED, began: Instant::now() }
+    }
+
+    /// Waits until the next attempt is due. Returns `false` if there is none.
+    pub async fn wait_after(&mut self, setback: Setback) -> bool {
+        let Some(pause) = self.policy.pause(setback, self.began.elapsed()) else { return false };
+        sleep(pause).await;
+        true
+    }
+
+    pub(crate) async fn wait_after_error(&mut self, error: &Error, command: &Command) -> bool {
+        let Some(setback) = setback(error, command) else { return false };
+        self.wait_after(setback).await
+    }
+}
 
 /// Runs an action or transaction that only reads, through outages too, and returns the store's revision and the results.
 pub(crate) async fn read_until_answered(store: &Store, command: &Command) -> Result<(u64, Vec<ActionResult>), Error> {
@@ -18,25 +48,26 @@ pub(crate) async fn read_until_answered(store: &Store, command: &Command) -> Res
 /// Runs any command that only reads, through outages too.
 pub(crate) async fn execute_until_answered(store: &Store, command: &Command) -> Result<Response, Error> {
     debug_assert!(command.is_read(), "each attempt is a new request, so a write could take effect twice");
+    let mut retries = Retries::until_answered();
     loop {
         match store.execute(command).await {
-            Err(error) if is_transient(&error) => sleep(RETRY_PAUSE).await,
+            Err(error) if retries.wait_after_error(&error, command).await => {}
             result => return result,
         }
     }
 }
 
-const fn is_transient(error: &Error) -> bool {
-    matches!(
-        error,
-        Error::Store(StoreError::Busy)
-            | Error::Client(
-                ClientError::NotSent
-                    | ClientError::OutcomeUnknown { .. }
-                    | ClientError::NoQuorum { .. }
-                    | ClientError::ResultGone(_)
-                    // Processes that share a client key can cause these two.
-                    | ClientError::Refused(RequestRefusal::TooOld | RequestRefusal::TimestampReused)
-            )
-    )
+/// A write is repeated only after the store has refused it, so that it cannot take effect twice.
+fn setback(error: &Error, command: &Command) -> Option<Setback> {
+    match error {
+        Error::Store(error) => Setback::of(error),
+        Error::Client(error) if command.is_read() => match error {
+            ClientError::ResultGone(_) => Some(Setback::ResultGone),
+            ClientError::NotSent | ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } => Some(Setback::Outage),
+            // Processes that share a client key can cause these two.
+            ClientError::Refused(RequestRefusal::TooOld | RequestRefusal::TimestampReused) => Some(Setback::Outage),
+            _ => None,
+        },
+        _ => None,
+    }
 }

@@ -1,10 +1,8 @@
 //! [`Scan`], which reads more keys than one command may count.
 
-use crate::store::RETRY_PAUSE;
 use crate::{Error, Store};
 use pbft_message::Blob;
-use pbft_services::kv::{Entry, Interval, KeyRange, Range, RangeEnd, RangeResult, StoreError};
-use tokio::time::sleep;
+use pbft_services::kv::{Entry, Interval, KeyRange, Range, RangeEnd, RangeResult};
 
 /// The most entries of a page. Reading them takes a small part of a command's limit on work.
 const PAGE_ENTRIES: u64 = 4096;
@@ -20,7 +18,8 @@ pub struct Scan {
 impl Store {
     /// Scans `keys` at `revision`. With 0, each entry is as it was at some time during the scan, and no compaction can interfere.
     pub fn scan(&self, keys: Interval, revision: u64) -> Scan {
-        Scan { store: self.clone(), rest: Some(keys), revision }
+        // Replicas of earlier releases order the pages, so a long scan exceeds the client's rate of work.
+        Scan { store: self.patient(), rest: Some(keys), revision }
     }
 }
 
@@ -42,13 +41,7 @@ impl Scan {
         Range { revision: self.revision, ..Range::new(KeyRange { start, end: end.map_or(RangeEnd::Last, RangeEnd::Before) }) }
     }
 
-    /// Reads one page. A long scan exceeds the client's rate of work, so it waits for as long as the store is busy.
     async fn read(&self, range: Range) -> Result<RangeResult, Error> {
-        loop {
-            match self.store.pages(range.clone()).next().await {
-                Err(Error::Store(StoreError::Busy)) => sleep(RETRY_PAUSE).await,
-                page => return page.map(Option::unwrap_or_default),
-            }
-        }
+        self.store.pages(range).next().await.map(Option::unwrap_or_default)
     }
 }

@@ -1,23 +1,21 @@
-//! [`Store`], which sends commands, and [`Pages`], which reads a range of any size.
+//! [`Store`], which sends commands.
 
 mod resend;
 
-use crate::Error;
-use pbft_client::{Client, ClientError, Receipt};
+use crate::{Error, Retries};
+use pbft_client::{Client, Receipt};
 use pbft_services::kv::{
     ACCESS_STORE_VERSION, Action, ActionResult, Command, Entry, KeyRange, LeaseId, LeaseInfo, Login, Put, Range, RangeEnd,
     RangeResult, Response, ResponseBody, StoreError,
 };
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::{Instant, sleep};
+use tokio::sync::Semaphore;
 
-/// The number of times that a command without effect is sent.
-const ATTEMPTS: u32 = 8;
-/// The pause after a failed attempt.
-pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The time for which a command is repeated while the store is busy. It covers several of the costliest commands.
-const MAX_BUSY_TIME: Duration = Duration::from_secs(5);
+/// The least time for which a command is repeated while the store is busy. It covers several of the costliest commands.
+const MIN_BUSY_TIME: Duration = Duration::from_secs(5);
+/// The commands of a patient store that are repeated at once. The others wait in line, and send nothing.
+const MAX_REPEATING: usize = 8;
 
 /// A client of the key-value store. Clones share the connections.
 #[derive(Clone)]
@@ -25,12 +23,20 @@ pub struct Store {
     client: Client,
     receipts: Option<Arc<dyn Fn(Receipt) + Send + Sync>>,
     login: Option<Arc<Login>>,
+    /// The turns of commands that wait for a busy store, if they may do so beyond the client's timeout.
+    turns: Option<Arc<Semaphore>>,
 }
 
 impl Store {
     /// Uses a connected client.
     pub const fn new(client: Client) -> Self {
-        Self { client, receipts: None, login: None }
+        Self { client, receipts: None, login: None, turns: None }
+    }
+
+    /// A store on the same connections whose commands wait for as long as the store is busy, for callers with deadlines of their own.
+    #[must_use]
+    pub fn patient(&self) -> Self {
+        Self { turns: Some(Arc::new(Semaphore::new(MAX_REPEATING))), ..self.clone() }
     }
 
     /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
@@ -55,8 +61,16 @@ impl Store {
         self.client.chain().head().service_version() >= ACCESS_STORE_VERSION
     }
 
+    pub(crate) const fn keeps_receipts(&self) -> bool {
+        self.receipts.is_some()
+    }
+
+    pub(crate) fn login(&self) -> Option<&Login> {
+        self.login.as_deref().filter(|_| self.has_access_control())
+    }
+
     fn encode(&self, command: &Command) -> Vec<u8> {
-        command.encode_as(self.login.as_deref().filter(|_| self.has_access_control()))
+        command.encode_as(self.login())
     }
 
     /// The underlying client.
@@ -68,27 +82,39 @@ impl Store {
     /// unknown outcome. Ranges and read-only transactions are ordered only if they must be (R21). Read large ranges
     /// with [`pages`](Self::pages).
     pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
-        if self.receipts.is_none()
-            && command.is_read()
-            && matches!(command, Command::Action(_) | Command::Transaction(_))
-            && let Some((result, revision)) = self.client.try_read_with_revision(self.encode(command)).await
-        {
-            return Ok(Response::decode(&result)?.at_revision(revision));
+        match self.read_unordered(command).await {
+            Some(result) => result,
+            None => self.order(command).await,
         }
+    }
+
+    /// Tries to run a command in one round trip (R21).
+    pub(crate) async fn read_unordered(&self, command: &Command) -> Option<Result<Response, Error>> {
+        if self.keeps_receipts() || !command.is_read() || !matches!(command, Command::Action(_) | Command::Transaction(_)) {
+            return None;
+        }
+        let (result, revision) = self.client.try_read_with_revision(self.encode(command)).await?;
+        Some(Response::decode(&result).map(|response| response.at_revision(revision)).map_err(Error::from))
+    }
+
+    pub(crate) async fn order(&self, command: &Command) -> Result<Response, Error> {
         let mut result = self.send(self.encode(command), is_range_read(command)).await;
         if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
             // Other commands may have used up the shared request's result limit.
             result = self.send(self.encode(command), true).await;
         }
-        // Each of these errors is the result of a request that has run, or of a read, so no write can take effect twice.
-        let began = Instant::now();
-        for attempt in 1_u32.. {
-            match &result {
-                Err(Error::Store(StoreError::Busy)) if began.elapsed() < MAX_BUSY_TIME => sleep(RETRY_PAUSE).await,
-                Err(Error::Store(StoreError::ClockAhead)) if attempt < ATTEMPTS => sleep(RETRY_PAUSE).await,
-                Err(Error::Client(ClientError::ResultGone(_))) if attempt < ATTEMPTS && command.is_read() => {}
-                _ => break,
-            }
+        // A lease could expire while its renewal stands in line.
+        let needs_turn = matches!(result, Err(Error::Store(StoreError::Busy))) && !matches!(command, Command::Renew { .. });
+        let _turn;
+        if let Some(turns) = self.turns.as_ref().filter(|_| needs_turn) {
+            _turn = turns.acquire().await;
+            result = self.send(self.encode(command), true).await;
+        }
+        let mut retries =
+            Retries::within(if self.turns.is_some() { Duration::MAX } else { self.client.timeout().max(MIN_BUSY_TIME) });
+        while let Err(error) = &result
+            && retries.wait_after_error(error, command).await
+        {
             result = self.send(self.encode(command), true).await;
         }
         result
@@ -135,11 +161,6 @@ impl Store {
             ResponseBody::Actions(mut results) => results.pop().ok_or(Error::UnexpectedResult),
             _ => Err(Error::UnexpectedResult),
         }
-    }
-
-    /// Reads a range page by page, all at one revision.
-    pub fn pages(&self, range: Range) -> Pages {
-        Pages { store: self.clone(), next: Some(range), first: None }
     }
 
     /// Reads a whole range into memory, at one revision.
@@ -196,44 +217,4 @@ fn is_range_read(command: &Command) -> bool {
 
 pub(crate) fn wall_clock() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
-}
-
-/// A read of a range in pages of at most `max_result_bytes`.
-pub struct Pages {
-    store: Store,
-    next: Option<Range>,
-    /// The store's revision and the count, as the first page reported them.
-    first: Option<(u64, u64)>,
-}
-
-impl Pages {
-    /// The next page, or `None` after the last. Each has the revision and count of the first. If that revision is compacted in
-    /// between, the read fails with [`StoreError::Compacted`].
-    pub async fn next(&mut self) -> Result<Option<RangeResult>, Error> {
-        let Some(range) = self.next.clone() else { return Ok(None) };
-        let ActionResult::Range(page) = self.store.action(Action::Range(range.clone())).await? else {
-            return Err(Error::UnexpectedResult);
-        };
-        let (revision, count) = *self.first.get_or_insert((page.revision, page.count));
-        self.next = page.is_partial.then(|| rest(range, &page));
-        Ok(Some(RangeResult { revision, count, ..page }))
-    }
-}
-
-/// The read of the entries that follow a partial page.
-fn rest(mut range: Range, page: &RangeResult) -> Range {
-    let read = page.entries.len() as u64;
-    range.revision = if range.revision == 0 { page.revision } else { range.revision };
-    range.limit = range.limit.saturating_sub(read);
-    match page.entries.last().filter(|_| range.sort.is_none()) {
-        // Restart at the last key, and skip only that one.
-        Some(last) => {
-            if range.keys.end == RangeEnd::Prefix {
-                range.keys.end = RangeEnd::after_prefix(&range.keys.start);
-            }
-            (range.keys.start, range.offset) = (last.key.clone(), 1);
-        }
-        None => range.offset = range.offset.saturating_add(read),
-    }
-    range
 }

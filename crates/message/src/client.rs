@@ -2,8 +2,9 @@
 
 use crate::{
     ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence,
-    FAST_PATH_VERSION, FastPathReport, HandOff, LinkReport, QUERY_VERSION, READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer,
-    ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, TIMEOUT_VERSION, TimeoutReport, Timestamp, View,
+    FAST_PATH_VERSION, FETCH_VERSION, FastPathReport, Fetch, FetchAnswer, HandOff, LinkReport, QUERY_VERSION, READ_VERSION,
+    RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, TIMEOUT_VERSION,
+    TimeoutReport, Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -100,6 +101,8 @@ pub enum ClientMessage {
         /// A query id, echoed in the answer.
         query: u64,
     },
+    /// Asks for a page of the service's data, without ordering (R34).
+    Fetch(Fetch),
 }
 
 impl ClientMessage {
@@ -114,6 +117,7 @@ impl ClientMessage {
             Self::Addresses { .. } => ADDRESS_VERSION,
             Self::FastPath { .. } => FAST_PATH_VERSION,
             Self::Timeout { .. } => TIMEOUT_VERSION,
+            Self::Fetch(_) => FETCH_VERSION,
             _ => 1,
         }
     }
@@ -229,6 +233,13 @@ pub enum ReplicaMessage {
         query: u64,
         /// The report. It has the default value while the replica starts.
         report: TimeoutReport,
+    },
+    /// Answer to [`ClientMessage::Fetch`].
+    Fetched {
+        /// The query id.
+        query: u64,
+        /// The answer.
+        answer: FetchAnswer,
     },
 }
 

@@ -18,6 +18,7 @@ mod compat;
 mod envelope;
 mod epoch;
 mod evidence;
+mod fetch;
 mod genesis;
 mod hazard;
 mod hello;
@@ -54,6 +55,7 @@ pub use epoch::{
     DEFAULT_QUOTA_BYTES, HandOff, MAX_EPOCH, MAX_NAME_BYTES, QUOTA_BYTES, Ready, ServiceSettings, SignedChange, Succession,
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
+pub use fetch::{Fetch, FetchAnswer, MAX_FETCH_BYTES};
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
 pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, Role, alpn};
@@ -73,8 +75,8 @@ pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart,
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
-    ADDRESS_VERSION, EPOCH_VERSION, FAST_PATH_PROTOCOL, FAST_PATH_VERSION, NEWEST_PROTOCOL, QUERY_VERSION, READ_VERSION,
-    RECEIPT_VERSION, TIMEOUT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
+    ADDRESS_VERSION, EPOCH_VERSION, FAST_PATH_PROTOCOL, FAST_PATH_VERSION, FETCH_VERSION, NEWEST_PROTOCOL, QUERY_VERSION,
+    READ_VERSION, RECEIPT_VERSION, TIMEOUT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};
 

@@ -28,3 +28,5 @@ pub(crate) const FILE_VERSION: u16 = 7;
 pub const FAST_PATH_PROTOCOL: u16 = 2;
 /// The highest protocol version that this build implements. New clusters start with it.
 pub const NEWEST_PROTOCOL: u16 = FAST_PATH_PROTOCOL;
+/// The wire version that adds the clients' fetches (R34).
+pub const FETCH_VERSION: u16 = 7;

@@ -8,11 +8,11 @@ pub(crate) const FIRST_TRANSFER_PRIORITY: i32 = 1;
 /// One of the three streams of a connection in each direction. Frames keep their order within a lane, not across lanes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Lane {
-    /// Highest priority: votes, view changes and all client traffic.
+    /// Highest priority: votes, view changes and most client traffic.
     Votes,
     /// Medium priority: batches and relayed requests.
     Bodies,
-    /// Lowest priority: state transfer and evidence.
+    /// Lowest priority: state transfer, evidence, and the pages that clients fetch.
     Bulk,
 }
 

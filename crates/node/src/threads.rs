@@ -16,6 +16,7 @@ use crate::pipeline::channels::{DurablePosition, ExecutorMessage, QUERY_QUEUE_CA
 use crate::pipeline::consensus::{Core, HANDOVER_TIMEOUT, LastExecution};
 use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::executor::ExecutionThread;
+use crate::pipeline::fetches::FetchServer;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::journal;
 use crate::pipeline::reads::ReadServer;
@@ -194,6 +195,7 @@ pub fn start<S: Service>(
     // Clients must be admitted by the time that the replica reports itself ready.
     sender.authorise(execution.authorised());
     let (service_queries, query_server) = QueryServer::new();
+    let (fetches, fetch_server) = FetchServer::new();
     let (reads, read_server) = ReadServer::new();
     let (attestation_queries, attestations) = AttestationServer::new(home.signing_key.clone(), shared.clone());
     let execution = ExecutionThread {
@@ -203,6 +205,7 @@ pub fn start<S: Service>(
         ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone() },
         authenticator: Authenticator::new(home.genesis.clone()),
         queries: query_server,
+        fetches: fetch_server,
         reads: read_server,
         attestations,
         sender: sender.clone(),
@@ -225,6 +228,7 @@ pub fn start<S: Service>(
             inbound: from_clients,
             core_clients: for_core_clients,
             service_queries,
+            fetches,
             reads,
             attestation_queries,
             request_limiter: ClientRateLimiter::new(home.config.limits.client_requests_per_second),

@@ -3,6 +3,7 @@
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, Epoch, MembershipError, MembershipOperation, PolicyRefusal, SequenceNumber};
 use serde::{Deserialize, Serialize};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -140,6 +141,18 @@ pub trait Service: Send + 'static {
         self.query(question)
     }
 
+    /// Does a short step of the work on a page, which must depend only on the question (R34). Batches may run between two steps.
+    /// `progress` is empty at first, and keeps what the service puts there. The default declines.
+    fn fetch(&self, _client: ClientId, _question: &[u8], _progress: &mut FetchProgress) -> FetchStep {
+        FetchStep::Declined
+    }
+
+    /// The total work so far of operations that cost much more than their size suggests, as the bytes of ordinary operations that
+    /// would take as long. It brings the next snapshot forward, so that a restart has little to repeat (R9).
+    fn extra_replay_bytes(&self) -> u64 {
+        0
+    }
+
     /// Whether the answer to a question reveals none of the service's data. Operators may ask only these questions. If the service
     /// has a [policy](Self::policy), they may also order them as operations.
     fn is_status_query(&self, _question: &[u8]) -> bool {
@@ -259,6 +272,22 @@ pub type UpdateClients<'a> = &'a mut dyn FnMut(Vec<MembershipOperation>) -> Resu
 #[doc(hidden)]
 pub fn is_known_client(update: UpdateClients<'_>, client: ClientId) -> bool {
     update(vec![MembershipOperation::List { after: Some(client) }]) != Err(MembershipError::Unknown(client))
+}
+
+/// A service's unfinished work on one page.
+pub type FetchProgress = Option<Box<dyn Any + Send>>;
+
+/// The outcome of one call of [`Service::fetch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FetchStep {
+    /// The state is too old. The work starts anew after a later batch.
+    Behind,
+    /// More steps are needed.
+    Unfinished,
+    /// The finished page.
+    Page(Vec<u8>),
+    /// The service cannot or may not give the page.
+    Declined,
 }
 
 /// The answer of [`Service::read`].

@@ -14,6 +14,7 @@
 
 mod coalescer;
 mod epochs;
+mod fetch;
 mod read;
 mod receipt;
 mod routing;
@@ -21,6 +22,8 @@ mod routing;
 mod tests;
 
 pub use coalescer::{Coalescer, may_resend_alone};
+#[doc(hidden)]
+pub use fetch::{FetchPlan, FetchSources, FetchTally, Fetched};
 pub use read::ReadTally;
 pub use receipt::PendingReceipt;
 

@@ -21,7 +21,7 @@ use pbft_message::{
 };
 use pbft_protocol::Bandwidth;
 use pbft_protocol::execution::{BatchExecutor, FileRepair, InstallError, Poison, RequestWindow, Transfer};
-use pbft_protocol::service::{Service, Usage};
+use pbft_protocol::service::{FetchProgress, FetchStep, Service, Usage};
 use pbft_storage::{Disk, DiskError, FetchedChunks};
 use state::{Announced, Reporter};
 use std::collections::{BTreeMap, BTreeSet};
@@ -195,6 +195,18 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// Like [`query`](Self::query), for the holder of the transport key `peer` (R28).
     pub fn query_from(&self, peer: PublicKey, question: &[u8]) -> Option<Vec<u8>> {
         self.executor.query_from(peer, question)
+    }
+
+    /// Does one step of a fetch for the holder of the transport key `peer` (R34).
+    #[doc(hidden)]
+    pub fn fetch_from(&self, peer: PublicKey, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
+        self.executor.fetch_from(peer, question, progress)
+    }
+
+    /// The service's [total of costly work](Service::extra_replay_bytes).
+    #[doc(hidden)]
+    pub fn extra_replay_bytes(&self) -> u64 {
+        self.executor.extra_replay_bytes()
     }
 
     /// Whether the holder of the transport key `peer` may learn about a client's requests (R28).

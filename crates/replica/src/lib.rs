@@ -21,6 +21,7 @@ mod committed_batch;
 mod compat;
 mod epoch_log;
 mod execution;
+mod fetches;
 mod forensics;
 mod journal;
 mod legacy;
@@ -51,6 +52,8 @@ pub use epoch_log::{EpochCursor, read_hand_offs};
 pub use execution::{
     EpochNotice, ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, executor_command,
 };
+#[doc(hidden)]
+pub use fetches::{Fetches, MAX_WAITING_FETCHES};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use needed_snapshot::NeededSnapshot;

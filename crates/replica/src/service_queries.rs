@@ -1,6 +1,6 @@
 //! The clients' questions that wait for the service to have an answer (R26).
 
-use crate::waiting::WaitingList;
+use crate::waiting::{Party, WaitingList};
 use pbft_message::{Blob, ReplicaMessage, SequenceNumber};
 use std::time::Duration;
 
@@ -23,13 +23,6 @@ pub struct ServiceQuery<A> {
     pub query: u64,
     /// The question.
     pub question: Blob,
-}
-
-/// A party that gets one answer in each round.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Party<A> {
-    Asker(A),
-    Account(u8),
 }
 
 #[derive(Debug)]
@@ -62,7 +55,7 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
 
     /// Like [`push`](Self::push). All askers of an `account` share one turn, and cannot displace those of a smaller one (R28).
     pub fn push_for(&mut self, now: Duration, account: Option<u8>, query: ServiceQuery<A>) {
-        let party = account.map_or(Party::Asker(query.asker), Party::Account);
+        let party = Party::of(query.asker, account);
         self.waiting.retain(now, |asker, waiting| asker != query.asker || waiting.query.query != query.query);
         self.waiting.push(now, query.asker, account, Waiting { query, party, asked_at: None });
     }

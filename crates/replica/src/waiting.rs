@@ -3,6 +3,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+/// Those who share a turn: all askers of an account, or one asker if there is no policy (R28).
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Party<A> {
+    Asker(A),
+    Account(u8),
+}
+
+impl<A> Party<A> {
+    pub fn of(asker: A, account: Option<u8>) -> Self {
+        account.map_or(Self::Asker(asker), Self::Account)
+    }
+}
+
 #[derive(Debug)]
 struct Entry<A, T> {
     arrival: Duration,

@@ -1,8 +1,7 @@
 //! Fuzzes the gateway's framing: it must find the same gRPC or JSON messages however a request body is split, and refuse an
 //! oversized message before its end.
 
-// The splitter is private to the gateway. The three modules after it stand in for those that it imports.
-#[cfg_attr(test, allow(clippy::useless_vec, reason = "with the real limits, its tests need the heap"))]
+// The splitter is private to the gateway. The two modules after it stand in for those that it imports.
 #[path = "../../../crates/gateway/src/transport/splitter.rs"]
 mod splitter;
 
@@ -31,17 +30,14 @@ pub(crate) mod errors {
     }
 }
 
-/// Far below the real limits, so that short inputs reach them.
-pub(crate) mod limits {
-    pub const MAX_GRPC_MESSAGE_BYTES: usize = 128;
-    pub const MAX_JSON_MESSAGE_BYTES: usize = 192;
-}
-
 use crate::input::Input;
 use encoding::{Encoding, GRPC_PREFIX_BYTES};
-use limits::{MAX_GRPC_MESSAGE_BYTES, MAX_JSON_MESSAGE_BYTES};
 use splitter::Splitter;
 use tonic::Code;
+
+/// Far below the real limits, so that short inputs reach them.
+const MAX_GRPC_MESSAGE_BYTES: usize = 128;
+const MAX_JSON_MESSAGE_BYTES: usize = 192;
 
 /// The messages, and then the number of bytes left over or the refusal.
 type Found = (Vec<Vec<u8>>, Result<usize, Code>);
@@ -59,7 +55,8 @@ pub fn run(data: &[u8]) {
 
 /// Feeds the body to the real splitter in pieces whose sizes cycle through `cuts`.
 fn split(encoding: Encoding, body: &[u8], cuts: &[u8]) -> Found {
-    let (mut splitter, mut body, mut messages) = (Splitter::new(encoding), Input(body), Vec::new());
+    let max_bytes = if matches!(encoding, Encoding::Grpc) { MAX_GRPC_MESSAGE_BYTES } else { MAX_JSON_MESSAGE_BYTES };
+    let (mut splitter, mut body, mut messages) = (Splitter::new(encoding, max_bytes), Input(body), Vec::new());
     for cut in cuts.iter().cycle() {
         if body.is_empty() {
             break;

@@ -38,7 +38,7 @@ pub mod transfer;
 pub mod view_changes;
 
 // The gateway's splitter imports these from the root of its crate.
-use gateway_framing::{errors, limits};
+use gateway_framing::errors;
 
 /// A target's name, which is also the name of its corpus folder, and its `run` function.
 pub type Target = (&'static str, fn(&[u8]));

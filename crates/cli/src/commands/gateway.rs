@@ -1,9 +1,11 @@
 //! `pbft gateway`: serves etcd's API for a cluster.
 
+mod tuning;
+
 use super::kv::{require_data_access, require_store};
 use clap::builder::BoolishValueParser;
 use pbft_client::{Client, ClientHome};
-use pbft_gateway::{BindError, GatewayConfig, TlsFiles};
+use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
 use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
 use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home, parse_time};
 use pbft_toolkit::failure::Failure;
@@ -13,6 +15,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::runtime::Runtime;
+use tuning::Tuning;
 
 /// etcd's usual address.
 pub const DEFAULT_ADDRESS: &str = "127.0.0.1:2379";
@@ -37,6 +40,12 @@ pub struct Gateway {
     /// The IP address and TCP port to listen on. Port 0 picks a free port.
     #[arg(long, env = "PBFT_GATEWAY_LISTEN", value_name = "ADDRESS", default_value = DEFAULT_ADDRESS)]
     listen: SocketAddr,
+    /// Listen on these URLs instead of --listen, separated by commas: http://IP:PORT, https://IP:PORT, unix://PATH or unixs://PATH.
+    #[arg(long, env = "PBFT_GATEWAY_LISTEN_CLIENT_URLS", value_name = "URLS", value_delimiter = ',')]
+    listen_client_urls: Vec<ListenUrl>,
+    /// Also serve the metrics and health checks, and nothing else, on these URLs.
+    #[arg(long, env = "PBFT_GATEWAY_LISTEN_METRICS_URLS", value_name = "URLS", value_delimiter = ',')]
+    listen_metrics_urls: Vec<ListenUrl>,
     /// The URLs in the member list, separated by commas. The default is the URL of --listen.
     #[arg(long, env = "PBFT_GATEWAY_ADVERTISE_CLIENT_URLS", value_name = "URLS", value_delimiter = ',')]
     advertise_client_urls: Vec<String>,
@@ -46,6 +55,9 @@ pub struct Gateway {
     /// The certificate's private key (PEM).
     #[arg(long, env = "PBFT_GATEWAY_KEY_FILE", value_name = "FILE", requires = "cert_file")]
     key_file: Option<PathBuf>,
+    /// The oldest version of TLS to accept. The default is TLS1.2.
+    #[arg(long, env = "PBFT_GATEWAY_TLS_MIN_VERSION", value_name = "VERSION", value_parser = ["TLS1.2", "TLS1.3"], requires = "cert_file")]
+    tls_min_version: Option<String>,
     /// Accept only clients with a certificate from one of these authorities (PEM).
     #[arg(long, env = "PBFT_GATEWAY_TRUSTED_CA_FILE", value_name = "FILE", requires = "cert_file")]
     trusted_ca_file: Option<PathBuf>,
@@ -64,6 +76,8 @@ pub struct Gateway {
     #[arg(long, env = "PBFT_GATEWAY_WATCH_PROGRESS_NOTIFY_INTERVAL", alias = "experimental-watch-progress-notify-interval")]
     #[arg(value_name = "TIME", default_value = "5s", value_parser = parse_time)]
     watch_progress_notify_interval: Duration,
+    #[command(flatten)]
+    tuning: Tuning,
     #[command(flatten)]
     secret: SecretOption,
     /// Format of the log on standard error: text or json.
@@ -111,12 +125,14 @@ impl Gateway {
         require_store(&home.config.genesis)?;
         let stop = stop_on_signals().map_err(Failure::io)?;
         let advice = "give --cert-file, --key-file and --trusted-ca-file, or --allow-unauthenticated";
-        let gateway = bind(self.config(), "--listen", advice)?;
+        let has_urls = !self.listen_client_urls.is_empty() || !self.listen_metrics_urls.is_empty();
+        let gateway = bind(self.config()?, if has_urls { "the --listen options" } else { "--listen" }, advice)?;
         if let Err(error) = home.check_writable() {
             tracing::warn!(event = "state_not_writable", "{error}");
         }
         let client = connect(&home, self.client.timeout)?;
         require_data_access(&client)?;
+        self.tuning.check_cluster(&client).await?;
         let tls = self.cert_file.is_some();
         tracing::info!(
             event = "protection",
@@ -140,7 +156,7 @@ impl Gateway {
         Ok(())
     }
 
-    fn config(&self) -> GatewayConfig {
+    fn config(&self) -> Result<GatewayConfig, Failure> {
         let mut config = GatewayConfig::new(self.listen);
         let files = |(certificate, key)| TlsFiles { certificate, key, client_authorities: self.trusted_ca_file.clone() };
         config.tls = self.cert_file.clone().zip(self.key_file.clone()).map(files);
@@ -149,7 +165,11 @@ impl Gateway {
         config.client_revocations.clone_from(&self.client_crl_file);
         config.progress_interval = self.watch_progress_notify_interval;
         config.secret_file = Some(self.secret.path(&self.client.home));
-        config
+        config.client_urls.clone_from(&self.listen_client_urls);
+        config.metrics_urls.clone_from(&self.listen_metrics_urls);
+        config.requires_tls_1_3 = self.tls_min_version.as_deref() == Some("TLS1.3");
+        self.tuning.apply(&mut config)?;
+        Ok(config)
     }
 }
 
@@ -160,8 +180,12 @@ pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<pbft_ga
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
     pbft_gateway::Gateway::bind(config).map_err(|error| match error {
         BindError::Unauthenticated(_) => Failure::new(ExitCode::Usage, "Usage", format!("{error}: {advice}")),
-        BindError::InvalidUrl(_) => Failure::new(ExitCode::Usage, "Usage", error),
-        BindError::Listen { .. } => Failure::new(ExitCode::Io, "Port", format!("{error}; give another address with {option}")),
+        BindError::InvalidUrl(_) | BindError::NoCertificate(_) | BindError::UnusedCertificate => {
+            Failure::new(ExitCode::Usage, "Usage", error)
+        }
+        BindError::Listen { .. } | BindError::UnixSocket { .. } => {
+            Failure::new(ExitCode::Io, "Port", format!("{error}; give another address with {option}"))
+        }
         _ => Failure::configuration(error),
     })
 }

@@ -4,8 +4,10 @@ mod certificates;
 mod grpc;
 pub mod http;
 pub mod import;
+mod large_reads;
 mod locks;
 mod maintenance;
+mod options;
 mod outages;
 mod state;
 

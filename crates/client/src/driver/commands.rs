@@ -3,7 +3,7 @@
 use crate::coalesce::Caller;
 use crate::reads::PendingRead;
 use crate::{Accepted, ClientError};
-use pbft_message::{Blob, Chain, ClientMessage, ReplicaId, ReplicaMessage, Request, Signed, Timestamp};
+use pbft_message::{Blob, Chain, ClientMessage, Fetch, ReplicaId, ReplicaMessage, Request, Signed, Timestamp};
 use tokio::sync::{mpsc, oneshot};
 
 /// Receives the first answer of each replica to a query.
@@ -15,6 +15,7 @@ pub(crate) enum Command {
     Operation(Blob, Caller),
     Read(PendingRead),
     Query { query: u64, message: ClientMessage, answers: AnswerSender },
+    Fetch { fetch: Fetch, replicas: Vec<ReplicaId>, answers: AnswerSender },
     Repeat(u64),
     Close(oneshot::Sender<()>),
 }

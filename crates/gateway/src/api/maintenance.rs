@@ -5,10 +5,10 @@ use super::{Api, RAFT_TERM, StoreStatus};
 use crate::errors::{EtcdError, gateway_error};
 use crate::proto::alarm_request::AlarmAction;
 use crate::proto::{
-    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, EmptyRequest, EmptyResponse, Member, MemberListResponse,
+    AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DowngradeInfo, EmptyRequest, EmptyResponse, Member, MemberListResponse,
     MoveLeaderRequest, StatusResponse,
 };
-use crate::{ETCD_VERSION, lock};
+use crate::{ETCD_CLUSTER_VERSION, ETCD_VERSION, lock};
 use tonic::{Code, Status};
 
 /// The lowest size that is reported, because clients take 0 for an unknown one.
@@ -23,6 +23,9 @@ impl Api {
             version: ETCD_VERSION.to_owned(),
             db_size: size,
             db_size_in_use: size,
+            db_size_quota: signed(status.quota),
+            storage_version: ETCD_CLUSTER_VERSION.to_owned(),
+            downgrade_info: Some(DowngradeInfo::default()),
             leader: self.common.member_id,
             raft_index: status.revision,
             raft_applied_index: status.revision,

@@ -6,6 +6,7 @@ mod hash;
 mod kv;
 mod lease;
 mod maintenance;
+mod range;
 mod requests;
 mod responses;
 
@@ -14,26 +15,22 @@ pub use requests::key_range;
 pub use responses::{key_value, signed};
 
 use crate::errors::{EtcdError, to_status, unexpected_result};
-use crate::limits::{MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, RANGE_QUEUE_TIMEOUT};
+use crate::limits::{MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, SPOOL_MEMORY_BYTES};
 use crate::lock;
 use crate::login::Logins;
 use crate::proto::ResponseHeader;
 use hyper::HeaderMap;
 use pbft_client::Client;
-use pbft_kv::{Error, Store};
-use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, StoreError};
+use pbft_kv::{Error, Retries, Store};
+use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
 /// The Raft term in every response. Clients take a falling term for a stale member, so all gateways report the same one.
 const RAFT_TERM: u64 = 1;
-/// The pause before a read is repeated during an outage.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The calls of one user, or of callers without a login.
 pub struct Api {
@@ -54,7 +51,9 @@ struct Common {
     calls: Semaphore,
     renewals: Arc<Semaphore>,
     ranges: Semaphore,
-    large_ranges: Semaphore,
+    streamed_pages: Semaphore,
+    large_ranges: Arc<Semaphore>,
+    spool_memory: Arc<Semaphore>,
     scans: Semaphore,
 }
 
@@ -82,10 +81,13 @@ impl Api {
             calls: Semaphore::new(MAX_CALLS),
             renewals: Arc::new(Semaphore::new(MAX_CALLS)),
             ranges: Semaphore::new(MAX_CONCURRENT_RANGES),
-            large_ranges: Semaphore::new(MAX_CONCURRENT_LARGE_RANGES),
+            large_ranges: Arc::new(Semaphore::new(MAX_CONCURRENT_LARGE_RANGES)),
+            spool_memory: Arc::new(Semaphore::new(SPOOL_MEMORY_BYTES)),
+            streamed_pages: Semaphore::new(MAX_CONCURRENT_RANGES),
             scans: Semaphore::new(MAX_CONCURRENT_SCANS),
         };
-        Self { store: Store::new(client), common: Arc::new(common) }
+        // A call is dropped when its client's deadline has passed.
+        Self { store: Store::new(client).patient(), common: Arc::new(common) }
     }
 
     /// The calls of the user that a request's headers or its connection's certificate name.
@@ -161,19 +163,19 @@ impl Api {
     }
 }
 
-/// Repeats a read, or another call that is safe to repeat, for as long as the cluster is unavailable or busy.
+/// Repeats a read, or another call that is safe to repeat, for as long as the cluster is unavailable.
 pub async fn outlast_outage<T, F: Future<Output = Result<T, Status>>>(read: impl Fn() -> F) -> Result<T, Status> {
+    let mut retries = Retries::until_answered();
     loop {
         match read().await {
-            Err(status) if matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) => sleep(RETRY_PAUSE).await,
+            Err(status) if status.code() == Code::Unavailable && retries.wait_after(Setback::Outage).await => {}
             result => return result,
         }
     }
 }
 
 async fn turn(permits: &Semaphore) -> Result<SemaphorePermit<'_>, Status> {
-    let permit = timeout(RANGE_QUEUE_TIMEOUT, permits.acquire()).await.ok().and_then(Result::ok);
-    permit.ok_or_else(|| EtcdError::TooManyRequests.into())
+    permits.acquire().await.map_err(|_| EtcdError::Stopped.into())
 }
 
 /// An etcd id, made from the start of a digest or key. It is never 0.

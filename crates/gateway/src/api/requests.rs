@@ -2,7 +2,7 @@
 
 use super::duplicates::check_duplicates;
 use crate::errors::{EtcdError, gateway_error};
-use crate::limits::{MAX_TXN_DEPTH, MAX_TXN_OPERATIONS, MAX_TXN_TOTAL_OPERATIONS};
+use crate::limits::{MAX_TXN_DEPTH, MAX_TXN_TOTAL_OPERATIONS};
 use crate::proto::compare::{CompareResult, CompareTarget, TargetUnion};
 use crate::proto::range_request::{SortOrder, SortTarget};
 use crate::proto::request_op::Request;
@@ -41,7 +41,7 @@ pub fn range(request: &RangeRequest) -> Result<Range, EtcdError> {
     Ok(Range {
         revision: unsigned(request.revision),
         limit: unsigned(request.limit),
-        sort: (descending || field != SortField::Key).then_some(Sort { field, descending }),
+        sort: (descending || field != SortField::Key).then_some(Sort { field, descending }).filter(|_| !request.count_only),
         keys_only: request.keys_only,
         count_only: request.count_only,
         mod_revisions: bounds(request.min_mod_revision, request.max_mod_revision),
@@ -73,9 +73,11 @@ pub fn delete(request: &DeleteRangeRequest) -> Result<Action, EtcdError> {
 }
 
 /// The transaction, followed by those nested in it.
-pub fn transactions(request: TxnRequest) -> Result<Vec<Transaction>, Status> {
-    let mut flattener = Flattener::default();
-    flattener.add(request, MAX_TXN_OPERATIONS, 1)?;
+pub fn transactions(request: TxnRequest, max_operations: usize) -> Result<Vec<Transaction>, Status> {
+    // The comparisons and both branches may each have the full number.
+    let max_total = max_operations.saturating_mul(3).max(MAX_TXN_TOTAL_OPERATIONS);
+    let mut flattener = Flattener { max_total, ..Flattener::default() };
+    flattener.add(request, max_operations, 1)?;
     check_duplicates(&flattener.transactions)?;
     Ok(flattener.transactions)
 }
@@ -85,6 +87,7 @@ pub fn transactions(request: TxnRequest) -> Result<Vec<Transaction>, Status> {
 struct Flattener {
     transactions: Vec<Transaction>,
     operations: usize,
+    max_total: usize,
 }
 
 impl Flattener {
@@ -94,7 +97,7 @@ impl Flattener {
         self.operations = self.operations.saturating_add(lengths.iter().sum());
         let allowance = allowance
             .checked_sub(lengths.into_iter().max().unwrap_or(0))
-            .filter(|_| depth <= MAX_TXN_DEPTH && self.operations <= MAX_TXN_TOTAL_OPERATIONS)
+            .filter(|_| depth <= MAX_TXN_DEPTH && self.operations <= self.max_total)
             .ok_or(EtcdError::TooManyOperations)?;
         let index = self.transactions.len();
         self.transactions.push(Transaction::default());
@@ -153,7 +156,7 @@ mod tests {
     use serde_json::{Value, json};
 
     fn check(request: Value) -> Result<usize, String> {
-        let flat = transactions(serde_json::from_value(request).unwrap());
+        let flat = transactions(serde_json::from_value(request).unwrap(), 128);
         flat.map(|all| all.len()).map_err(|status| status.message().replace("etcdserver: ", ""))
     }
 

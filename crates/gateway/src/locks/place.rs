@@ -7,7 +7,8 @@ use bytes::Bytes;
 use pbft_kv::Queue;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, KeyRange, LeaseId, Operand, Put, Relation, ResponseBody, Transaction,
+    Action, ActionResult, Command, Condition, KeyRange, LeaseId, Operand, Put, Relation, ResponseBody, Standing, Ticket,
+    Transaction,
 };
 use std::sync::Arc;
 use tokio::runtime::Handle;
@@ -17,8 +18,7 @@ use tonic::Status;
 pub struct Place {
     api: Arc<Api>,
     queue: Queue,
-    key: Blob,
-    created: u64,
+    ticket: Ticket,
     /// The revision of this call's put. Each call writes the key again, so that the late clean-up of a cancelled one cannot release
     /// a lock that its repetition holds.
     written: u64,
@@ -36,7 +36,7 @@ impl Place {
             let ResponseBody::Actions(mut results) = api.execute(put.into()).await?.body else { return Err(unexpected_result()) };
             let Some(ActionResult::Put { revision, previous }) = results.pop() else { return Err(unexpected_result()) };
             let created = previous.map_or(revision, |previous| previous.create_revision);
-            Ok(Self { api, queue, key, created, written: revision, may_be_held: created < revision })
+            Ok(Self { api, queue, ticket: Ticket { key, token: created }, written: revision, may_be_held: created < revision })
         });
         joined.await.map_err(|_| EtcdError::Stopped)?
     }
@@ -44,16 +44,18 @@ impl Place {
     /// Waits, through outages too, until no earlier contender is left. Returns the revision at which that held.
     pub async fn wait_until_first(&mut self, hub: &Arc<Hub>) -> Result<u64, Status> {
         loop {
-            let read = Action::Range(self.queue.predecessor(self.created));
-            let guarded = || run_if(&self.api, &self.key, Operand::CreateRevision(signed(self.created)), read.clone());
-            let (revision, Some(ActionResult::Range(mut earlier))) = outlast_outage(guarded).await? else {
-                return Err(Status::unknown("mutex: session is expired"));
+            let response = outlast_outage(|| self.api.execute(self.ticket.find_standing(self.queue.keys()))).await?;
+            let revision = response.revision;
+            let ResponseBody::Actions(results) = response.body else { return Err(unexpected_result()) };
+            let predecessor = match Standing::of(&results) {
+                Standing::First => return Ok(revision),
+                Standing::Behind(key) => key,
+                Standing::Lost => return Err(Status::unknown("mutex: session is expired")),
             };
-            let Some(predecessor) = earlier.entries.pop() else { return Ok(revision) };
             self.may_be_held = false;
             let mut watch = KeyWatch::after(revision, self.queue.keys(), &self.api, hub).await?;
             while let Some(events) = watch.next().await? {
-                if events.iter().any(|event| event.entry.is_none() && [&predecessor.key, &self.key].contains(&&event.key)) {
+                if events.iter().any(|event| self.ticket.is_woken_by(event, &predecessor)) {
                     break;
                 }
             }
@@ -63,14 +65,14 @@ impl Place {
     /// Leaves the key to the client. Returns it with the revision that created it.
     pub fn keep(mut self) -> (Blob, u64) {
         self.may_be_held = true;
-        (self.key.clone(), self.created)
+        (self.ticket.key.clone(), self.ticket.token)
     }
 }
 
 impl Drop for Place {
     fn drop(&mut self) {
         if let (false, Ok(runtime)) = (self.may_be_held, Handle::try_current()) {
-            let (api, key, written) = (self.api.clone(), self.key.clone(), signed(self.written));
+            let (api, key, written) = (self.api.clone(), self.ticket.key.clone(), signed(self.written));
             // The condition makes it safe to repeat. If the deletion is denied, the key ends with its lease.
             runtime.spawn(async move { outlast_outage(|| run_if(&api, &key, Operand::ModRevision(written), delete(&key))).await });
         }

@@ -134,7 +134,7 @@ mod tests {
     fn r19_passwords_beyond_the_queue_are_refused_at_once() {
         let logins = Logins::new(None, [0; 32]);
         let mut places: Vec<_> = (0..MAX_WAITING_PASSWORDS).map(|_| logins.enqueue().unwrap()).collect();
-        assert_eq!(logins.enqueue().unwrap_err().message(), "etcdserver: too many requests");
+        assert_eq!(logins.enqueue().unwrap_err().code(), Code::Unavailable);
         drop(places.pop());
         assert!(logins.enqueue().is_ok());
     }

@@ -4,10 +4,11 @@ use super::config::GatewayConfig;
 use crate::api::Api;
 use crate::errors::EtcdError;
 use crate::limits::SMALL_MESSAGE_BYTES;
-use crate::methods::{Kind, LEASE, Method};
+use crate::methods::{KV, Kind, LEASE, Method};
 use crate::metrics::{CallRecord, GaugeGuard, Metrics};
 use crate::transport::{
-    Body, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, unary_response,
+    Body, Encoded, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, spooled_response,
+    unary_response,
 };
 use crate::watch::Hub;
 use hyper::body::Incoming;
@@ -68,17 +69,31 @@ impl Call {
         let encoding = Encoding::of(request.headers());
         let is_set = |name: &str| request.headers().get(name).is_some_and(|value| value == "true");
         let requires_leader = is_set("hasleader") || is_set("grpc-metadata-hasleader");
-        let inbound =
-            Inbound::new(request.into_body(), encoding, shared.request_budget.clone(), shared.metrics.received_bytes.clone());
+        let inbound = Inbound::new(
+            request.into_body(),
+            encoding,
+            shared.config.max_request_bytes,
+            shared.request_budget.clone(),
+            shared.metrics.received_bytes.clone(),
+        );
         Self { method, record: CallRecord::start(&shared.metrics, method), encoding, inbound, requires_leader, connection, shared }
     }
 
     /// Answers one request with `handler`.
-    pub async fn unary<T, U, F>(mut self, handler: impl FnOnce(T) -> F) -> Response<Body>
+    pub async fn unary<T, U, F>(self, handler: impl FnOnce(T) -> F) -> Response<Body>
     where
         T: RequestMessage,
         U: ResponseMessage,
         F: Future<Output = Result<U, Status>>,
+    {
+        self.unary_encoded(|request, encoding| async move { encoding.encode(&handler(request).await?).map(Encoded::Whole) }).await
+    }
+
+    /// Like [`unary`](Self::unary), for a handler that encodes its response.
+    pub async fn unary_encoded<T, F>(mut self, handler: impl FnOnce(T, Encoding) -> F) -> Response<Body>
+    where
+        T: RequestMessage,
+        F: Future<Output = Result<Encoded, Status>>,
     {
         let result = async {
             let is_waiting = self.method.kind == Kind::Waiting;
@@ -87,15 +102,19 @@ impl Call {
             } else {
                 (self.shared.api.admit()?, self.inbound.only().await?)
             };
-            let response = tokio::select! {
+            tokio::select! {
                 biased;
-                response = self.inbound.discard_during(handler(request)) => response?,
-                () = self.shared.stopping.cancelled(), if is_waiting => return Err(EtcdError::Stopped.into()),
-            };
-            self.encoding.encode(&response)
+                response = self.inbound.discard_during(handler(request, self.encoding)) => response,
+                () = self.shared.stopping.cancelled(), if is_waiting => Err(EtcdError::Stopped.into()),
+            }
         };
         match result.await {
-            Ok(bytes) => {
+            Ok(Encoded::Spooled(spool)) => {
+                self.record.finish(Code::Ok);
+                self.shared.metrics.sent_bytes.inc_by(spool.length() as u64);
+                spooled_response(self.encoding, spool, self.shared.response_budget.clone(), self.connection.close.clone())
+            }
+            Ok(Encoded::Whole(bytes)) => {
                 self.record.finish(Code::Ok);
                 let Shared { response_budget, small_response_budget, metrics, .. } = &*self.shared;
                 metrics.sent_bytes.inc_by(bytes.len() as u64);
@@ -124,9 +143,10 @@ impl Call {
                 Err(status) => return self.fail(&status).await,
             },
         };
+        // Streamed ranges must not use up the watchers' memory.
+        let budget = Arc::clone(if self.method.service == KV { &self.shared.response_budget } else { &self.shared.stream_budget });
         let Self { record, encoding, inbound, requires_leader, connection, shared, .. } = self;
-        let (outbound, response) =
-            Outbound::open(encoding, shared.stream_budget.clone(), connection.close.clone(), shared.metrics.sent_bytes.clone());
+        let (outbound, response) = Outbound::open(encoding, budget, connection.close.clone(), shared.metrics.sent_bytes.clone());
         let serving = handler(inbound, outbound.clone());
         tokio::spawn(async move {
             let _held = (permit, connection, GaugeGuard::new(&shared.metrics.streams));

@@ -1,13 +1,14 @@
 //! Accepts connections up to a limit, and serves HTTP/1 and HTTP/2 on each.
 
 use super::call::{Connection, Shared};
+use super::listener::{Arrival, Listener, Site};
 use super::routes;
-use super::socket::configure;
 use crate::errors::gateway_error;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_CONNECTIONS, MAX_HEADER_BYTES};
 use crate::metrics::GaugeGuard;
-use crate::tls::{Accepted, Tls};
+use crate::tls::Accepted;
 use crate::transport::{Encoding, error_response};
+use futures_util::future::select_all;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
@@ -18,7 +19,6 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 use tonic::Code;
@@ -39,17 +39,19 @@ const STREAM_WINDOW_BYTES: u32 = 128 << 10;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 
 /// Serves connections until `stop` completes.
-pub async fn serve(listener: TcpListener, tls: Option<Arc<Tls>>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
+pub async fn serve(mut listeners: Vec<Listener>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
     let (mut tasks, mut open, mut stop) = (JoinSet::new(), OpenConnections::default(), pin!(stop));
     loop {
+        // No listener is always first, so a flood on one does not shut out the others.
+        listeners.rotate_left(1);
         let accepted = tokio::select! {
-            accepted = listener.accept() => accepted,
+            (accepted, ..) = select_all(listeners.iter().map(|listener| Box::pin(listener.accept()))) => accepted,
             Some(_) = tasks.join_next() => continue,
             () = &mut stop => break,
         };
         match accepted {
-            Ok((socket, _)) => match open.admit(MAX_CONNECTIONS) {
-                Some(connection) => drop(tasks.spawn(serve_socket(socket, tls.clone(), connection, shared.clone()))),
+            Ok(arrival) => match open.admit(MAX_CONNECTIONS) {
+                Some(connection) => drop(tasks.spawn(serve_socket(arrival, connection, shared.clone()))),
                 None => tracing::warn!(event = "connection_refused", limit = MAX_CONNECTIONS, "too many busy connections"),
             },
             Err(error) => {
@@ -59,7 +61,7 @@ pub async fn serve(listener: TcpListener, tls: Option<Arc<Tls>>, shared: Arc<Sha
             }
         }
     }
-    drop(listener);
+    drop(listeners);
     shared.stopping.cancel();
     let _ = timeout(DRAIN_TIMEOUT, tasks.join_all()).await;
 }
@@ -91,17 +93,15 @@ impl OpenConnections {
     }
 }
 
-async fn serve_socket(socket: TcpStream, tls: Option<Arc<Tls>>, connection: Arc<Connection>, shared: Arc<Shared>) {
+async fn serve_socket(Arrival { socket, peer, site }: Arrival, connection: Arc<Connection>, shared: Arc<Shared>) {
     let _counted = GaugeGuard::new(&shared.metrics.connections);
-    // This fails only if the client has already reset the connection.
-    let _ = configure(&socket);
     let serve = async {
-        let peer = connection.peer.get_or_init(|| socket.peer_addr().map(|peer| peer.to_string()).unwrap_or_default());
-        let Some(tls) = tls else { return serve_http(socket, &connection, &shared).await };
+        let peer = connection.peer.get_or_init(|| peer);
+        let Some(tls) = &site.tls else { return serve_http(socket, &site, &connection, &shared).await };
         match tls.accept(socket).await {
             Ok(Accepted::Client { stream, common_name }) => {
                 common_name.into_iter().for_each(|name| _ = connection.common_name.set(name));
-                serve_http(stream, &connection, &shared).await;
+                serve_http(stream, &site, &connection, &shared).await;
             }
             Ok(Accepted::Refused { stream, reason }) => {
                 tracing::warn!(event = "tls_failed", peer, error = reason, "a client's certificate was refused");
@@ -142,10 +142,15 @@ fn http_builder() -> Builder<TokioExecutor> {
     builder
 }
 
-async fn serve_http(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static, connection: &Arc<Connection>, shared: &Arc<Shared>) {
+async fn serve_http(
+    io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    site: &Arc<Site>,
+    connection: &Arc<Connection>,
+    shared: &Arc<Shared>,
+) {
     let builder = http_builder();
     let service = service_fn(|request| {
-        let response = routes::respond(request, connection.clone(), shared.clone());
+        let response = routes::respond(request, site.clone(), connection.clone(), shared.clone());
         async { Ok::<_, Infallible>(response.await) }
     });
     let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));

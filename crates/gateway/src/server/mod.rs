@@ -1,17 +1,21 @@
-//! The listening socket, its connections, and the routing of their requests.
+//! The listening sockets, their connections, and the routing of their requests.
 
 mod browser;
 mod call;
 mod config;
 mod connections;
 mod health;
+mod listener;
 mod pages;
 mod routes;
 mod socket;
+mod url;
 
 pub use config::{BindError, GatewayConfig};
+pub use url::ListenUrl;
 
 use crate::api::Api;
+use crate::compaction;
 use crate::limits::{
     MAX_CONTENDERS, MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, SMALL_RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES,
 };
@@ -20,34 +24,47 @@ use crate::tls::Tls;
 use crate::transport::SendBudget;
 use crate::watch::Hub;
 use call::Shared;
+use listener::{Listener, Site};
 use pbft_client::Client;
 use std::pin::Pin;
 use std::sync::Arc;
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 /// A gateway whose port is open.
 pub struct Gateway {
-    listener: TcpListener,
-    tls: Option<Arc<Tls>>,
+    /// Those for clients come first.
+    listeners: Vec<Listener>,
     config: GatewayConfig,
 }
 
 impl Gateway {
     /// Checks the configuration, reads the TLS files and opens the port. Must be called within a tokio runtime.
-    pub fn bind(mut config: GatewayConfig) -> Result<Self, BindError> {
+    pub fn bind(config: GatewayConfig) -> Result<Self, BindError> {
         config.check()?;
-        let tls = config.tls.clone().map(|files| Tls::load(files, config.client_revocations.clone())).transpose()?.map(Arc::new);
-        let failed = |source| BindError::Listen { address: config.listen, source };
-        let listener = socket::listen(config.listen).map_err(failed)?;
-        config.listen = listener.local_addr().map_err(failed)?;
-        Ok(Self { listener, tls, config })
+        let tls = config
+            .tls
+            .clone()
+            .map(|files| Tls::load(files, config.client_revocations.clone(), config.requires_tls_1_3))
+            .transpose()?
+            .map(Arc::new);
+        let mut listeners = Vec::new();
+        for (urls, serves_calls) in [(config.listen_urls(), true), (config.metrics_urls.clone(), false)] {
+            for url in urls {
+                let listener = Listener::bind(Site { tls: tls.clone().filter(|_| url.has_tls), url, serves_calls })?;
+                if serves_calls && tls.is_some() && listener.site.tls.is_none() {
+                    tracing::warn!(event = "plain_listener", url = %listener.site.url, "this URL has no TLS, and asks for no certificate");
+                }
+                listeners.push(listener);
+            }
+        }
+        Ok(Self { listeners, config })
     }
 
-    /// The URL of the open port.
+    /// The first URL for clients.
     pub fn url(&self) -> String {
-        self.config.url(self.config.listen)
+        self.listeners.first().map(|listener| listener.site.url.to_string()).unwrap_or_default()
     }
 
     /// Serves calls through `client` until `stop` completes. Calls in progress then get a few seconds to finish.
@@ -77,6 +94,10 @@ impl Gateway {
             api,
             metrics,
         });
-        Box::pin(connections::serve(self.listener, self.tls, shared, stop.cancelled_owned()))
+        let compaction = shared.config.auto_compaction.map(|retention| compaction::run(shared.api.store().clone(), retention));
+        Box::pin(async move {
+            let _compacting = compaction.map(|compaction| AbortOnDropHandle::new(tokio::spawn(compaction)));
+            connections::serve(self.listeners, shared, stop.cancelled_owned()).await;
+        })
     }
 }

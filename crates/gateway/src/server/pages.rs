@@ -2,8 +2,8 @@
 
 use super::call::Shared;
 use super::health::{checks_at, health_page, run_checks};
-use crate::ETCD_VERSION;
 use crate::transport::{Body, page_response};
+use crate::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use hyper::header::{ALLOW, HeaderValue};
 use hyper::{Method, Response, StatusCode, Uri};
 use prometheus_client::encoding::prometheus_text;
@@ -11,8 +11,6 @@ use serde_json::json;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
-/// The cluster version that belongs to [`ETCD_VERSION`].
-const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 
 pub async fn respond(method: &Method, uri: &Uri, shared: &Shared) -> Response<Body> {
     let parameters: Vec<&str> = uri.query().unwrap_or_default().split('&').collect();

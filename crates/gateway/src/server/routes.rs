@@ -1,6 +1,7 @@
 //! Passes each request to the handler of its method.
 
 use super::call::{Call, Connection, Shared};
+use super::listener::Site;
 use super::{browser, health, pages};
 use crate::api::Api;
 use crate::errors::gateway_error;
@@ -15,15 +16,20 @@ use std::sync::Arc;
 use tonic::Code;
 
 /// Answers an HTTP request.
-pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, shared: Arc<Shared>) -> Response<Body> {
-    if let Err(status) = browser::check(&request, &shared.config) {
+pub async fn respond(
+    request: Request<Incoming>,
+    site: Arc<Site>,
+    connection: Arc<Connection>,
+    shared: Arc<Shared>,
+) -> Response<Body> {
+    if let Err(status) = browser::check(&request, &site.url, &shared.config) {
         return Call::new(&OTHER, request, connection, shared).fail(&status).await;
     }
     let method = match Encoding::of(request.headers()) {
         Encoding::Grpc => Some(methods::at_grpc_path(request.uri().path()).unwrap_or(&OTHER)),
         Encoding::Json => methods::at_json_path(request.uri().path()),
     };
-    let Some(method) = method else {
+    let Some(method) = method.filter(|_| site.serves_calls) else {
         // A page may wait for the cluster, and an unread body would hold memory until then.
         let (head, body) = request.into_parts();
         drop(body);
@@ -36,10 +42,11 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
     let call = Call::new(method, request, connection.clone(), shared.clone());
     match (method.service, method.name) {
         (AUTH, "Authenticate") => call.unary(|request| api.authenticate(request, connection.peer.get())).await,
-        (KV, "Range") => call.unary(|request| api.range(request)).await,
+        (KV, "Range") => call.unary_encoded(|request, encoding| api.range(request, encoding)).await,
+        (KV, "RangeStream") => call.stream(|inbound, outbound| api.clone().range_stream(inbound, outbound)).await,
         (KV, "Put") => call.unary(|request| api.put(request)).await,
         (KV, "DeleteRange") => call.unary(|request| api.delete_range(request)).await,
-        (KV, "Txn") => call.unary(|request| api.txn(request)).await,
+        (KV, "Txn") => call.unary(|request| api.txn(request, shared.config.max_txn_operations)).await,
         (KV, "Compact") => call.unary(|request| api.compact(request)).await,
         (WATCH, _) => {
             let interval = shared.config.progress_interval;
@@ -51,7 +58,7 @@ pub async fn respond(request: Request<Incoming>, connection: Arc<Connection>, sh
         (LEASE, "LeaseTimeToLive") => call.unary(|request| api.time_to_live(request)).await,
         (LEASE, "LeaseLeases") => call.unary(|request| api.leases(request)).await,
         (CLUSTER, "MemberList") => {
-            let members = api.member_list(shared.config.client_urls(authority));
+            let members = api.member_list(shared.config.member_urls(&site.url, authority));
             call.unary(|_: EmptyRequest| async { Ok(members) }).await
         }
         (HEALTH, "Check") => call.unary(health::check).await,

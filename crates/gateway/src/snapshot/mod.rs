@@ -9,7 +9,7 @@ mod spool;
 use crate::api::Api;
 use crate::database::{Layout, write_database};
 use crate::errors::gateway_error;
-use crate::limits::SNAPSHOT_STALL_TIMEOUT;
+use crate::limits::DOWNLOAD_STALL_TIMEOUT;
 use crate::proto::{EmptyRequest, SnapshotResponse};
 use crate::transport::{Inbound, Outbound};
 use capture::{Captured, capture};
@@ -42,7 +42,7 @@ async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let (header, (messages, mut ready)) = (api.header(captured.revision), mpsc::channel(1));
     let encoding = spawn_blocking(move || encode(&spool, &captured, messages));
     while let Some(message) = ready.recv().await {
-        let sent = timeout(SNAPSHOT_STALL_TIMEOUT, outbound.send(&SnapshotResponse { header, ..message })).await;
+        let sent = timeout(DOWNLOAD_STALL_TIMEOUT, outbound.send(&SnapshotResponse { header, ..message })).await;
         sent.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the snapshot"))??;
     }
     file_result(encoding.await)

@@ -3,10 +3,11 @@
 use super::verifier::Verifier;
 use super::{advice, algorithms};
 use crate::pem::{PemError, read_certificates, read_key};
-use rustls::ServerConfig;
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::version::TLS13;
+use rustls::{DEFAULT_VERSIONS, ServerConfig};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
@@ -33,7 +34,7 @@ pub struct Loaded {
 }
 
 impl TlsFiles {
-    pub(super) fn load(&self, revocations: Option<&Path>) -> Result<Loaded, PemError> {
+    pub(super) fn load(&self, revocations: Option<&Path>, requires_1_3: bool) -> Result<Loaded, PemError> {
         let ((_, chain), (_, key)) = (read_certificates(&self.certificate)?, read_key(&self.key)?);
         if chain.first().is_some_and(|own| has_expired(own)) {
             let file = self.certificate.display();
@@ -53,8 +54,9 @@ impl TlsFiles {
             let usable = "the gateway's key must be RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519";
             return Err(PemError::new(&self.key, usable));
         }
+        let versions = if requires_1_3 { &[&TLS13] } else { DEFAULT_VERSIONS };
         let mut config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
+            .with_protocol_versions(versions)
             .and_then(|builder| builder.with_client_cert_verifier(in_handshake).with_single_cert(chain, key))
             .map_err(|error| {
                 let problem = format!("cannot be used with {}: {}", self.key.display(), advice::describe(&error));

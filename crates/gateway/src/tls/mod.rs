@@ -17,17 +17,22 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 /// The time after which files that could not be loaded are tried again, even if they are unchanged.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A client's connection, before any handshake.
+pub type Socket = Either<TcpStream, UnixStream>;
 
 /// The TLS settings of a listener.
 pub struct Tls {
     files: TlsFiles,
     revocations: Option<PathBuf>,
+    requires_1_3: bool,
     current: Mutex<Current>,
 }
 
@@ -45,25 +50,25 @@ type Stamp = (u64, u64, i64, i64);
 /// A connection after its handshake.
 pub enum Accepted {
     Client {
-        stream: TlsStream<TcpStream>,
+        stream: TlsStream<Socket>,
         common_name: Option<String>,
     },
     /// The client is not authenticated. The connection only serves to tell it why.
     Refused {
-        stream: TlsStream<TcpStream>,
+        stream: TlsStream<Socket>,
         reason: String,
     },
 }
 
 impl Tls {
-    pub fn load(files: TlsFiles, revocations: Option<PathBuf>) -> Result<Self, PemError> {
+    pub fn load(files: TlsFiles, revocations: Option<PathBuf>, requires_1_3: bool) -> Result<Self, PemError> {
         let stamps = stamps(&files, revocations.as_deref());
-        let current = Current { loaded: files.load(revocations.as_deref())?, stamps, failed_at: None };
-        Ok(Self { current: Mutex::new(current), files, revocations })
+        let current = Current { loaded: files.load(revocations.as_deref(), requires_1_3)?, stamps, failed_at: None };
+        Ok(Self { current: Mutex::new(current), files, revocations, requires_1_3 })
     }
 
     /// Runs the handshake, and checks the client's certificate. An error names its cause and the remedy.
-    pub async fn accept(&self, socket: TcpStream) -> Result<Accepted, String> {
+    pub async fn accept(&self, socket: Socket) -> Result<Accepted, String> {
         let Loaded { acceptor, verifier } = self.current();
         let handshake = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(socket)).await.unwrap_or_else(|elapsed| Err(elapsed.into()));
         let stream = handshake.map_err(|error| match error.get_ref().and_then(|cause| cause.downcast_ref()) {
@@ -84,7 +89,7 @@ impl Tls {
         let mut current = lock(&self.current);
         let stamps = stamps(&self.files, self.revocations.as_deref());
         if stamps != current.stamps || current.failed_at.is_some_and(|time| time.elapsed() >= RETRY_INTERVAL) {
-            match self.files.load(self.revocations.as_deref()) {
+            match self.files.load(self.revocations.as_deref(), self.requires_1_3) {
                 Ok(loaded) => {
                     *current = Current { loaded, stamps, failed_at: None };
                     tracing::info!(event = "tls_reloaded", "the changed TLS files are in use");

@@ -1,7 +1,7 @@
 //! The gRPC and JSON forms of messages and errors.
 
-use crate::errors::{EtcdError, gateway_error};
-use crate::limits::MAX_REQUEST_BYTES;
+use crate::errors::gateway_error;
+use crate::limits::GRPC_MARGIN_BYTES;
 use bytes::Bytes;
 use hyper::{HeaderMap, StatusCode};
 use prost::Message;
@@ -49,13 +49,22 @@ impl Encoding {
         }
     }
 
+    /// The size of the largest message that is read, if a request may have `max_request_bytes` as protobuf.
+    pub const fn max_message_bytes(self, max_request_bytes: usize) -> usize {
+        let as_grpc = max_request_bytes.saturating_add(GRPC_MARGIN_BYTES);
+        match self {
+            Self::Grpc => as_grpc,
+            // Base64 is a third larger, and the fields have names.
+            Self::Json => as_grpc.saturating_add(as_grpc / 2),
+        }
+    }
+
     /// Decodes one message. Both parsers limit their recursion.
     pub fn decode<T: RequestMessage>(self, bytes: Bytes) -> Result<T, Status> {
-        let message = match self {
-            Self::Grpc => T::decode(bytes).map_err(|error| malformed("protobuf", &error))?,
-            Self::Json => decode_json(&bytes).map_err(|error| malformed("JSON", &error))?,
-        };
-        if message.encoded_len() > MAX_REQUEST_BYTES { Err(EtcdError::RequestTooLarge.into()) } else { Ok(message) }
+        match self {
+            Self::Grpc => T::decode(bytes).map_err(|error| malformed("protobuf", &error)),
+            Self::Json => decode_json(&bytes).map_err(|error| malformed("JSON", &error)),
+        }
     }
 
     /// Encodes the response to a unary call.
@@ -64,8 +73,7 @@ impl Encoding {
             Self::Grpc => {
                 let length = message.encoded_len();
                 let mut bytes = Vec::with_capacity(length.saturating_add(GRPC_PREFIX_BYTES));
-                bytes.push(0);
-                bytes.extend(u32::try_from(length).map_err(unencodable)?.to_be_bytes());
+                bytes.extend(grpc_prefix(u32::try_from(length).map_err(unencodable)?));
                 message.encode(&mut bytes).map_err(unencodable)?;
                 Ok(bytes)
             }
@@ -82,6 +90,12 @@ impl Encoding {
         line.push(b'\n');
         Ok(line)
     }
+}
+
+/// The prefix of an uncompressed gRPC message.
+pub const fn grpc_prefix(length: u32) -> [u8; GRPC_PREFIX_BYTES] {
+    let [first, second, third, fourth] = length.to_be_bytes();
+    [0, first, second, third, fourth]
 }
 
 fn decode_json<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> {
@@ -110,7 +124,7 @@ pub fn malformed(format: &str, problem: &dyn std::fmt::Display) -> Status {
     gateway_error(Code::InvalidArgument, format!("malformed {format} request: {problem}"))
 }
 
-fn unencodable(error: impl std::fmt::Display) -> Status {
+pub fn unencodable(error: impl std::fmt::Display) -> Status {
     gateway_error(Code::ResourceExhausted, format!("the response cannot be encoded: {error}"))
 }
 

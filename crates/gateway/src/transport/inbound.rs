@@ -22,6 +22,8 @@ pub struct Inbound {
     body: Incoming,
     has_ended: bool,
     encoding: Encoding,
+    /// The limit on a request's size as protobuf.
+    max_bytes: usize,
     splitter: Splitter,
     /// The shared budget for large requests, with a permit per byte.
     budget: Arc<Semaphore>,
@@ -33,12 +35,13 @@ pub struct Inbound {
 }
 
 impl Inbound {
-    pub fn new(body: Incoming, encoding: Encoding, budget: Arc<Semaphore>, received_bytes: Counter) -> Self {
+    pub fn new(body: Incoming, encoding: Encoding, max_bytes: usize, budget: Arc<Semaphore>, received_bytes: Counter) -> Self {
         Self {
             body,
             has_ended: false,
             encoding,
-            splitter: Splitter::new(encoding),
+            max_bytes,
+            splitter: Splitter::new(encoding, encoding.max_message_bytes(max_bytes)),
             budget,
             charge: None,
             deadline: None,
@@ -62,10 +65,8 @@ impl Inbound {
     pub async fn next<T: RequestMessage>(&mut self) -> Result<Option<T>, Status> {
         loop {
             self.update_charge()?;
-            if let Some(message) = self.splitter.pop()? {
-                self.deadline = None;
-                self.received_bytes.inc_by(message.len() as u64);
-                return self.encoding.decode(message).map(Some);
+            if let Some(message) = self.next_buffered()? {
+                return Ok(Some(message));
             }
             let is_incomplete = self.splitter.buffered() > 0;
             self.deadline = self.deadline.or_else(|| Instant::now().checked_add(RECEIVE_TIMEOUT).filter(|_| is_incomplete));
@@ -80,6 +81,15 @@ impl Inbound {
         }
     }
 
+    /// The next message, if it has arrived already.
+    pub fn next_buffered<T: RequestMessage>(&mut self) -> Result<Option<T>, Status> {
+        let Some(bytes) = self.splitter.pop()? else { return Ok(None) };
+        self.deadline = None;
+        self.received_bytes.inc_by(bytes.len() as u64);
+        let message: T = self.encoding.decode(bytes)?;
+        if message.encoded_len() > self.max_bytes { Err(EtcdError::RequestTooLarge.into()) } else { Ok(Some(message)) }
+    }
+
     /// Waits for the start of the body. Returns `false` if the client has announced no length and sends nothing for `time`.
     pub async fn starts_within(&mut self, time: Duration) -> Result<bool, Status> {
         if self.body.size_hint().exact().is_some() {
@@ -92,8 +102,7 @@ impl Inbound {
     pub async fn buffer_during<T>(&mut self, work: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
         let mut work = pin!(work);
         loop {
-            // etcd's Go client opens a watch stream again only after `Unavailable`.
-            self.update_charge().map_err(|_| gateway_error(Code::Unavailable, "no memory for the stream's waiting requests"))?;
+            self.update_charge()?;
             tokio::select! {
                 biased;
                 received = self.receive(), if !self.has_ended && self.splitter.buffered() < MAX_BACKLOG_BYTES => received?,
@@ -115,7 +124,7 @@ impl Inbound {
 
     /// Reads and discards the rest of the body. Many HTTP/1 clients read no response before they have sent their request.
     pub async fn discard(mut self) {
-        (self.splitter, self.charge) = (Splitter::new(self.encoding), None);
+        (self.splitter, self.charge) = (Splitter::new(self.encoding, 0), None);
         let _ = timeout(RECEIVE_TIMEOUT, self.skip_to_end()).await;
     }
 

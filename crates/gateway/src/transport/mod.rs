@@ -6,10 +6,12 @@
 mod encoding;
 mod inbound;
 mod outbound;
+mod range_spool;
 mod send_budget;
 mod splitter;
 
 pub use encoding::{Encoding, RequestMessage, ResponseMessage};
 pub use inbound::Inbound;
-pub use outbound::{Body, Outbound, error_response, page_response, unary_response};
+pub use outbound::{Body, Encoded, Outbound, error_response, page_response, spooled_response, unary_response};
+pub use range_spool::RangeSpool;
 pub use send_budget::SendBudget;

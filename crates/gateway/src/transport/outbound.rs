@@ -1,18 +1,21 @@
 //! Builds HTTP responses: pages, unary results, errors and streams.
 
 use super::encoding::{Encoding, ResponseMessage, http_status, json_error, json_stream_error};
+use super::range_spool::RangeSpool;
 use super::send_budget::SendBudget;
-use crate::limits::SMALL_MESSAGE_BYTES;
+use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full, StreamBody};
 use hyper::body::Frame;
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use std::convert::Infallible;
+use std::io;
 use std::sync::Arc;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -20,6 +23,12 @@ use tonic::{Code, Status};
 
 /// The body of every response.
 pub type Body = UnsyncBoxBody<Bytes, Infallible>;
+
+/// The encoded result of a unary call.
+pub enum Encoded {
+    Whole(Vec<u8>),
+    Spooled(RangeSpool),
+}
 
 /// A response with a complete body.
 pub fn page_response(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Response<Body> {
@@ -38,6 +47,38 @@ pub fn unary_response(encoding: Encoding, message: Bytes) -> Response<Body> {
         Encoding::Json => Full::new(message).boxed_unsync(),
     };
     response(encoding.content_type(), body)
+}
+
+/// The response that carries a spool. A client that stops reading loses its connection, so that others get the spool's turn.
+pub fn spooled_response(
+    encoding: Encoding,
+    spool: RangeSpool,
+    budget: Arc<SendBudget>,
+    close: CancellationToken,
+) -> Response<Body> {
+    let (sender, items) = mpsc::channel(1);
+    let mut response = StreamResponse { items, encoding }.starting_with(Some(Ok(spool.start())));
+    if encoding == Encoding::Json {
+        response.headers_mut().insert(CONTENT_LENGTH, spool.length().into());
+    }
+    tokio::spawn(async move {
+        if let Err(error) = send_pieces(spool, &sender, |piece| budget.charge(piece, &close)).await {
+            tracing::warn!(event = "range_not_sent", %error, "closing a connection on which a large range cannot be sent");
+            close.cancel();
+        }
+    });
+    response
+}
+
+async fn send_pieces(mut spool: RangeSpool, sender: &mpsc::Sender<Item>, charge: impl Fn(Vec<u8>) -> Bytes) -> io::Result<()> {
+    while let Ok(slot) = timeout(DOWNLOAD_STALL_TIMEOUT, sender.reserve()).await? {
+        let Some(piece) = spool.pop().await? else {
+            slot.send(Err(Status::ok("")));
+            break;
+        };
+        slot.send(Ok(charge(piece)));
+    }
+    Ok(())
 }
 
 /// The response to a call that failed before its first message.

@@ -4,13 +4,13 @@
 
 use super::encoding::{Encoding, GRPC_PREFIX_BYTES, malformed};
 use crate::errors::gateway_error;
-use crate::limits::{MAX_GRPC_MESSAGE_BYTES, MAX_JSON_MESSAGE_BYTES};
 use bytes::{Buf, Bytes, BytesMut};
 use tonic::{Code, Status};
 
 /// Splits a body into length-prefixed gRPC messages or JSON objects.
 pub struct Splitter {
     encoding: Encoding,
+    max_bytes: usize,
     buffer: BytesMut,
     /// The bytes of the buffer's allocation that have been returned as messages.
     returned: usize,
@@ -27,8 +27,8 @@ struct JsonScan {
 }
 
 impl Splitter {
-    pub fn new(encoding: Encoding) -> Self {
-        Self { encoding, buffer: BytesMut::new(), returned: 0, scan: JsonScan::default() }
+    pub fn new(encoding: Encoding, max_bytes: usize) -> Self {
+        Self { encoding, max_bytes, buffer: BytesMut::new(), returned: 0, scan: JsonScan::default() }
     }
 
     /// The number of bytes that have not been returned yet.
@@ -63,8 +63,8 @@ impl Splitter {
         if flag != 0 {
             return Err(gateway_error(Code::Unimplemented, "compressed messages are not supported"));
         }
-        if length > MAX_GRPC_MESSAGE_BYTES {
-            let message = format!("grpc: received message larger than max ({length} vs. {MAX_GRPC_MESSAGE_BYTES})");
+        if length > self.max_bytes {
+            let message = format!("grpc: received message larger than max ({length} vs. {})", self.max_bytes);
             return Err(Status::resource_exhausted(message));
         }
         if rest.len() < length {
@@ -85,8 +85,8 @@ impl Splitter {
             if self.scan.depth == 0 {
                 return Ok(Some(std::mem::take(&mut self.scan).position));
             }
-            if self.scan.position >= MAX_JSON_MESSAGE_BYTES {
-                let message = format!("a JSON request may have at most {MAX_JSON_MESSAGE_BYTES} bytes");
+            if self.scan.position >= self.max_bytes {
+                let message = format!("a JSON request may have at most {} bytes", self.max_bytes);
                 return Err(gateway_error(Code::ResourceExhausted, message));
             }
         }
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     fn split(encoding: Encoding, body: &[u8], piece: usize) -> Result<Vec<Bytes>, Code> {
-        let (mut splitter, mut messages) = (Splitter::new(encoding), Vec::new());
+        let (mut splitter, mut messages) = (Splitter::new(encoding, 2 << 20), Vec::new());
         for piece in body.chunks(piece) {
             splitter.push(piece);
             while let Some(message) = splitter.pop().map_err(|status| status.code())? {
@@ -135,7 +135,7 @@ mod tests {
     fn an_oversized_or_foreign_message_is_refused_before_its_end() {
         assert_eq!(split(Encoding::Grpc, b"\0\0\x20\0\x01", 5), Err(Code::ResourceExhausted));
         assert_eq!(split(Encoding::Grpc, b"\x01\0\0\0\x01", 5), Err(Code::Unimplemented));
-        assert_eq!(split(Encoding::Json, &vec![b'{'; MAX_JSON_MESSAGE_BYTES], 1 << 16), Err(Code::ResourceExhausted));
+        assert_eq!(split(Encoding::Json, &vec![b'{'; 2 << 20], 1 << 16), Err(Code::ResourceExhausted));
         assert_eq!(split(Encoding::Json, b"[", 1), Err(Code::InvalidArgument));
     }
 }

@@ -4,12 +4,12 @@
 //! event passes a revocation, and none is missing after a grant (R28).
 
 use super::positions::{Changes, Positions};
-use super::segment::{Batch, Segment};
+use super::segment::{Batch, Segment, interval};
 use crate::limits::{EVENT_CACHE_BYTES, EVENT_RING_BYTES, MAX_CONCURRENT_CATCH_UPS, MAX_WATCHERS};
 use crate::lock;
 use crate::metrics::Metrics;
 use pbft_kv::{Error, Store, Update};
-use pbft_services::kv::{KeyRange, Revision, RightsVersion, StoreError};
+use pbft_services::kv::{Cursor, EventsQuestion, Interval, KeyRange, RangeEnd, Revision, RightsVersion, StoreError};
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -19,6 +19,8 @@ use tokio::task::{self, AbortHandle};
 
 /// The pause after the shared feed has failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The number of lagging watchers from which a stream first tries one page for all of them.
+const MIN_PREFETCHING_WATCHERS: usize = 8;
 
 /// The gateway's source of events.
 pub struct Hub {
@@ -64,24 +66,49 @@ impl Hub {
         Subscription { hub: self.clone(), stream: state.next_stream, wake: Arc::default(), rights: RightsVersion::default() }
     }
 
-    /// The first revisions of `wanted`, which must exist. Fetches them if they are not in memory. Returns `None` if the
-    /// `rights` have changed.
-    pub(super) async fn read(&self, wanted: Range<u64>, rights: RightsVersion) -> Result<Option<Batch>, Error> {
-        if let Some(batch) = lock(&self.state).read(&wanted, rights) {
+    /// The first revisions of `wanted`, which must exist, with at least the events of `keys`. Fetches them if they are not in
+    /// memory. Returns `None` if the `rights` have changed.
+    pub(super) async fn read(&self, keys: &KeyRange, wanted: Range<u64>, rights: RightsVersion) -> Result<Option<Batch>, Error> {
+        if let Some(batch) = lock(&self.state).read(keys, &wanted, rights) {
             return Ok(Some(batch));
         }
         let _permit = self.catch_ups.acquire().await;
         // Another stream may have fetched them in the meantime.
-        if let Some(batch) = lock(&self.state).read(&wanted, rights) {
+        if let Some(batch) = lock(&self.state).read(keys, &wanted, rights) {
             return Ok(Some(batch));
         }
-        let Update::Revisions(revisions) = self.store.feed_under(wanted.start, rights).advance().await? else { return Ok(None) };
-        let mut page = Segment::new(wanted.start, rights);
-        page.extend(revisions);
+        let Some(page) = Box::pin(self.fetch(keys, &wanted, rights)).await? else { return Ok(None) };
         self.metrics.catch_up_pages.inc();
         let batch = page.read(&wanted).ok_or(Error::UnexpectedResult)?;
         lock(&self.state).cache_page(page);
         Ok(Some(batch))
+    }
+
+    /// Fetches one page for the keys of all `lagging` watchers together. After a short gap, that spares each a round trip of its own.
+    pub(super) async fn prefetch(&self, mut lagging: Vec<(&KeyRange, u64)>, end: u64, rights: RightsVersion) {
+        let oldest_recent = lock(&self.state).ring.start();
+        lagging.retain(|(_, position)| *position < oldest_recent);
+        let start = lagging.iter().map(|(_, position)| *position).min().unwrap_or(end);
+        let spanned = lagging.iter().map(|(keys, _)| interval(keys)).reduce(|one, other| Interval {
+            start: one.start.min(other.start),
+            end: one.end.zip(other.end).map(|(one, other)| one.max(other)),
+        });
+        if let Some(keys) = spanned.filter(|_| lagging.len() >= MIN_PREFETCHING_WATCHERS) {
+            let keys = KeyRange { start: keys.start, end: keys.end.map_or(RangeEnd::Last, RangeEnd::Before) };
+            // The watchers' own reads report any failure.
+            let _ = self.read(&keys, start..end, rights).await;
+        }
+    }
+
+    async fn fetch(&self, keys: &KeyRange, wanted: &Range<u64>, rights: RightsVersion) -> Result<Option<Segment>, Error> {
+        let from = Cursor { revision: wanted.start, index: 0 };
+        if let Some(found) = self.store.past_events(EventsQuestion { keys: keys.clone(), from, end: wanted.end, rights }).await {
+            return Ok(Some(Segment::of_keys(wanted.start, rights, keys, &found)));
+        }
+        let Update::Revisions(revisions) = self.store.feed_under(wanted.start, rights).advance().await? else { return Ok(None) };
+        let mut page = Segment::new(wanted.start, rights);
+        page.extend(revisions);
+        Ok(Some(page))
     }
 
     /// Fills the ring from `start` on.
@@ -116,10 +143,10 @@ impl Hub {
 }
 
 impl State {
-    fn read(&self, wanted: &Range<u64>, rights: RightsVersion) -> Option<Batch> {
+    fn read(&self, keys: &KeyRange, wanted: &Range<u64>, rights: RightsVersion) -> Option<Batch> {
         std::iter::once(&self.ring)
             .chain(&self.cache)
-            .filter(|segment| segment.rights == rights)
+            .filter(|segment| segment.rights == rights && segment.has_events_of(keys))
             .find_map(|segment| segment.read(wanted))
     }
 

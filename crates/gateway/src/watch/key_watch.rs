@@ -37,7 +37,7 @@ impl KeyWatch {
                 self.subscription.changed().await;
                 continue;
             };
-            let batch = match self.hub.read(position..end, self.subscription.rights()).await {
+            let batch = match self.hub.read(&self.keys, position..end, self.subscription.rights()).await {
                 Ok(Some(batch)) => batch,
                 Ok(None) | Err(Error::Store(StoreError::Compacted { .. })) => break,
                 Err(error) => return Err(to_status(error)),

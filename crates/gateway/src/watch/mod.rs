@@ -2,7 +2,7 @@
 //!
 //! One feed of verified events serves all watchers. The [`Hub`] keeps the latest events in a ring, and a position for each
 //! watcher. Each stream pulls events from that position when its client can take them, so nothing queues up for a slow client.
-//! Events that have left the ring are fetched from the replicas again.
+//! Events that have left the ring are fetched from the replicas again, but only those of the watcher's own keys.
 
 mod hub;
 mod key_watch;

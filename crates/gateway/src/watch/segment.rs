@@ -2,13 +2,13 @@
 
 use crate::limits::{ENTRY_OVERHEAD_BYTES, WATCH_RESPONSE_BYTES};
 use pbft_invariant::deduct;
-use pbft_services::kv::{Event, Revision, RightsVersion};
+use pbft_services::kv::{Event, Interval, KeyRange, RangeEvents, Revision, RightsVersion};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
 /// Bounds the number of cached segments, which are searched one by one.
-const SEGMENT_OVERHEAD_BYTES: usize = 4 << 10;
+const SEGMENT_OVERHEAD_BYTES: usize = 16 << 10;
 
 /// All events of a span of revisions.
 #[derive(Default)]
@@ -16,6 +16,8 @@ pub struct Segment {
     span: Range<u64>,
     /// The rights under which the replicas selected the events.
     pub rights: RightsVersion,
+    /// The keys whose events it holds, unless that is all.
+    keys: Option<Interval>,
     /// The revisions with their sizes.
     revisions: VecDeque<(Arc<Revision>, usize)>,
     bytes: usize,
@@ -32,6 +34,22 @@ impl Segment {
     /// An empty segment that continues at `start`.
     pub fn new(start: u64, rights: RightsVersion) -> Self {
         Self { span: start..start, rights, ..Self::default() }
+    }
+
+    /// The events of some keys from `start` on.
+    pub fn of_keys(start: u64, rights: RightsVersion, keys: &KeyRange, found: &RangeEvents) -> Self {
+        let mut segment = Self { keys: Some(interval(keys)), ..Self::new(start, rights) };
+        segment.extend(found.revisions());
+        segment.span.end = found.next.revision;
+        segment
+    }
+
+    pub fn has_events_of(&self, keys: &KeyRange) -> bool {
+        self.keys.as_ref().is_none_or(|own| own.start <= keys.start && own.reaches_end_of(&interval(keys)))
+    }
+
+    pub const fn start(&self) -> u64 {
+        self.span.start
     }
 
     /// The first revision after the segment.
@@ -83,6 +101,10 @@ impl Segment {
         }
         Some(batch)
     }
+}
+
+pub fn interval(keys: &KeyRange) -> Interval {
+    Interval::new(&keys.start, &keys.end)
 }
 
 /// The memory that an event takes.

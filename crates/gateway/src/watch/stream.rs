@@ -5,13 +5,14 @@ use super::segment::Batch;
 use super::watcher::Watcher;
 use crate::api::{Api, StoreStatus, key_range, outlast_outage, signed};
 use crate::errors::{EtcdError, to_status};
-use crate::limits::MAX_WATCHERS;
+use crate::limits::{MAX_SHARED_CREATIONS, MAX_WATCHERS, SMALL_MESSAGE_BYTES};
 use crate::metrics::GaugeGuard;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::transport::{Encoding, Inbound, Outbound};
 use pbft_kv::Error;
 use pbft_services::kv::{Denial, RangeEnd, Rights, StoreError};
+use prost::Message;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -73,7 +74,10 @@ pub async fn serve(
         let is_current = inbound.buffer_during(stream.send_round()).await?;
         tokio::select! {
             request = inbound.next::<WatchRequest>(), if is_receiving => match request? {
-                Some(request) => inbound.buffer_during(stream.handle(request)).await?,
+                Some(request) => {
+                    let requests = with_waiting_requests(request, &mut inbound)?;
+                    inbound.buffer_during(stream.handle_all(requests)).await?;
+                }
                 None => is_receiving = false,
             },
             _ = notifications.tick() => stream.is_notification_due = true,
@@ -83,10 +87,36 @@ pub async fn serve(
     }
 }
 
+/// A request, and some of those that have arrived behind it.
+fn with_waiting_requests(first: WatchRequest, inbound: &mut Inbound) -> Result<Vec<WatchRequest>, Status> {
+    let mut bytes = first.encoded_len();
+    let mut requests = vec![first];
+    while requests.len() < MAX_SHARED_CREATIONS
+        && bytes < SMALL_MESSAGE_BYTES
+        && let Some(next) = inbound.next_buffered::<WatchRequest>()?
+    {
+        bytes = bytes.saturating_add(next.encoded_len());
+        requests.push(next);
+    }
+    Ok(requests)
+}
+
+/// The store's status and the caller's rights, once they have been read for a group of requests.
+type SharedRead = Option<(StoreStatus, Rights)>;
+
 impl WatchStream {
-    async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
+    /// All these requests have arrived already, so one later read is current for each of them.
+    async fn handle_all(&mut self, requests: Vec<WatchRequest>) -> Result<(), Status> {
+        let mut read = None;
+        for request in requests {
+            self.handle(request, &mut read).await?;
+        }
+        Ok(())
+    }
+
+    async fn handle(&mut self, request: WatchRequest, read: &mut SharedRead) -> Result<(), Status> {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(request)) => self.create(request).await,
+            Some(RequestUnion::CreateRequest(request)) => self.create(request, read).await,
             Some(RequestUnion::CancelRequest(request)) if self.watchers.contains_key(&request.watch_id) => {
                 self.cancel(request.watch_id, 0).await
             }
@@ -99,7 +129,7 @@ impl WatchStream {
         }
     }
 
-    async fn create(&mut self, request: WatchCreateRequest) -> Result<(), Status> {
+    async fn create(&mut self, request: WatchCreateRequest, read: &mut SharedRead) -> Result<(), Status> {
         let keys = key_range(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end)?;
         if matches!(&keys.end, RangeEnd::Before(end) if **end <= *keys.start) {
             return self.refuse("mvcc: watcher range is empty".to_owned()).await;
@@ -111,8 +141,11 @@ impl WatchStream {
         let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
             return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
         };
-        let (status, rights) = self.status_and_rights().await?;
-        self.enforce(&rights).await?;
+        let (status, rights) = match read {
+            Some(read) => read,
+            None => read.insert(self.status_and_rights().await?),
+        };
+        self.enforce(rights).await?;
         if let Err(denial) = rights.check_read(&keys) {
             return self.refuse(denial_reason(denial)).await;
         }
@@ -124,7 +157,7 @@ impl WatchStream {
             _ => return self.cancel(id, status.compacted.max(1)).await,
         };
         self.subscription.add(id, keys.clone(), start, status.revision);
-        let watcher = Watcher::new(&request, keys, start, &status);
+        let watcher = Watcher::new(&request, keys, start, status);
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
         Ok(())
@@ -194,6 +227,11 @@ impl WatchStream {
             self.check_rights_again().await?;
         }
         let (end, backlog) = self.subscription.backlog(self.requested_progress.is_some());
+        if backlog.len() > 1 {
+            let lagging =
+                backlog.iter().filter_map(|(id, position)| Some((&self.watchers.get(id)?.watcher.keys, *position))).collect();
+            self.hub.prefetch(lagging, end, self.subscription.rights()).await;
+        }
         let mut is_current = true;
         for (id, position) in backlog {
             is_current &= self.send_events(id, position..end).await?;
@@ -207,17 +245,14 @@ impl WatchStream {
     /// Sends a watcher the first of the `missing` revisions. Returns whether none remain.
     async fn send_events(&mut self, id: i64, missing: Range<u64>) -> Result<bool, Status> {
         // A change of rights may have cancelled it during this round.
-        if !self.watchers.contains_key(&id) {
-            return Ok(true);
-        }
+        let Some(Registered { watcher, .. }) = self.watchers.get(&id) else { return Ok(true) };
         self.outbound.ready().await?;
-        let batch = match self.hub.read(missing.clone(), self.subscription.rights()).await {
+        let batch = match self.hub.read(&watcher.keys, missing.clone(), self.subscription.rights()).await {
             Ok(Some(batch)) => batch,
             Ok(None) => return self.check_rights_again().await.map(|()| false),
             Err(Error::Store(StoreError::Compacted { oldest })) => return self.cancel(id, oldest).await.map(|()| true),
             Err(error) => return Err(to_status(error)),
         };
-        let Some(Registered { watcher, .. }) = self.watchers.get(&id) else { return Ok(true) };
         let has_sent = self.send_batch(id, watcher, &batch).await?;
         self.watchers.entry(id).and_modify(|registered| registered.is_quiet &= !has_sent);
         self.subscription.advance(id, batch.end);
@@ -227,7 +262,9 @@ impl WatchStream {
     /// Sends a watcher its events in a batch. Returns whether there were any.
     async fn send_batch(&self, id: i64, watcher: &Watcher, batch: &Batch) -> Result<bool, Status> {
         let selected = || watcher.select(&batch.revisions);
-        let (revision, mut sent) = (batch.end.saturating_sub(1).max(watcher.created_at), 0_usize);
+        // Some clients resume after the header's revision, so it must not pass an event that is still to come.
+        let revision = batch.end.saturating_sub(1);
+        let mut sent = 0_usize;
         while let (count @ 1.., bytes) = watcher.next_response(selected().skip(sent)) {
             let response = || {
                 let mut rest = selected().skip(sent);

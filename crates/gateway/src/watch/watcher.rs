@@ -20,7 +20,7 @@ pub struct Watcher {
     pub wants_progress: bool,
     /// The first revision of interest.
     pub start: u64,
-    /// The revision in the response that created it. No later response may report a lower one.
+    /// The revision in the response that created it. No progress may report a lower one.
     pub created_at: u64,
 }
 

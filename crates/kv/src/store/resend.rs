@@ -1,11 +1,10 @@
 //! Carries a write through an outage by sending the same request again, so that it takes effect at most once (R8).
 
-use super::{RETRY_PAUSE, Store};
-use crate::Error;
+use super::Store;
+use crate::{Error, Retries};
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, Timestamp};
-use pbft_services::kv::{Command, Response, StoreError};
-use tokio::time::sleep;
+use pbft_services::kv::{Command, Response, Setback};
 
 impl Store {
     /// Runs a write at most once, through outages too. Returns `None` if the replicas no longer know its result: it may have
@@ -15,6 +14,7 @@ impl Store {
         let operation = self.encode(command);
         // The timestamp of the request whose outcome is unknown.
         let mut pending = None;
+        let mut retries = Retries::until_answered();
         loop {
             let result = match pending {
                 Some(timestamp) => self.resend(operation.clone(), timestamp).await,
@@ -22,7 +22,10 @@ impl Store {
             };
             pending = match result {
                 Ok(response) => return Ok(Some(response)),
-                Err(Error::Store(StoreError::Busy)) => None,
+                Err(error) if retries.wait_after_error(&error, command).await => {
+                    pending = None;
+                    continue;
+                }
                 Err(Error::Client(error)) => match error {
                     ClientError::OutcomeUnknown { timestamp } => Some(timestamp),
                     ClientError::NoQuorum { timestamp, .. } => pending.or(timestamp),
@@ -34,7 +37,7 @@ impl Store {
                 },
                 Err(error) => return Err(error),
             };
-            sleep(RETRY_PAUSE).await;
+            retries.wait_after(Setback::Outage).await;
         }
     }
 

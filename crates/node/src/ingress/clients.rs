@@ -3,6 +3,7 @@
 use crate::ingress::context::Context;
 use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty};
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
+use crate::pipeline::fetches::Asker;
 use crate::pipeline::service_queries::ArrivedQuery;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
@@ -10,8 +11,8 @@ use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::Sender;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Hello, MAX_READ_BYTES, ReplicaMessage, Request, RequestRefusal,
-    Signed, Timestamp, Verified, codec,
+    CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Fetch, Hello, MAX_FETCH_BYTES, MAX_READ_BYTES, ReplicaMessage,
+    Request, RequestRefusal, Signed, Timestamp, Verified, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::{ArrivedRead, AttestationQuery, MAX_QUESTION_BYTES, ServiceQuery};
@@ -28,6 +29,7 @@ pub struct ClientIngress {
     pub inbound: mpsc::Receiver<Inbound>,
     pub core_clients: Sender<CoreMessage>,
     pub service_queries: Sender<ArrivedQuery>,
+    pub fetches: Sender<(Asker, Fetch)>,
     pub reads: Sender<(ConnectionId, ArrivedRead)>,
     pub attestation_queries: Sender<AttestationQuery<(ConnectionId, PublicKey)>>,
     pub request_limiter: ClientRateLimiter,
@@ -77,6 +79,11 @@ impl ClientIngress {
                         wake_executor(context);
                     }
                 }
+                Ok(ClientMessage::Fetch(fetch)) if fetch.question.len() <= MAX_FETCH_BYTES => {
+                    if admitted.is_ok() && self.fetches.try_send((Asker { connection, peer }, fetch)).is_ok() {
+                        wake_executor(context);
+                    }
+                }
                 Ok(ClientMessage::Read(read)) if codec::encoded_size(&read.operations) <= MAX_READ_BYTES => {
                     let barrier = *context.queries.shared.read_barrier();
                     if let Some(barrier) = barrier.filter(|_| admitted.is_ok())
@@ -92,7 +99,7 @@ impl ClientIngress {
                         wake_executor(context);
                     }
                 }
-                Ok(ClientMessage::ServiceQuery { .. } | ClientMessage::Read(_)) | Err(_) => {
+                Ok(ClientMessage::ServiceQuery { .. } | ClientMessage::Read(_) | ClientMessage::Fetch(_)) | Err(_) => {
                     context.drop_peer(connection, "malformed_message", Source::Key(peer))
                 }
                 // Drop queries beyond the rate limit; the client retries.

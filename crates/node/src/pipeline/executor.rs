@@ -3,6 +3,7 @@
 use crate::clock::Clock;
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::pipeline::fetches::FetchServer;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
@@ -42,6 +43,7 @@ pub struct ExecutionThread<S> {
     /// Verifies this replica's own clock reports.
     pub authenticator: Authenticator,
     pub queries: QueryServer,
+    pub fetches: FetchServer,
     pub reads: ReadServer,
     pub attestations: AttestationServer,
     pub sender: MessageSender,
@@ -104,7 +106,8 @@ impl<S: Service> ExecutionThread<S> {
             if turns.is_due(now.monotonic) || !self.inbox.has_commands() {
                 let has_queries = self.queries.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
                 let has_reads = self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &shared.meters);
-                turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads);
+                let has_fetches = self.fetches.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
+                turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads || has_fetches);
             }
             if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
                 let _ = self.core.send(ExecutorReport::Clock(Box::new(report)));
@@ -129,6 +132,7 @@ impl<S: Service> ExecutionThread<S> {
         let usage = self.execution.usage();
         self.shared.meters.usage.set(usage);
         self.snapshots.record_usage(usage);
+        self.snapshots.record_work(self.execution.extra_replay_bytes());
         let counts = self.execution.chunk_counts();
         *self.shared.chunk_counts() = counts;
         let unmigrated = self.execution.unmigrated_entries();

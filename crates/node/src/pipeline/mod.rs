@@ -6,6 +6,7 @@ pub mod channels;
 pub mod consensus;
 pub mod core_runner;
 pub mod executor;
+pub mod fetches;
 pub mod inbox;
 pub mod journal;
 pub mod reads;

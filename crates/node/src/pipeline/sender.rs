@@ -261,12 +261,19 @@ impl MessageSender {
     /// Responds on the connection that a query or request came from. Refusals, attestations and the service's answers go
     /// through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
-        let send =
-            |message: &ReplicaMessage| _ = self.inner.endpoint.send_to(connection, Lane::Votes, codec::encode(message).into());
+        // Replies must not wait behind large pages.
+        let lane = if matches!(message, ReplicaMessage::Fetched { .. }) { Lane::Bulk } else { Lane::Votes };
+        let send = |message: &ReplicaMessage| _ = self.inner.endpoint.send_to(connection, lane, codec::encode(message).into());
         let traffic = || Traffic::Answering { message: Box::new(message.clone()) };
         match (&self.inner.outbound, message) {
             (Some(_), ReplicaMessage::Refused { .. }) => self.route(traffic()),
-            (Some(_), ReplicaMessage::ServiceAnswer { .. } | ReplicaMessage::Attestation { .. } | ReplicaMessage::Read(_)) => {
+            (
+                Some(_),
+                ReplicaMessage::ServiceAnswer { .. }
+                | ReplicaMessage::Attestation { .. }
+                | ReplicaMessage::Read(_)
+                | ReplicaMessage::Fetched { .. },
+            ) => {
                 for outgoing in self.intercept(traffic()) {
                     match outgoing {
                         Outgoing::Replica(to, message) => self.transmit(to, &message, self.frame(&message)),

@@ -4,7 +4,7 @@ use crate::telemetry::cpu::thread_cpu;
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, PolicyRefusal};
 use pbft_protocol::service::{
-    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -103,6 +103,14 @@ impl<S: Service> Service for Metered<S> {
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         self.service.query(question)
+    }
+
+    fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
+        self.service.fetch(client, question, progress)
+    }
+
+    fn extra_replay_bytes(&self) -> u64 {
+        self.service.extra_replay_bytes()
     }
 
     fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {

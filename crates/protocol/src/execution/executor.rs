@@ -408,6 +408,12 @@ impl<S: Service> BatchExecutor<S> {
         !self.genesis.operators.iter().any(has_key) || self.service.is_open_to_operators(question)
     }
 
+    /// The service's [total of costly work](Service::extra_replay_bytes).
+    #[doc(hidden)]
+    pub fn extra_replay_bytes(&self) -> u64 {
+        self.service.extra_replay_bytes()
+    }
+
     /// The size of the service's state, if the service accounts for it.
     pub fn usage(&self) -> Option<Usage> {
         self.service.usage()

@@ -15,6 +15,7 @@ mod divergence;
 mod epoch_switch;
 mod fast_path;
 mod faulty_clients;
+mod fetches;
 mod large_bodies;
 mod missing_bodies;
 mod normal_case;

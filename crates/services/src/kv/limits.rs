@@ -27,6 +27,11 @@ pub(super) fn result_too_large(maximum: usize) -> KvError {
     Refusal::ResultSize.above(maximum as u64).into()
 }
 
+/// The size limit of a value in a command.
+pub fn max_command_value_bytes(parameters: &ServiceParameters) -> usize {
+    Limits::new(parameters).command_value_bytes
+}
+
 impl Limits {
     pub(super) fn new(parameters: &ServiceParameters) -> Self {
         // A genesis with the default sizes accepts all that etcd does. Any other choice is kept.

@@ -27,17 +27,20 @@ mod draft;
 mod entries;
 mod evaluate;
 mod feed;
+mod fetch;
 mod header;
 mod history;
 mod invariants;
 mod leases;
 mod legacy;
 mod limits;
+mod lock;
 mod model;
 mod operation;
 mod quotas;
 mod refusal;
 mod result;
+mod retry;
 mod snapshot;
 mod state;
 mod store;
@@ -59,10 +62,18 @@ pub use command::{
     Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError, Transaction, UserCommand,
 };
 pub use feed::{Revision, RevisionAssembler, agreed_page};
+#[doc(hidden)]
+pub use fetch::{EventsQuestion, PageQuestion, RangeEvents};
 pub use limits::MAX_TRANSACTION_STEPS;
+#[doc(hidden)]
+pub use limits::max_command_value_bytes;
+#[doc(hidden)]
+pub use lock::{Standing, Ticket};
 pub use model::Model;
 pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 pub use refusal::Refusal;
 pub use result::{Entry, KvError, KvResult, StepResult};
+#[doc(hidden)]
+pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
 pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, STRICT_POLICY_STORE_VERSION};

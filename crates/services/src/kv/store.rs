@@ -4,6 +4,7 @@ mod accounts;
 mod authorise;
 mod call;
 mod commands;
+mod fetches;
 mod import;
 mod joint;
 mod legacy;
@@ -14,6 +15,7 @@ mod queries;
 mod reads;
 
 use super::changes::Change;
+use super::fetch::Counts;
 use super::limits::Limits;
 use super::refusal::{Exceeded, Refusal};
 use super::snapshot::{self, FrozenStore};
@@ -26,7 +28,7 @@ use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunk
 use pbft_invariant::Checked;
 use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
-    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use std::sync::Arc;
 
@@ -47,6 +49,10 @@ pub struct KeyValueStore {
     batch_budget: BatchBudget,
     /// The agreed time of the last batch since the start, for [`Query::AgreedTime`]. It is not part of the state.
     agreed_time: u64,
+    counts: Counts,
+    /// The work of the last operation, and the total for [`Service::extra_replay_bytes`]. They are not part of the state.
+    last_work: u64,
+    extra_replay_bytes: u64,
 }
 
 impl KeyValueStore {
@@ -61,7 +67,18 @@ impl KeyValueStore {
         state.entries.buckets.changed.extend(0..limits.buckets);
         state.is_revised = true;
         let (limits, storage) = (Limits::new(limits), Storage { sizes, chunks: Arc::new(MemoryChunks) });
-        Self { limits, storage, state, running: None, wasted: 0, batch_budget: BatchBudget::default(), agreed_time: 0 }
+        Self {
+            limits,
+            storage,
+            state,
+            running: None,
+            wasted: 0,
+            batch_budget: BatchBudget::default(),
+            agreed_time: 0,
+            counts: Counts::default(),
+            last_work: 0,
+            extra_replay_bytes: 0,
+        }
     }
 
     /// The current revision.
@@ -116,6 +133,7 @@ impl Service for KeyValueStore {
             }
             None => self.run_operation(context, operation).encode(),
         };
+        self.count_replay(operation);
         // Only an error can exceed the remaining limit. An empty result also means that the operation had no effect.
         if bytes.len() > context.max_result_bytes { Vec::new() } else { bytes }
     }
@@ -194,6 +212,14 @@ impl Service for KeyValueStore {
         self.answer(Some(client), question)
     }
 
+    fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
+        self.fetch_step(client, question, progress)
+    }
+
+    fn extra_replay_bytes(&self) -> u64 {
+        self.extra_replay_bytes
+    }
+
     fn is_status_query(&self, question: &[u8]) -> bool {
         matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime | Query::UnrestrictedAccounts))
             || question == Command::Policy.encode()
@@ -234,6 +260,7 @@ impl Service for KeyValueStore {
     }
 
     fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError> {
+        self.counts = Counts::default();
         let quota = self.state.quota;
         self.state = snapshot::restore(chunks, self.state.entries.buckets.buckets().count(), &self.storage)?;
         self.state.quota = quota;

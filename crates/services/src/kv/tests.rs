@@ -6,6 +6,7 @@ mod chunks;
 mod clock_steps;
 mod commands;
 mod feed;
+mod fetches;
 mod history;
 mod import;
 mod leases;

@@ -3,7 +3,7 @@
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError, Sizes};
 use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters};
 use pbft_protocol::service::{
-    ClockReading, Context, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
 use pbft_services::kv::{KeyValueStore, Operation};
 use std::sync::Arc;
@@ -59,6 +59,8 @@ impl Service for TestService {
         fn query(&self, question: &[u8]) -> Option<Vec<u8>>;
         fn is_status_query(&self, question: &[u8]) -> bool;
         fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout;
+        fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep;
+        fn extra_replay_bytes(&self) -> u64;
         fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>>;
         fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout;
         fn is_open_to_operators(&self, question: &[u8]) -> bool;

@@ -46,7 +46,6 @@ pub use lock::Lock;
 pub use put::Put;
 pub use range::Range;
 pub use receipt_file::RECEIPT_LIMIT;
-pub use request::BUSY_PAUSE;
 pub use response::{command_result_json, failure_reason, result_json};
 pub use txn::Txn;
 pub use watch::Watch;

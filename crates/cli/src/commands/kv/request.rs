@@ -4,17 +4,13 @@ use super::connection;
 use super::errors::{error_message, error_name, require_data_access, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
+use pbft_kv::Retries;
 use pbft_message::{Blob, RequestRefusal, Timestamp};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Action, ActionResult, Command, KvResult, Operation, Response, ResponseBody, Step, StoreError};
+use pbft_services::kv::{Action, ActionResult, Command, KvResult, Operation, Response, ResponseBody, Setback, Step, StoreError};
 use pbft_toolkit::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use pbft_toolkit::failure::Failure;
 use serde::Serialize;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-/// The pause before an action that the store refused as busy is sent again.
-pub const BUSY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Options shared by the key-value commands.
 #[derive(Clone, Debug, clap::Args)]
@@ -53,15 +49,13 @@ impl RequestOptions {
     pub(super) fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
         let command = Command::Action(action);
         self.run(async |cluster, receipts| {
-            let began = Instant::now();
+            let mut retries = Retries::within(cluster.timeout);
             loop {
                 let (result, position) = Self::send(cluster, receipts, command.encode(), self.timestamp, command.is_read()).await?;
                 match Response::decode(&result).map(|response| response.body) {
                     Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
                     Ok(_) => return Err(unexpected()),
-                    Err(StoreError::Busy) if self.timestamp.is_none() && began.elapsed() < cluster.timeout => {
-                        sleep(BUSY_PAUSE).await
-                    }
+                    Err(StoreError::Busy) if self.timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
                     Err(error) => return Err(connection::refusal(&error)),
                 }
             }
@@ -76,13 +70,11 @@ impl RequestOptions {
         timestamp: Option<u64>,
     ) -> Result<(KvResult, Position), Failure> {
         let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
-        let began = Instant::now();
+        let mut retries = Retries::within(cluster.timeout);
         loop {
             let (result, position) = Self::send(cluster, receipts, operation.encode(), timestamp, is_range).await?;
             match KvResult::decode(&result).map_err(|_| unexpected())? {
-                KvResult::Error(error) if error.is_busy() && timestamp.is_none() && began.elapsed() < cluster.timeout => {
-                    sleep(BUSY_PAUSE).await
-                }
+                KvResult::Error(error) if error.is_busy() && timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
                 KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error_message(&error))),
                 result => return Ok((result, position)),
             }

@@ -2,15 +2,16 @@
 
 use super::backup_file::{invalid, open};
 use crate::commands::data::chunk_files;
-use crate::commands::kv::{BUSY_PAUSE, require_data_access};
+use crate::commands::kv::require_data_access;
 use pbft_backup::FetchOptions;
+use pbft_kv::Retries;
 use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
     AccountStatus, Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand,
-    Operation, Put, Query, RangeEnd, Relation, Response, ResponseBody, Step, StepResult, StoreError, Target, Transaction,
+    Operation, Put, Query, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
 };
 use pbft_storage::ChunkFiles;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
@@ -19,8 +20,6 @@ use pbft_toolkit::output::{print_stderr, print_text, print_warning};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Instant;
-use tokio::time::sleep;
 
 /// Bytes reserved in each request for everything other than its operations.
 const REQUEST_OVERHEAD: usize = 1024;
@@ -182,20 +181,19 @@ fn put_if_absent(key: &[u8], value: &[u8], limits: &ServiceParameters) -> Vec<u8
 
 /// Sends the operations, and repeats those that find the store busy for as long as some of them run.
 async fn put(cluster: &Cluster, mut operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
-    let mut last_progress = Instant::now();
+    let mut retries = Retries::within(cluster.timeout);
     loop {
         let accepted = cluster.client.request(operations.clone()).await.map_err(|error| cluster.failure(&error))?;
         let sent = operations.len();
         operations = count_results(operations, &accepted.results, output)?;
         match operations.len() {
             0 => return Ok(()),
-            busy if busy < sent => last_progress = Instant::now(),
-            _ if last_progress.elapsed() >= cluster.timeout => {
-                return Err(Failure::new(ExitCode::Refused, "Busy", StoreError::Busy));
-            }
+            busy if busy < sent => retries = Retries::within(cluster.timeout),
             _ => {}
         }
-        sleep(BUSY_PAUSE).await;
+        if !retries.wait_after(Setback::Busy).await {
+            return Err(Failure::new(ExitCode::Refused, "Busy", StoreError::Busy));
+        }
     }
 }
 

@@ -109,10 +109,10 @@ impl Connection {
 }
 
 impl Stream {
-    /// Every message of the tests is shorter than 256 bytes.
     fn receive(&mut self, bytes: &[u8]) {
         self.partial.extend(bytes);
-        while let Some(end) = self.partial.get(4).map(|length| 5 + *length as usize).filter(|end| *end <= self.partial.len()) {
+        let end_of = |length: &[u8]| 5 + u32::from_be_bytes(length.try_into().unwrap()) as usize;
+        while let Some(end) = self.partial.get(1..5).map(end_of).filter(|end| *end <= self.partial.len()) {
             self.messages.push(self.partial.drain(..end).skip(5).collect());
         }
     }

@@ -54,7 +54,7 @@ fn maintenance_calls_pages_and_metrics_answer_as_in_etcd() {
 }
 
 #[test]
-fn a_watcher_that_catches_up_reports_no_revision_below_its_first_and_options_come_from_the_environment() {
+fn a_watcher_that_catches_up_reports_the_revision_that_it_has_reached_and_options_come_from_the_environment() {
     let network = Network::start(None);
     let mut command = command();
     command.arg("gateway").env("PBFT_HOME", network.client()).env("PBFT_GATEWAY_LISTEN", "127.0.0.1:0").env("PBFT_TIMEOUT", "60s");
@@ -69,7 +69,7 @@ fn a_watcher_that_catches_up_reports_no_revision_below_its_first_and_options_com
     let mut watch = gateway.watch(json!({ "key": base64("a"), "start_revision": 2, "progress_notify": true }));
     for revision in ["2", "3", "4"] {
         let response = watch.next();
-        assert_eq!((&response["header"], &response["events"][0]["kv"]["mod_revision"]), (&json!("4"), &json!(revision)));
+        assert_eq!((&response["header"], &response["events"][0]["kv"]["mod_revision"]), (&json!(revision), &json!(revision)));
     }
     assert_eq!(watch.next(), json!({ "header": "4" }));
 }

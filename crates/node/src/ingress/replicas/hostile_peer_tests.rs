@@ -113,6 +113,7 @@ impl Fixture {
                 inbound: arriving,
                 core_clients,
                 service_queries: bounded(1).0,
+                fetches: bounded(1).0,
                 reads: bounded(1).0,
                 attestation_queries: bounded(1).0,
                 request_limiter: ClientRateLimiter::new(50_000),

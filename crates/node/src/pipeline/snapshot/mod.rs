@@ -35,6 +35,8 @@ pub struct SnapshotWriter {
     /// The newest stable state, unless the thread has taken it. The executor holds the same state, so it costs no memory.
     unsaved: Option<StableState>,
     last_saved: LastSaved,
+    /// The service's total of costly work, in bytes of journal.
+    work: u64,
     shared: Arc<Shared>,
 }
 
@@ -81,12 +83,16 @@ impl SnapshotWriter {
         };
         let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
         let last_saved = LastSaved { leaves, ..LastSaved::default() };
-        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, last_saved, shared }, thread))
+        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, last_saved, work: 0, shared }, thread))
     }
 
     /// Records the present size of the state.
     pub fn record_usage(&mut self, usage: Option<Usage>) {
         self.reclaim.record_usage(usage);
+    }
+
+    pub const fn record_work(&mut self, total: u64) {
+        self.work = total;
     }
 
     /// Records the size of the state at a checkpoint that was just executed or installed.
@@ -123,7 +129,9 @@ impl SnapshotWriter {
     }
 
     fn is_due(&self) -> bool {
-        let (growth, last_size) = (self.shared.journal_bytes.load(Ordering::Relaxed), self.last_size.load(Ordering::Relaxed));
+        let work = self.work.saturating_sub(self.last_saved.work);
+        let growth = self.shared.journal_bytes.load(Ordering::Relaxed).saturating_add(work);
+        let last_size = self.last_size.load(Ordering::Relaxed);
         let has_grown = match self.unsaved_on_disk() {
             Some(state) => {
                 let growth = growth.max(self.last_saved.growth(&self.shared.chunk_counts()));
@@ -143,7 +151,7 @@ impl SnapshotWriter {
     fn record_snapshot(&mut self, state: &FrozenState) {
         self.reclaim.record_snapshot();
         let (leaves, counts) = (state.service_leaves.clone(), *self.shared.chunk_counts());
-        self.last_saved = LastSaved { leaves, counts, was_in_memory: !state.service.has_stored_chunks() };
+        self.last_saved = LastSaved { leaves, counts, work: self.work, was_in_memory: !state.service.has_stored_chunks() };
     }
 
     /// Passes the newest stable state to the thread, unless the thread is busy.

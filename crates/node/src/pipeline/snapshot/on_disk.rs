@@ -21,6 +21,8 @@ pub struct LastSaved {
     pub leaves: Arc<Vec<Digest>>,
     /// The chunk files' figures at that time.
     pub counts: ChunkCounts,
+    /// The service's total of costly work at that time.
+    pub work: u64,
     /// Whether the state was in memory. Its size then says nothing about the cost of a snapshot on disk.
     pub was_in_memory: bool,
 }

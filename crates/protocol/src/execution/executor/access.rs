@@ -2,7 +2,7 @@
 
 use super::BatchExecutor;
 use crate::execution::membership::{self, Revocation};
-use crate::service::{Context, Service};
+use crate::service::{Context, FetchProgress, FetchStep, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{Approval, ClientId, MembershipError, MembershipOperation, PolicyChange, PolicyRefusal};
 
@@ -30,6 +30,15 @@ impl<S: Service> BatchExecutor<S> {
         // The client may have been revoked while its question waited.
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
         self.service.query_as(client, question).filter(|_| self.storage_failure().is_none())
+    }
+
+    /// Does one step of a fetch for the holder of the transport key `peer` (R34). Operators may not read the service's data.
+    #[doc(hidden)]
+    pub fn fetch_from(&self, peer: PublicKey, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
+        let client = self.clients.with_transport_key(peer).filter(|client| !self.configuration().is_operator(*client));
+        let step = client.map_or(FetchStep::Declined, |client| self.service.fetch(client, question, progress));
+        // A page from a damaged disk may lack entries.
+        if self.storage_failure().is_some() { FetchStep::Behind } else { step }
     }
 
     /// Whether an operator's operation goes to the service, as the one that reads the policy does.

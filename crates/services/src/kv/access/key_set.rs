@@ -29,7 +29,9 @@ impl Interval {
         Self::new(prefix.as_ref(), &RangeEnd::Prefix)
     }
 
-    pub(in crate::kv) fn new(start: &[u8], end: &RangeEnd) -> Self {
+    /// The keys of a range.
+    #[doc(hidden)]
+    pub fn new(start: &[u8], end: &RangeEnd) -> Self {
         Self { start: start.max(FIRST_KEY).into(), end: Bounds::new(start, end).half_open().1.as_deref().map(Blob::from) }
     }
 
@@ -44,7 +46,8 @@ impl Interval {
     }
 
     /// Whether it ends no earlier than `other`.
-    pub(super) fn reaches_end_of(&self, other: &Self) -> bool {
+    #[doc(hidden)]
+    pub fn reaches_end_of(&self, other: &Self) -> bool {
         self.end.as_ref().is_none_or(|end| other.ends_by(end))
     }
 }

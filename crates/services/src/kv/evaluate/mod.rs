@@ -5,8 +5,10 @@ mod outcome;
 mod plan;
 mod range;
 mod scan;
+mod walk;
 
 pub(super) use outcome::Outcome;
+pub(super) use walk::Walk;
 
 use super::changes::Change;
 use super::entries::StoredEntry;

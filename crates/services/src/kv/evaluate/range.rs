@@ -17,18 +17,13 @@ pub(super) fn read(view: View<'_>, range: &Range, remaining: &mut usize) -> (Ran
     if range.count_only {
         return (result, entries);
     }
-    let is_within = |(min, max): (u64, u64), revision: u64| (min..=max).contains(&revision);
-    let selected = scan().filter_map(|found: Found<'_>| view.entry(found)).filter(|entry| {
-        let entry = entry.metadata();
-        is_within(range.mod_revisions, entry.mod_revision) && is_within(range.create_revisions, entry.create_revision)
-    });
+    let selected = scan().filter_map(|found: Found<'_>| view.entry(found)).filter(|entry| range.selects(entry));
     let ordered: Box<dyn Iterator<Item = EntryRef<'_>>> = match range.sort {
         Some(sort) => Box::new(sorted(view, selected, sort).into_iter()),
         None => Box::new(selected),
     };
     for stored in ordered.skip(usize::try_from(range.offset).unwrap_or(usize::MAX)) {
-        let omitted = if range.keys_only { stored.value_len() } else { 0 };
-        let left = remaining.checked_sub(stored.encoded_len().saturating_sub(omitted));
+        let left = remaining.checked_sub(range.result_bytes(&stored));
         let is_at_limit = range.limit > 0 && entries.len() as u64 == range.limit;
         let Some(left) = left.filter(|_| !is_at_limit) else {
             (result.more, result.is_partial) = (true, !is_at_limit);
@@ -41,6 +36,20 @@ pub(super) fn read(view: View<'_>, range: &Range, remaining: &mut usize) -> (Ran
         entries.push(if range.keys_only { stored.load_metadata() } else { stored.load() });
     }
     (result, entries)
+}
+
+impl Range {
+    /// Whether an entry is within the bounds on revisions.
+    pub(in crate::kv) fn selects(&self, entry: &EntryRef<'_>) -> bool {
+        let is_within = |(min, max): (u64, u64), revision: u64| (min..=max).contains(&revision);
+        let entry = entry.metadata();
+        is_within(self.mod_revisions, entry.mod_revision) && is_within(self.create_revisions, entry.create_revision)
+    }
+
+    /// The size of an entry in the result.
+    pub(in crate::kv) fn result_bytes(&self, entry: &EntryRef<'_>) -> usize {
+        entry.encoded_len().saturating_sub(if self.keys_only { entry.value_len() } else { 0 })
+    }
 }
 
 /// Sorts entries that arrive in the order of their keys.

@@ -221,9 +221,27 @@ impl History {
         bounds: &Bounds<'_>,
         revision: u64,
     ) -> impl Iterator<Item = (&'a [u8], Option<Option<EntryRef<'a>>>)> + use<'a> {
+        self.keys_in(bounds).map(move |((_, key), versions)| (&**key, self.first_after(versions, revision)))
+    }
+
+    /// The key that follows the first `n` keys of a range that have records.
+    pub fn nth_key(&self, bounds: &Bounds<'_>, n: usize) -> Option<&[u8]> {
+        self.keys_in(bounds).nth(n).map(|((_, key), _)| &**key)
+    }
+
+    /// The first revision, from `revision` on, that may change a range. It is exact if at most `max_keys` of its keys have records.
+    pub fn first_possible_change(&self, bounds: &Bounds<'_>, revision: u64, max_keys: usize) -> u64 {
+        if self.nth_key(bounds, max_keys).is_some() {
+            return revision;
+        }
+        let next =
+            self.keys_in(bounds).filter_map(|(_, versions)| versions.get(versions.partition_point(|(at, _)| *at < revision)));
+        next.map(|(changed, _)| *changed).min().unwrap_or(u64::MAX)
+    }
+
+    fn keys_in<'a>(&'a self, bounds: &Bounds<'_>) -> impl Iterator<Item = (&'a IndexKey, &'a Versions)> + use<'a> {
         let (start, end) = bounds.as_range();
-        let keys = self.index.range((start.map(index_key), end.map(index_key)));
-        keys.map(move |((_, key), versions)| (&**key, self.first_after(versions, revision)))
+        self.index.range((start.map(index_key), end.map(index_key)))
     }
 
     /// A key's last record up to `revision`, and its first one after that.

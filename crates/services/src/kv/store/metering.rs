@@ -6,7 +6,19 @@ use crate::kv::work::{Debtor, Work};
 use pbft_message::{ClientId, SequenceNumber};
 use pbft_protocol::service::Context;
 
+/// The work for each byte of a request that consists of small puts.
+const ORDINARY_WORK_PER_BYTE: u64 = 32;
+/// Beyond that, this much work counts as one byte of journal.
+const WORK_PER_REPLAY_BYTE: u64 = 2;
+
 impl KeyValueStore {
+    /// Counts the work of the operation that has just run, as far as the operation's size does not show it.
+    pub(super) fn count_replay(&mut self, operation: &[u8]) {
+        let ordinary = (operation.len() as u64).saturating_mul(ORDINARY_WORK_PER_BYTE);
+        let extra = std::mem::take(&mut self.last_work).saturating_sub(ordinary);
+        self.extra_replay_bytes = self.extra_replay_bytes.saturating_add(extra / WORK_PER_REPLAY_BYTE);
+    }
+
     /// The meter for a client's next command.
     pub(super) fn admit(&mut self, context: &Context, debtor: Debtor) -> Work {
         self.repay_debts(context.sequence, context.time);
@@ -14,6 +26,7 @@ impl KeyValueStore {
     }
 
     pub(super) fn charge(&mut self, client: ClientId, debtor: Debtor, work: &Work) {
+        self.last_work = work.paid();
         if self.state.rules().has_debts {
             self.state.debts.charge(debtor, work);
         } else {

@@ -8,8 +8,8 @@ use pbft_message::{ClientId, codec};
 use pbft_protocol::service::Service;
 use std::cmp::Ordering;
 
-/// The work of searching a user's roles for one page of events.
-const MAX_PAGE_WORK: u64 = 100_000;
+/// The work of searching a user's roles for one page.
+pub(super) const MAX_PAGE_WORK: u64 = 100_000;
 
 impl KeyValueStore {
     /// Without a `client`, only an open store reveals its events.
@@ -43,6 +43,6 @@ impl KeyValueStore {
 }
 
 /// A gateway gets all of its account's events, because its users share one feed.
-fn feed_reader(member: Caller<'_>) -> Option<Caller<'_>> {
+pub(super) fn feed_reader(member: Caller<'_>) -> Option<Caller<'_>> {
     if member.user.is_some() { member.log_in(None).ok() } else { Some(member) }
 }

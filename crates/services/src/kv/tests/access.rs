@@ -312,3 +312,22 @@ fn r30_an_import_needs_the_right_to_compact_and_stays_within_the_account() {
     assert_eq!(fixture.by(1).run(page([entry("a", 2, 9)])).unwrap().revision, 9);
     assert_eq!(fixture.history("a", u64::MAX).versions[0].author.as_ref().unwrap().client, client(1));
 }
+
+#[test]
+fn r34_pins_and_fetches_need_the_right_to_read_the_whole_range() {
+    use pbft_protocol::service::FetchStep;
+    let mut fixture = Fixture::with_accounts();
+    let revision = fixture.put("a", "1");
+    for (start, end, policy, allowed) in
+        [("a", "b", 1, [true; 3]), ("a", "c", 1, [false; 3]), ("b", "c", 1, [false; 3]), ("a", "b", 0, [true, true, false])]
+    {
+        let keys = KeyRange { end: RangeEnd::before(end), ..KeyRange::key(start) };
+        let range = Range { revision, ..Range::new(keys.clone()) };
+        let events =
+            EventsQuestion { keys, from: Cursor { revision, index: 0 }, end: 3, rights: RightsVersion { policy, users: 0 } };
+        let is_pinned = fixture.run(range.pin()).is_ok();
+        let has_page =
+            |question: PageQuestion| matches!(fixture.store.fetch(client(1), &question.encode(), &mut None), FetchStep::Page(_));
+        assert_eq!([is_pinned, has_page(PageQuestion::Range(None, range)), has_page(PageQuestion::Events(events))], allowed);
+    }
+}

@@ -52,6 +52,11 @@ impl Work {
         self.done.get()
     }
 
+    /// The work within the limit. A task beyond it was not done.
+    pub fn paid(&self) -> u64 {
+        self.done().min(self.limit)
+    }
+
     pub const fn is_exceeded(&self) -> bool {
         self.done.get() > self.limit
     }

@@ -6,10 +6,11 @@
 //! A read is answered with an earlier answer, which supports a lagging replica, or with a false revision or false results.
 //!
 //! A page of events has a changed, missing, repeated or invented event, or claims a compaction. Its first revision selects the fault.
+//! A fetch is declined or ignored, or gets a page with a changed byte, a false digest, or the true digest without the page.
 
 use crate::Context;
 use pbft_crypto::Digest;
-use pbft_message::{Attestation, Blobs, Outcome, ReadAnswer, ReplicaMessage, Reply, RequestRefusal, View, codec};
+use pbft_message::{Attestation, Blobs, FetchAnswer, Outcome, ReadAnswer, ReplicaMessage, Reply, RequestRefusal, View, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_services::kv::{Event, EventPage};
 use std::collections::VecDeque;
@@ -31,6 +32,9 @@ pub fn outbound(context: &Context) -> Outbound {
                 vec![Outgoing::Client(ReplicaMessage::Attestation { query, attestation })]
             }
             ReplicaMessage::Read(answer) => vec![Outgoing::Client(ReplicaMessage::Read(false_read(answer, &mut earlier)))],
+            ReplicaMessage::Fetched { query, answer } => {
+                Vec::from_iter(false_fetch(query, answer).map(|answer| Outgoing::Client(ReplicaMessage::Fetched { query, answer })))
+            }
             other => vec![Outgoing::Client(other)],
         },
         other => other.unchanged(),
@@ -70,6 +74,20 @@ fn false_read(honest: ReadAnswer, earlier: &mut VecDeque<ReadAnswer>) -> ReadAns
         (4, _) => ReadAnswer { revision: honest.revision.saturating_add(1), ..honest },
         _ => ReadAnswer { results: Blobs::new(&vec![b"a lie"; honest.results.len()]), ..honest },
     }
+}
+
+fn false_fetch(query: u64, honest: FetchAnswer) -> Option<FetchAnswer> {
+    Some(match (query % 7, honest) {
+        (0, _) => return None,
+        (1, _) => FetchAnswer::Declined,
+        (2, FetchAnswer::Page(page)) => FetchAnswer::Digest(FetchAnswer::digest_of(&page)),
+        (_, FetchAnswer::Page(page)) => {
+            let mut bytes = page.to_vec();
+            bytes.get_mut(page.len() / 2).into_iter().for_each(|byte| *byte ^= 1);
+            FetchAnswer::Page(bytes.into())
+        }
+        _ => FetchAnswer::Digest(FetchAnswer::digest_of(b"a lie")),
+    })
 }
 
 fn false_attestation(honest: Attestation) -> Attestation {

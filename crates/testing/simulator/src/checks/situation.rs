@@ -80,6 +80,7 @@ situations! {
     VoteInAnotherName, "a replica receives a vote whose claimed signer is not its sender";
     TransferRemovalFails, "a disk fails while recovery removes a finished transfer";
     LearnerSkipsEpoch, "a learner skips an epoch";
+    LaterPageFetched, "a fetched read goes on to a further page";
 }
 
 /// The situations that a run has reached. All clones share them.

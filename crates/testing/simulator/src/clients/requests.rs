@@ -163,6 +163,7 @@ impl World {
         self.trace.event(self.now, [4, u64::from(replica.0), u64::from(id)], bytes, || format!("{replica} answers client {id}"));
         match codec::decode(bytes) {
             Ok(ReplicaMessage::ServiceAnswer { query, answer }) => self.on_page(id, replica, query, &answer),
+            Ok(ReplicaMessage::Fetched { query, answer }) => self.on_fetched(id, replica, query, answer),
             Ok(ReplicaMessage::Read(answer)) => self.on_read_answer(id, replica, &answer),
             Ok(ReplicaMessage::Attestation { attestation, .. }) => self.on_attestation(id, attestation),
             Ok(message) => {

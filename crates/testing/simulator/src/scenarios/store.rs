@@ -27,6 +27,9 @@ impl World {
         {
             self.verdict.fail(Invariant::WatchesAreExact, || format!("a watch stays at revision {:?}", lagging(self)));
         }
+        if !self.wait_for(self.now + self.time_limit(), |world| !world.gateways.are_fetching()) {
+            self.verdict.fail(Invariant::RequestsAreAnswered, || "a fetch has no outcome".to_owned());
+        }
         self.gateways.stop();
     }
 

@@ -260,6 +260,7 @@ impl World {
     fn tick(&mut self) {
         self.tend_members();
         self.tend_clients();
+        (0..self.processes.len() as u32).for_each(|process| self.work_on_fetches(process));
         self.tend_operators();
         self.tend_salvage();
         self.schedule(TICK, Event::Tick);

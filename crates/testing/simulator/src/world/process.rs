@@ -14,7 +14,7 @@ use pbft_protocol::execution::FrozenState;
 use pbft_protocol::{Now, Outbound};
 use pbft_random::Rng;
 use pbft_replica::{
-    Attester, ExecutionStage, ExecutorCommand, JournalWriter, Reads, Recovered, RecoveryError, ServiceQueries, Throttle,
+    Attester, ExecutionStage, ExecutorCommand, Fetches, JournalWriter, Reads, Recovered, RecoveryError, ServiceQueries, Throttle,
     recover_with,
 };
 use pbft_storage::{DEFAULT_CACHE_BYTES, Identity, Journal, MemoryDisk, Snapshots};
@@ -124,6 +124,7 @@ pub struct Running {
     pub throttle: Throttle,
     /// The waiting queries of each client.
     pub queries: ServiceQueries<u32>,
+    pub fetches: Fetches<u32>,
     pub reads: Reads<u32>,
     pub attester: Attester<u32>,
     /// The barrier of each read that has arrived, by client and nonce.
@@ -300,6 +301,7 @@ impl Process {
             snapshot_retry: false,
             throttle: Throttle::default(),
             queries: ServiceQueries::default(),
+            fetches: Fetches::default(),
             reads: Reads::default(),
             attester: Attester::new(self.secret.clone()),
             barriers: BTreeMap::new(),

@@ -1,10 +1,13 @@
-//! Answers unordered reads (R21), service queries (R26) and requests for attestations (R27), as the daemon's executor thread does.
+//! Answers unordered reads (R21), service queries (R26), requests for attestations (R27) and fetches (R34), as the daemon does.
 
 use crate::checks::{Invariant, Situation};
 use crate::genesis::client_entry;
 use crate::world::World;
 use pbft_message::{ClientMessage, Read, ReadAnswer, ReplicaMessage, Reply, SequenceNumber};
 use pbft_replica::{ArrivedRead, AttestationQuery, ServiceQuery};
+
+/// The steps on fetches at one instant. They are few, so that batches run in between.
+const FETCH_STEPS: usize = 2;
 
 impl World {
     pub(super) fn on_query(&mut self, asker: u32, process: u32, message: ClientMessage) {
@@ -13,6 +16,7 @@ impl World {
         let Some(running) = &mut node.running else { return };
         match message {
             ClientMessage::ServiceQuery { query, question } => running.queries.push(now, ServiceQuery { asker, query, question }),
+            ClientMessage::Fetch(fetch) => running.fetches.push(now, asker, None, fetch),
             ClientMessage::Read(read) => self.on_read(asker, process, read),
             ClientMessage::Attest { query, client, timestamp } => {
                 let query = AttestationQuery { asker, query, request: (client, timestamp) };
@@ -68,6 +72,19 @@ impl World {
             for (asker, answer) in running.queries.poll_while(now, execution.executed(), ask, || true) {
                 self.answer(process, asker, answer);
             }
+        }
+        self.work_on_fetches(process);
+    }
+
+    pub(super) fn work_on_fetches(&mut self, process: u32) {
+        let now = self.processes[process as usize].now(self.now).monotonic;
+        for _ in 0..FETCH_STEPS {
+            let Some(running) = &mut self.processes[process as usize].running else { return };
+            let execution = &running.execution;
+            let finished = running.fetches.step(now, execution.executed(), |asker, question, progress| {
+                execution.fetch_from(client_entry(asker).transport_key, question, progress)
+            });
+            finished.into_iter().for_each(|(asker, answer)| self.answer(process, asker, answer));
         }
     }
 

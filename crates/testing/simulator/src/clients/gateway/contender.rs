@@ -2,11 +2,12 @@
 //!
 //! It renews at irregular intervals, sometimes too late, and may die at any step. It then starts again with a new lease.
 
+use super::state::SentCommand;
 use pbft_message::Blob;
 use pbft_random::Rng;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, Entry, KeyRange, LeaseId, Operand, Put, Range, Relation, Response, ResponseBody,
-    Sort, SortField, StoreError, Transaction,
+    Action, ActionResult, Command, KeyRange, LeaseId, Put, Response, ResponseBody, RetryPolicy, Setback, Standing, StoreError,
+    Ticket,
 };
 use std::time::Duration;
 
@@ -15,11 +16,9 @@ use std::time::Duration;
 pub enum Phase {
     Grant,
     Enqueue,
-    FindPredecessor,
+    FindStanding,
     /// Waits for the deletion of a key that existed at a revision.
     AwaitDeletion(Blob, u64),
-    /// Checks that its own key has outlasted the wait.
-    Confirm,
     Hold,
     Release,
     Ended,
@@ -30,8 +29,8 @@ pub struct Contender {
     pub lock: &'static str,
     pub lease: LeaseId,
     pub phase: Phase,
-    /// The revision that created its key.
-    pub token: u64,
+    pub ticket: Ticket,
+    retries: RetryPolicy,
     /// The sending of the last acknowledged grant or renewal, plus the time to live.
     pub lease_ends_at: Duration,
     ttl: Duration,
@@ -50,7 +49,8 @@ impl Contender {
             lock,
             lease,
             phase: Phase::Grant,
-            token: 0,
+            ticket: Ticket { key: format!("{lock}{lease}").into_bytes().into(), token: 0 },
+            retries: RetryPolicy::UNTIL_ANSWERED,
             lease_ends_at: Duration::ZERO,
             ttl: Duration::from_secs(rng.pick(&[2, 2, 3, 4])),
             renew_at: Duration::MAX,
@@ -72,26 +72,29 @@ impl Contender {
 
     /// The command of the next step, if it is due.
     pub fn step(&self, now: Duration, clock: u64) -> Option<Command> {
-        let (key, token) = (format!("{}{}", self.lock, self.lease), self.token);
-        let if_created_at = |revision: u64, put| {
-            let operand = Operand::CreateRevision(revision as i64);
-            let conditions = vec![Condition { keys: KeyRange::key(&key), relation: Relation::Equal, operand }];
-            Command::Transaction(vec![Transaction { conditions, success: vec![Action::Put(put)], failure: Vec::new() }])
-        };
+        let ticket @ Ticket { key, token } = &self.ticket;
         Some(match self.phase {
             _ if now < self.resume_at => return None,
             Phase::AwaitDeletion(..) | Phase::Ended => return None,
             Phase::Grant => Command::Grant { id: self.lease, ttl: self.ttl.as_secs(), sent: clock },
-            Phase::Enqueue => if_created_at(0, Put { lease: Some(self.lease), ..Put::new(&key, "") }),
-            Phase::FindPredecessor => {
-                let sort = Some(Sort { field: SortField::CreateRevision, descending: true });
-                Range { sort, limit: 1, create_revisions: (0, token - 1), ..Range::new(KeyRange::prefix(self.lock)) }.into()
-            }
-            Phase::Confirm => Range::new(KeyRange::key(&key)).into(),
-            Phase::Hold => if_created_at(token, Put::new(format!("fenced/{}", self.lock), token.to_string())),
+            Phase::Enqueue => ticket.guarded(Action::Put(Put { lease: Some(self.lease), ..Put::new(key, "") })),
+            Phase::FindStanding => ticket.find_standing(KeyRange::prefix(self.lock)),
+            Phase::Hold => ticket.guarded(Action::Put(Put::new(format!("fenced/{}", self.lock), token.to_string()))),
             Phase::Release if self.revokes => Command::Revoke { id: self.lease },
-            Phase::Release => Command::Action(Action::Delete { keys: KeyRange::key(&key), previous: false }),
+            Phase::Release => Command::Action(Action::Delete { keys: KeyRange::key(key), previous: false }),
         })
+    }
+
+    /// Whether a command is sent again after this result. If so, it is postponed.
+    pub fn repeats_after(&mut self, now: Duration, sent: &SentCommand, result: &Result<Response, StoreError>) -> bool {
+        let setback = result.as_ref().err().and_then(Setback::of);
+        let Some(pause) = setback.and_then(|setback| self.retries.pause(setback, now - sent.at)) else {
+            self.retries = RetryPolicy::UNTIL_ANSWERED;
+            return false;
+        };
+        self.resume_at = self.resume_at.max(now + pause);
+        self.renew_at = self.renew_at.max(now + pause);
+        true
     }
 
     /// Handles the result of a grant or renewal that was sent at `sent_at`.
@@ -105,7 +108,6 @@ impl Contender {
                     self.phase = Phase::Enqueue;
                 }
             }
-            Err(StoreError::ClockAhead) => {}
             Err(_) => self.phase = Phase::Ended,
         }
     }
@@ -116,14 +118,17 @@ impl Contender {
         let Ok(Response { revision, body: ResponseBody::Actions(results) }) = result else { return None };
         self.phase = match (phase, &results[0]) {
             (Phase::Enqueue, ActionResult::Transaction { succeeded: true, .. }) => {
-                self.token = revision;
-                Phase::FindPredecessor
+                self.ticket.token = revision;
+                Phase::FindStanding
             }
-            (Phase::FindPredecessor, ActionResult::Range(range)) => {
-                self.has_waited |= !range.entries.is_empty();
-                range.entries.first().map_or(Phase::Confirm, |Entry { key, .. }| Phase::AwaitDeletion(key.clone(), revision))
-            }
-            (Phase::Confirm, ActionResult::Range(range)) if !range.entries.is_empty() => Phase::Hold,
+            (Phase::FindStanding, _) => match Standing::of(&results) {
+                Standing::First => Phase::Hold,
+                Standing::Behind(key) => {
+                    self.has_waited = true;
+                    Phase::AwaitDeletion(key, revision)
+                }
+                Standing::Lost => Phase::Ended,
+            },
             (Phase::Hold, ActionResult::Transaction { succeeded: true, .. }) => {
                 self.resume_at = now + rng.micros(0, 800_000);
                 self.phase = if rng.percent(50) { Phase::Hold } else { Phase::Release };

@@ -2,6 +2,7 @@
 
 mod commands;
 mod contender;
+mod lister;
 pub(super) mod state;
 mod watch;
 
@@ -33,6 +34,7 @@ impl World {
                 continue;
             }
             self.tend_watches(id);
+            self.tend_lister(id);
             if self.gateways.are_active(self.now) {
                 self.tend_contenders(id);
                 self.send_random_command(id);
@@ -95,7 +97,7 @@ impl World {
         for contender in contenders {
             // After a compaction, the feed may have skipped the deletion.
             if matches!(&contender.phase, Phase::AwaitDeletion(key, seen) if deleted.contains(key) || feed.start > *seen + 1) {
-                contender.phase = Phase::FindPredecessor;
+                contender.phase = Phase::FindStanding;
             }
             for command in contender.renewal(now, clock).into_iter().chain(contender.step(now, clock)) {
                 let is_renewal = matches!(command, Command::Grant { .. } | Command::Renew { .. });
@@ -133,6 +135,9 @@ impl World {
         gateway.revision = result.iter().flatten().map(|response| response.revision).fold(gateway.revision, u64::max);
         let Some(contender) = gateway.contenders.iter_mut().find(|one| Some(one.lease) == sent.contender) else { return };
         let Some(result) = result else { return contender.phase = Phase::Ended };
+        if contender.repeats_after(self.now, sent, &result) {
+            return;
+        }
         if sent.is_renewal {
             return contender.on_renewal(sent.at, &result, &mut self.rng);
         }
@@ -141,7 +146,7 @@ impl World {
             self.situations.reach_if(was_holding, Situation::FencedWrite);
             self.situations.reach_if(contender.has_waited, Situation::LockHandedOver);
             let (history, model) = (self.gateways.locks.entry(contender.lock).or_default(), &self.history.reference.store.model);
-            history.held(contender.lock, revision, contender.token, model, &self.verdict);
+            history.held(contender.lock, revision, contender.ticket.token, model, &self.verdict);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The state of the clients that act as gateways.
 
 use super::contender::Contender;
+use super::lister::Lister;
 use super::watch::{FIRST_CHANGE, Watch};
 use crate::checks::store::LockHistory;
 use crate::plan::Activities;
@@ -30,6 +31,7 @@ pub(super) struct Gateway {
     /// The keys whose deletion the feed has delivered.
     pub(super) deleted: BTreeSet<Blob>,
     pub(super) contenders: Vec<Contender>,
+    pub(super) lister: Lister,
 }
 
 /// A command in flight.
@@ -44,7 +46,8 @@ pub struct SentCommand {
 
 impl Gateways {
     pub fn new(activities: &Activities) -> Self {
-        let gateway = |_| Gateway {
+        let gateway = |id| Gateway {
+            lister: Lister::new(id),
             in_flight: Vec::new(),
             revision: 0,
             feed: Watch::new(FIRST_CHANGE, Duration::ZERO),
@@ -64,6 +67,10 @@ impl Gateways {
     /// The revision that a watch waits for although the store has reached it.
     pub fn lagging_watch(&self, revision: u64) -> Option<u64> {
         self.gateways.iter().flat_map(|gateway| [gateway.feed.next, gateway.wanderer.next]).find(|next| *next <= revision)
+    }
+
+    pub fn are_fetching(&self) -> bool {
+        self.gateways.iter().any(|gateway| gateway.lister.is_waiting())
     }
 
     /// Ends the watches.

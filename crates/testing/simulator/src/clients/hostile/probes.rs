@@ -7,9 +7,10 @@ use crate::genesis::client_entry;
 use crate::world::World;
 use crate::world::process::Running;
 use pbft_message::{Blobs, ClientEntry, Read, codec};
+use pbft_protocol::service::FetchStep;
 use pbft_random::Rng;
 use pbft_replica::{ArrivedRead, Reads};
-use pbft_services::kv::{Action, Command, Cursor, EventPage, KeyRange, Operation, Query, Range, RightsVersion};
+use pbft_services::kv::{Action, Command, Cursor, EventPage, KeyRange, Operation, PageQuestion, Query, Range, RightsVersion};
 
 impl World {
     pub(super) fn probe_a_replica(&mut self, id: u32) {
@@ -33,6 +34,13 @@ impl World {
         let (KeyRange { start, end }, action) = (range.clone(), Action::Range(Range::new(range)));
         let is_allowed =
             access.sender(client.signing_key, login.as_ref()).is_some_and(|sender| sender.keys.includes(Keys::of_action(&action)));
+        let revision = self.history.reference.revision_at(running.execution.executed()).unwrap_or(1);
+        let keys = KeyRange { start: start.clone(), end: end.clone() };
+        let question = PageQuestion::Range(login.clone(), Range { revision, ..Range::new(keys) });
+        let step = running.execution.fetch_from(client.transport_key, &question.encode(), &mut None);
+        self.verdict.expect(is_allowed || matches!(step, FetchStep::Declined | FetchStep::Behind), Invariant::RightsHold, || {
+            format!("client {} fetches {question:?} without the right", client.signing_key)
+        });
         let operation = if login.is_some() {
             Command::Action(action).encode_as(login.as_ref())
         } else {

@@ -1,0 +1,69 @@
+//! Tests ranges of several pages, and watchers that are created or catch up together (R34).
+
+use super::grpc::Connection;
+use super::http::{Gateway, base64};
+use crate::harness::{Network, assert_contains};
+use serde_json::{Value, json};
+
+fn value(number: u8) -> Vec<u8> {
+    vec![number; 600_000]
+}
+
+/// The sequence number of a new write.
+fn sequence(network: &Network) -> u64 {
+    network.succeed("put other 1")["sequence"].as_u64().unwrap()
+}
+
+#[test]
+fn r34_ranges_and_past_events_of_several_pages_are_exact_while_a_replica_lies() {
+    let network = Network::start(Some("wrong-replier"));
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    (0..5).for_each(|number| drop(gateway.put(&format!("a{number}"), value(number))));
+    gateway.put("a4", "changed");
+
+    for (limit, found, more) in [(0, 5, Value::Null), (3, 3, json!(true))] {
+        let read = gateway.call("kv/range", json!({ "key": base64("a"), "range_end": base64("b"), "revision": 6, "limit": limit }));
+        assert_eq!([&read["header"], &read["count"], &read["more"]], [&json!("7"), &json!("5"), &more]);
+        let values = read["kvs"].as_array().unwrap().iter().map(|entry| entry["value"].as_str().unwrap());
+        assert!(values.eq((0..found).map(|number| base64(value(number)))));
+    }
+
+    // The messages of RangeStream hold the parts of Range's response. An ordered read would be one page.
+    let mut connection = Connection::open(&gateway);
+    let ids = ["KV/Range", "KV/RangeStream"].map(|method| connection.stream(method, [&b"\x0a\x01a\x12\x01b\x20\x06"[..]]));
+    connection.read_until(|connection| connection.streams.values().all(|stream| stream.has_ended));
+    let [whole, parts] = ids.map(|id| &connection.streams[&id].messages);
+    let parts = Vec::from_iter(parts.iter().map(|message| &message[4..]));
+    assert!(*whole == [parts.concat()]);
+    assert_eq!(Vec::from_iter(parts.iter().map(|part| part[0] >> 3)), [2, 2, 1], "only the last part has a header");
+
+    let mut quiet = gateway.watch(json!({ "key": base64("a4"), "start_revision": 2 }));
+    assert_eq!(Vec::from_iter(quiet.events(2).iter().map(|event| &event["kv"]["mod_revision"])), ["6", "7"]);
+    assert_contains(gateway.get("/metrics").1, "\npbft_gateway_watch_catch_up_pages_total 1\n");
+
+    // A client may resume after any header.
+    let mut busy = gateway.watch(json!({ "key": base64("a"), "range_end": base64("b"), "start_revision": 2 }));
+    assert_eq!([(); 6].map(|()| busy.next()["header"].take()), ["2", "3", "4", "5", "6", "7"]);
+}
+
+#[test]
+fn watchers_that_are_requested_together_share_their_reads() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let before = sequence(&network);
+    gateway.put("other", "2");
+    let requests = Vec::from_iter(
+        (1..=2000).map(|id| json!({ "create_request": { "key": base64(id.to_string()), "watch_id": id, "start_revision": 2 } })),
+    );
+    let mut stream = gateway.stream_with("watch", &requests);
+    assert_eq!(stream.status(), 200);
+    for id in 1..=2000 {
+        assert_eq!(stream.next(), json!({ "header": "3", "watch_id": id.to_string(), "created": true }));
+    }
+    assert!(sequence(&network) < before + 1000);
+    gateway.put("1234", "");
+    assert_eq!(stream.next()["watch_id"], "1234");
+    let metrics = gateway.get("/metrics").1;
+    let pages = metrics.lines().find_map(|line| line.strip_prefix("pbft_gateway_watch_catch_up_pages_total ")).unwrap();
+    assert!(pages.parse::<u32>().unwrap() < 200, "{pages}");
+}

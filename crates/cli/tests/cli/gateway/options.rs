@@ -1,0 +1,68 @@
+//! Tests the options that the gateway shares with etcd.
+
+use super::http::{Gateway, base64};
+use super::{CERTIFICATE, KEY};
+use crate::harness::{Network, assert_contains, eventually, path};
+use serde_json::json;
+use std::io::{Read, Write};
+use std::os::unix::net::UnixStream;
+
+#[test]
+fn limits_compaction_and_listeners_follow_etcds_options() {
+    let network = Network::start(None);
+    let [clients, metrics] = ["clients", "metrics"].map(|name| network.folder().join(name));
+    let options = [
+        &format!("--listen-client-urls=http://localhost:0,unix://{}", path(&clients)),
+        &format!("--listen-metrics-urls=unix://{}", path(&metrics)),
+        "--max-txn-ops=200",
+        "--max-request-bytes=1700000",
+        "--auto-compaction-retention=1s",
+    ];
+    let gateway = Gateway::start(&network, "net/client-1", &options);
+    let puts = |count, bytes| {
+        let put = |key: u8| json!({ "request_put": { "key": base64([key]), "value": base64(vec![0; bytes]) } });
+        json!({ "success": Vec::from_iter((0..count).map(put)) })
+    };
+    assert_eq!(gateway.call("kv/txn", puts(200, 8_400))["header"], "2");
+    assert_eq!(gateway.error("kv/txn", puts(200, 8_500)), "400 3 etcdserver: request is too large");
+    assert_eq!(gateway.error("kv/txn", puts(201, 1)), "400 3 etcdserver: too many operations in txn request");
+
+    eventually("a compaction", || gateway.process.log().find(r#"event="compacted" revision=2"#));
+    assert_contains(gateway.error("kv/range", json!({ "key": "YQ==", "revision": 1 })), "has been compacted");
+
+    for (socket, request, expected) in [
+        (&clients, "POST /v3/maintenance/status", r#""storageVersion":"3.5.0","dbSizeQuota":"2147483648","downgradeInfo":{}"#),
+        (&metrics, "POST /v3/maintenance/status", "404 Not Found"),
+        (&metrics, "GET /metrics", "\netcd_server_version"),
+    ] {
+        let mut socket = UnixStream::connect(socket).unwrap();
+        write!(socket, "{request} HTTP/1.1\r\nConnection: close\r\n\r\n").unwrap();
+        assert_contains(std::io::read_to_string(socket).unwrap(), expected);
+    }
+
+    let refused = network.line("gateway --listen 127.0.0.1:0 --max-request-bytes 10485760");
+    assert_eq!(refused.code, 3);
+    assert_contains(refused.stderr, "at most 2096128 for this cluster: lower it, or have the operators raise max_request_bytes");
+}
+
+#[test]
+fn the_minimum_version_of_tls_is_enforced() {
+    // A ClientHello of TLS 1.2, for ECDSA on P-256 with AES-128-GCM.
+    let extensions = [0, 10, 0, 4, 0, 2, 0, 23, 0, 11, 0, 2, 1, 0, 0, 13, 0, 4, 0, 2, 4, 3];
+    let hello = [&[22, 3, 1, 0, 69, 1, 0, 0, 65, 3, 3][..], &[7; 32], &[0, 0, 2, 0xc0, 0x2b, 1, 0, 0, 22], &extensions].concat();
+    const ALERT: u8 = 21;
+    const HANDSHAKE: u8 = 22;
+    let network = Network::start(None);
+    for (version, expected) in [("TLS1.2", HANDSHAKE), ("TLS1.3", ALERT)] {
+        let gateway = Gateway::start(
+            &network,
+            "net/client-1",
+            &["--cert-file", CERTIFICATE, "--key-file", KEY, "--tls-min-version", version],
+        );
+        let mut socket = gateway.connect();
+        socket.write_all(&hello).unwrap();
+        let mut kind = [0];
+        socket.read_exact(&mut kind).unwrap();
+        assert_eq!(kind, [expected]);
+    }
+}

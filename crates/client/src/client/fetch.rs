@@ -1,0 +1,101 @@
+//! Fetches a page from one replica, and its digest from f others (R34).
+
+use super::{Client, MAX_REPLICAS};
+use crate::driver::{AnswerSender, Command};
+use pbft_message::{Blob, ClientId, Fetch, Genesis, MAX_FETCH_BYTES, ReplicaId, ReplicaMessage};
+use pbft_protocol::session::{FetchSources, FetchTally, Fetched};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::{Mutex, Semaphore, mpsc};
+use tokio::time::{Instant, timeout};
+
+/// The most fetches in flight. Their pages fit into a replica's queue for one client.
+const MAX_IN_FLIGHT: usize = 4;
+/// The first and the longest interval at which a fetch is repeated, because replicas may drop it.
+const FIRST_REPEAT: Duration = Duration::from_secs(2);
+const LONGEST_REPEAT: Duration = Duration::from_secs(16);
+
+/// The state that a client's fetches share.
+pub(super) struct Fetcher {
+    turns: Semaphore,
+    sources: Mutex<FetchSources>,
+}
+
+impl Fetcher {
+    pub fn new(client: ClientId, members: &Genesis) -> Self {
+        let [number, ..] = *client.0.as_bytes();
+        let first = u32::from(number).checked_rem(members.replica_count() as u32).unwrap_or(0);
+        Self { turns: Semaphore::new(MAX_IN_FLIGHT), sources: Mutex::new(FetchSources::new(ReplicaId(first))) }
+    }
+}
+
+/// One question, and the queries that have carried it.
+struct Asking<'a> {
+    client: &'a Client,
+    question: Blob,
+    answers: AnswerSender,
+    queries: Vec<u64>,
+}
+
+impl Client {
+    /// The page of the service's [`fetch`](pbft_protocol::service::Service::fetch), as f + 1 replicas vouch for it. It waits through
+    /// outages. Returns `None` if they decline, as earlier releases do, or if the epoch ends: then read the data in another way.
+    pub async fn fetch(&self, question: Vec<u8>) -> Option<Blob> {
+        if question.len() > MAX_FETCH_BYTES {
+            return None;
+        }
+        let _turn = self.fetcher.turns.acquire().await;
+        let configuration = self.chain().head().clone();
+        let plan = self.fetcher.sources.lock().await.plan(configuration.amended());
+        let (sender, mut answers) = mpsc::channel(MAX_REPLICAS);
+        let mut asking = Asking { client: self, question: question.into(), answers: sender, queries: Vec::new() };
+        asking.ask(vec![plan.source], false).await?;
+        asking.ask(plan.witnesses.clone(), true).await?;
+
+        let began = Instant::now();
+        let mut tally = FetchTally::new(configuration.amended());
+        let mut reserves = Some(plan.reserves.clone());
+        let mut repeat = FIRST_REPEAT;
+        loop {
+            if let Some(reserves) = reserves.take_if(|_| tally.has_first_answers() || began.elapsed() >= plan.patience) {
+                asking.ask(reserves, false).await?;
+            }
+            let wait = if reserves.is_some() { plan.patience.saturating_sub(began.elapsed()) } else { repeat };
+            let received = timeout(wait, answers.recv()).await;
+            // The replicas' ids and the threshold belong to one epoch.
+            if self.chain().epoch() != configuration.epoch() {
+                return None;
+            }
+            match received {
+                Ok(Some((from, ReplicaMessage::Fetched { answer, .. }))) => {
+                    let Some(outcome) = tally.add(from, answer) else { continue };
+                    let Fetched::Page { page, vouchers } = outcome else { return None };
+                    self.fetcher.sources.lock().await.record(&plan, vouchers, began.elapsed());
+                    return Some(page);
+                }
+                Err(_) if reserves.is_none() => {
+                    asking.repeat().await?;
+                    repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+/// Both methods return `None` if the client is closed.
+impl Asking<'_> {
+    async fn ask(&mut self, replicas: Vec<ReplicaId>, digest_only: bool) -> Option<()> {
+        let query = self.client.last_query.fetch_add(1, Ordering::Relaxed);
+        self.queries.push(query);
+        let fetch = Fetch { query, question: self.question.clone(), digest_only };
+        self.client.commands.send(Command::Fetch { fetch, replicas, answers: self.answers.clone() }).await.ok()
+    }
+
+    async fn repeat(&self) -> Option<()> {
+        for query in &self.queries {
+            self.client.commands.send(Command::Repeat(*query)).await.ok()?;
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,117 @@
+//! etcd's Range and RangeStream, for ranges of any size.
+
+use super::responses::{key_value, signed};
+use super::{Api, requests, turn};
+use crate::errors::{EtcdError, gateway_error, to_status};
+use crate::proto::{RangeRequest, RangeResponse, RangeStreamResponse};
+use crate::transport::{Encoded, Encoding, Inbound, Outbound, RangeSpool};
+use pbft_kv::{Error, Pages};
+use pbft_services::kv::{Range, RangeEnd, RangeResult, StoreError};
+use std::sync::Arc;
+use tokio::sync::OwnedSemaphorePermit;
+use tonic::{Code, Status};
+
+/// The number of times that a read of the current revision starts, if compactions keep overtaking it.
+const ATTEMPTS: usize = 4;
+
+impl Api {
+    pub async fn range(&self, request: RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
+        let range = requests::range(&request)?;
+        let may_fill_a_page = range.keys.end != RangeEnd::Start && !range.count_only;
+        // The first page needs no turn here: the client fetches only a few at once, and small ranges must not wait behind them.
+        let is_ordered = may_fill_a_page && range.sort.is_some();
+        let permit = if is_ordered { Some(turn(&self.common.ranges).await?) } else { None };
+        let mut pages = self.store.pages(range.clone());
+        let first = first_page(&mut pages, &range).await?;
+        drop(permit);
+        if first.is_partial {
+            // The box keeps the future of a simple get small.
+            return Box::pin(self.large_range(range, (first, pages), encoding)).await;
+        }
+        encoding.encode(&self.part(first)).map(Encoded::Whole)
+    }
+
+    async fn large_range(&self, range: Range, begun: (RangeResult, Pages), encoding: Encoding) -> Result<Encoded, Status> {
+        let mut begun = Some(begun);
+        for _ in 0..ATTEMPTS {
+            let permit = match self.common.large_ranges.clone().try_acquire_owned() {
+                Ok(permit) => permit,
+                Err(_) => {
+                    // Wait without holding a page, then start again.
+                    begun = None;
+                    self.common.large_ranges.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?
+                }
+            };
+            let (first, pages) = match begun.take() {
+                Some(begun) => begun,
+                None => {
+                    let mut pages = self.store.pages(range.clone());
+                    (first_page(&mut pages, &range).await?, pages)
+                }
+            };
+            if let Some(spool) = self.collect(first, pages, encoding, permit).await? {
+                return Ok(Encoded::Spooled(spool));
+            }
+            if range.revision > 0 {
+                return Err(EtcdError::Compacted.into());
+            }
+        }
+        Err(overtaken())
+    }
+
+    /// Joins a range's pages. Returns `None` if their revision is compacted in between.
+    async fn collect(
+        &self,
+        mut page: RangeResult,
+        mut pages: Pages,
+        encoding: Encoding,
+        permit: OwnedSemaphorePermit,
+    ) -> Result<Option<RangeSpool>, Status> {
+        let mut spool = RangeSpool::new(encoding, self.common.spool_memory.clone(), permit);
+        loop {
+            // The next page is on its way while this one is encoded.
+            let (next, pushed) = tokio::join!(biased; pages.next(), spool.push(self.part(page)));
+            pushed?;
+            page = match next {
+                Ok(Some(next)) => next,
+                Ok(None) => return Ok(Some(spool)),
+                Err(Error::Store(StoreError::Compacted { .. })) => return Ok(None),
+                Err(error) => return Err(to_status(error)),
+            };
+        }
+    }
+
+    pub async fn range_stream(self: Arc<Self>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
+        let range = requests::range(&inbound.only().await?)?;
+        inbound.discard_during(self.send_pages(self.store.pages(range), &outbound)).await
+    }
+
+    async fn send_pages(&self, mut pages: Pages, outbound: &Outbound) -> Result<(), Status> {
+        loop {
+            outbound.ready().await?;
+            let _permit = turn(&self.common.streamed_pages).await?;
+            let Some(page) = pages.next().await.map_err(to_status)? else { return Ok(()) };
+            outbound.send(&RangeStreamResponse { range_response: Some(self.part(page)) }).await?;
+        }
+    }
+
+    /// A part of the response. Only the last has the header, the count and `more`.
+    fn part(&self, page: RangeResult) -> RangeResponse {
+        let kvs = page.entries.into_iter().map(key_value).collect();
+        if page.is_partial {
+            return RangeResponse { kvs, ..RangeResponse::default() };
+        }
+        RangeResponse { header: self.header(page.revision), kvs, count: signed(page.count), more: page.more }
+    }
+}
+
+async fn first_page(pages: &mut Pages, range: &Range) -> Result<RangeResult, Status> {
+    match pages.next().await {
+        Err(Error::Store(StoreError::Compacted { .. })) if range.revision == 0 => Err(overtaken()),
+        page => page.map(Option::unwrap_or_default).map_err(to_status),
+    }
+}
+
+fn overtaken() -> Status {
+    gateway_error(Code::Unavailable, "the history was compacted each time before the whole range was read")
+}

@@ -1,0 +1,49 @@
+//! Carries the clients' fetches from the ingress thread to the executor thread, which works on them between batches (R34).
+
+use crate::pipeline::sender::MessageSender;
+use crate::pipeline::time_slice::TimeSlice;
+use crossbeam_channel::{Receiver, Sender, bounded};
+use pbft_crypto::PublicKey;
+use pbft_message::Fetch;
+use pbft_network::ConnectionId;
+use pbft_protocol::service::{FetchProgress, Service};
+use pbft_replica::{ExecutionStage, Fetches, MAX_WAITING_FETCHES};
+use pbft_storage::FileDisk;
+
+/// A client's connection, with its transport key.
+#[derive(Clone, Copy, PartialEq)]
+pub struct Asker {
+    pub connection: ConnectionId,
+    pub peer: PublicKey,
+}
+
+/// The executor thread's end. Fetches have a queue of their own, so that watches and small reads never wait behind them.
+pub struct FetchServer {
+    arrivals: Receiver<(Asker, Fetch)>,
+    fetches: Fetches<Asker>,
+}
+
+impl FetchServer {
+    pub fn new() -> (Sender<(Asker, Fetch)>, Self) {
+        let (sender, arrivals) = bounded(MAX_WAITING_FETCHES);
+        (sender, Self { arrivals, fetches: Fetches::default() })
+    }
+
+    /// Works for one slice. Returns whether work may be left.
+    pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) -> bool {
+        for (asker, fetch) in self.arrivals.try_iter().take(self.arrivals.len()) {
+            self.fetches.push(slice.began, asker, execution.account_of_peer(asker.peer), fetch);
+        }
+        let work =
+            |asker: Asker, question: &[u8], progress: &mut FetchProgress| execution.fetch_from(asker.peer, question, progress);
+        while self.fetches.has_work(execution.executed()) {
+            if let Some((asker, answer)) = self.fetches.step(slice.began, execution.executed(), work) {
+                sender.answer(asker.connection, &answer);
+            }
+            if slice.has_ended() {
+                return true;
+            }
+        }
+        false
+    }
+}

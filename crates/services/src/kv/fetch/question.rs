@@ -1,0 +1,104 @@
+//! The questions of fetches, and the steps that a client takes before and after one.
+
+use crate::kv::{
+    Action, Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, Revision, RightsVersion, Transaction,
+};
+use pbft_message::codec;
+use serde::{Deserialize, Serialize};
+
+/// The question of a fetch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PageQuestion {
+    /// Asks for the [`RangeResult`] of a range in key order, at the revision that it names.
+    Range(Option<Login>, Range),
+    /// Asks for [`RangeEvents`].
+    Events(EventsQuestion),
+}
+
+/// Asks for the past events of a range of keys.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EventsQuestion {
+    /// The keys, all of which the client must be allowed to read.
+    pub keys: KeyRange,
+    /// The position among the events of all keys.
+    pub from: Cursor,
+    /// The first revision that is not wanted.
+    pub end: u64,
+    /// The version of the rights for which the client has checked its watcher (R28).
+    pub rights: RightsVersion,
+}
+
+/// All events of a range of keys up to a position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RangeEvents {
+    /// The events, without their marks for the end of a revision.
+    pub events: Vec<Event>,
+    /// The position from which to go on. It may be within a revision.
+    pub next: Cursor,
+}
+
+impl PageQuestion {
+    /// The canonical bytes.
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(self)
+    }
+}
+
+impl RangeEvents {
+    /// Adds the page that follows.
+    pub fn append(&mut self, page: Self) {
+        self.events.extend(page.events);
+        self.next = page.next;
+    }
+
+    /// Whether it holds only the start of one revision.
+    pub fn needs_more(&self) -> bool {
+        self.events.first().is_some_and(|first| first.revision == self.next.revision)
+    }
+
+    /// The whole revisions, which are those before `next`.
+    pub fn revisions(&self) -> Vec<Revision> {
+        let mut revisions = Vec::new();
+        for events in self.events.chunk_by(|one, other| one.revision == other.revision) {
+            let Some(first) = events.first().filter(|first| first.revision < self.next.revision) else { break };
+            let mut revision = Revision { revision: first.revision, events: events.to_vec() };
+            if let Some(last) = revision.events.last_mut() {
+                last.ends_revision = true;
+            }
+            revisions.push(revision);
+        }
+        revisions
+    }
+}
+
+impl Range {
+    /// The read that gives the store's revision, and fails exactly if this range would. It reads no key: the rights are checked for
+    /// both branches of a transaction, but only the empty range in the first one is evaluated.
+    #[doc(hidden)]
+    pub fn pin(&self) -> Command {
+        let nothing = KeyRange { start: self.keys.start.clone(), end: RangeEnd::Before(self.keys.start.clone()) };
+        let success = vec![Action::Range(Self { revision: self.revision, ..Self::new(nothing) })];
+        Command::Transaction(vec![Transaction { conditions: Vec::new(), success, failure: vec![Action::Range(self.clone())] }])
+    }
+
+    /// The read of the entries that follow a partial page.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after(mut self, page: &RangeResult) -> Self {
+        let read = page.entries.len() as u64;
+        self.revision = if self.revision == 0 { page.revision } else { self.revision };
+        self.limit = self.limit.saturating_sub(read);
+        match page.entries.last().filter(|_| self.sort.is_none()) {
+            // Restart at the last key, and skip only that one.
+            Some(last) => {
+                if self.keys.end == RangeEnd::Prefix {
+                    self.keys.end = RangeEnd::after_prefix(&self.keys.start);
+                }
+                self.keys.start = last.key.clone();
+                self.offset = 1;
+            }
+            None => self.offset = self.offset.saturating_add(read),
+        }
+        self
+    }
+}

@@ -1,0 +1,145 @@
+//! Tests that pages which are built in steps equal the results of ordered reads (R34).
+
+use super::context;
+use super::version_2::{Fixture, delete, parameters, transaction};
+use crate::kv::*;
+use pbft_chunkmap::Sizes;
+use pbft_message::codec;
+use pbft_protocol::service::{FetchStep, Service};
+use pbft_random::Rng;
+
+fn tiny(version: u32) -> Fixture {
+    let mut store = KeyValueStore::with_sizes(&parameters(), Sizes::TINY);
+    store.set_version(version);
+    Fixture { store, context: context(4 << 20) }
+}
+
+fn key(rng: &mut Rng) -> String {
+    format!("{:02}", rng.below(90))
+}
+
+fn keys(rng: &mut Rng) -> KeyRange {
+    match rng.below(4) {
+        0 => KeyRange::key(key(rng)),
+        1 => KeyRange::prefix(&key(rng)[..rng.below(2) as usize]),
+        _ => KeyRange { end: RangeEnd::before(rng.pick(&["5", "9"])), ..KeyRange::key(key(rng)) },
+    }
+}
+
+fn write(fixture: &mut Fixture, rng: &mut Rng) {
+    let action = match rng.below(20) {
+        0 => delete(KeyRange::prefix(&key(rng)[..1])),
+        _ => Action::Put(Put::new(key(rng), vec![7; rng.pick(&[0, 9, 9, 300])])),
+    };
+    fixture.run(Command::Action(action)).unwrap();
+}
+
+fn fetch(fixture: &mut Fixture, question: &PageQuestion, mut between_steps: impl FnMut(&mut Fixture)) -> FetchStep {
+    let mut progress = None;
+    loop {
+        match fixture.store.fetch(fixture.context.client, &question.encode(), &mut progress) {
+            FetchStep::Unfinished => between_steps(fixture),
+            step => return step,
+        }
+    }
+}
+
+/// A page, which must be the same with and without writes between its steps.
+fn page(fixture: &mut Fixture, rng: &mut Rng, question: &PageQuestion) -> Vec<u8> {
+    let disturbed = fetch(fixture, question, |fixture| write(fixture, rng));
+    assert_eq!(disturbed, fetch(fixture, question, |_| {}));
+    let FetchStep::Page(page) = disturbed else { panic!("{disturbed:?}") };
+    page
+}
+
+#[test]
+fn r34_the_pages_of_a_range_add_up_to_its_ordered_result() {
+    for version in [2, NEWEST_STORE_VERSION] {
+        let mut rng = Rng::new(version.into());
+        let mut fixture = tiny(version);
+        (0..200).for_each(|_| write(&mut fixture, &mut rng));
+        for _ in 0..100 {
+            let mut range = Range {
+                revision: rng.pick(&[60, 150, fixture.store.revision()]),
+                limit: rng.pick(&[0, 0, 1, 7]),
+                offset: rng.pick(&[0, 0, 0, 2]),
+                keys_only: rng.percent(20),
+                count_only: rng.percent(10),
+                mod_revisions: (rng.pick(&[0, 50]), u64::MAX),
+                ..Range::new(keys(&mut rng))
+            };
+            let expected = RangeResult { revision: range.revision, ..fixture.range(range.clone()) };
+            let mut all = RangeResult { is_partial: true, ..RangeResult::default() };
+            while all.is_partial {
+                let next: RangeResult =
+                    codec::decode(&page(&mut fixture, &mut rng, &PageQuestion::Range(None, range.clone()))).unwrap();
+                range = range.after(&next);
+                all = RangeResult { entries: [all.entries, next.entries].concat(), count: all.count + next.count, ..next };
+            }
+            assert_eq!(all, expected, "{range:?}");
+        }
+    }
+}
+
+#[test]
+fn r34_the_events_of_a_range_are_those_of_the_feed() {
+    let mut rng = Rng::new(1);
+    let mut fixture = tiny(NEWEST_STORE_VERSION);
+    (0..200).for_each(|_| write(&mut fixture, &mut rng));
+    let feed = fixture.revisions(2).unwrap();
+    for _ in 0..30 {
+        let keys = keys(&mut rng);
+        let wanted = rng.between(2, 90)..rng.between(91, 180);
+        let mut expected = feed.clone();
+        expected.iter_mut().for_each(|revision| revision.retain(|event| keys.contains(&event.key)));
+        expected.retain(|revision| wanted.contains(&revision.revision) && !revision.events.is_empty());
+        let mut all = RangeEvents { events: Vec::new(), next: Cursor { revision: wanted.start, index: 0 } };
+        while all.next.revision < wanted.end {
+            let question = EventsQuestion { keys: keys.clone(), from: all.next, end: wanted.end, rights: RightsVersion::default() };
+            all.append(codec::decode(&page(&mut fixture, &mut rng, &PageQuestion::Events(question))).unwrap());
+            assert!(expected.starts_with(&all.revisions()));
+        }
+        assert_eq!(all.revisions(), expected);
+    }
+}
+
+fn filled(mut fixture: Fixture, count: usize) -> Fixture {
+    fixture.run(transaction((0..count).map(|number| Action::Put(Put::new(format!("{number:04}"), ""))).collect())).unwrap();
+    fixture
+}
+
+fn all_from(start: &str, revision: u64) -> Range {
+    Range { revision, limit: 2, ..Range::new(KeyRange { end: RangeEnd::Last, ..KeyRange::key(start) }) }
+}
+
+#[test]
+fn r34_only_the_first_page_of_a_list_counts_all_keys_and_absent_keys_take_steps_too() {
+    let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 300);
+    let steps = [("0000", 2), ("0002", 2), ("0004", 2), ("0000", 1)].map(|(start, revision)| {
+        let mut steps = 1;
+        fetch(&mut fixture, &PageQuestion::Range(None, all_from(start, revision)), |_| steps += 1);
+        steps
+    });
+    assert_eq!(steps, [101, 2, 2, 199]);
+}
+
+#[test]
+fn r34_a_fetch_waits_for_its_revision_and_ends_with_a_compaction_whose_error_the_pin_gives() {
+    let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 30);
+    assert_eq!(fetch(&mut fixture, &PageQuestion::Range(None, all_from("0", 3)), |_| {}), FetchStep::Behind);
+    assert_eq!(fixture.run(all_from("0", 3).pin()), Err(StoreError::FutureRevision { current: 2 }));
+    let revision = fixture.put("a", "");
+    let compact = |fixture: &mut Fixture| drop(fixture.run(Command::Compact { revision }));
+    assert_eq!(fetch(&mut fixture, &PageQuestion::Range(None, all_from("0", 2)), compact), FetchStep::Declined);
+    assert_eq!(fixture.run(all_from("0", 2).pin()), Err(StoreError::Compacted { oldest: 3 }));
+    assert_eq!(fixture.run(all_from("", 0).pin()).unwrap().revision, 3);
+}
+
+#[test]
+fn r09_ordered_scans_bring_a_snapshot_forward_and_puts_do_not() {
+    let mut fixture = filled(Fixture::new(), 1000);
+    fixture.put("a", "");
+    assert_eq!(fixture.store.extra_replay_bytes(), 0);
+    fixture.range(all_from("0", 0));
+    assert!((2_000..5_000).contains(&fixture.store.extra_replay_bytes()), "{}", fixture.store.extra_replay_bytes());
+}
