@@ -66,6 +66,7 @@ tests:
         eval_time: 59m
         exp_samples:
           - { labels: '{alertname="PbftClusterUnavailable"}', value: 1 }
+          - { labels: '{alertname="PbftNoQuorum"}', value: 1 }
           - { labels: '{alertname="PbftClusterDegraded"}', value: 1 }
           - { labels: '{alertname="PbftReplicaNotReady"}', value: 1 }
           - { labels: '{alertname="PbftRequestOwed"}', value: 1 }

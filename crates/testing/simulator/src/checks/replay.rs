@@ -20,6 +20,8 @@ pub struct Replay {
     reach: SequenceNumber,
     /// The last executed sequence number when the latest compaction point was created.
     pub executed_at_compaction: SequenceNumber,
+    /// The target of a state transfer at which the journal was compacted. Until that state is saved, a replay need reach nothing (R14).
+    pub skipped_to: SequenceNumber,
 }
 
 /// The commit certificates and bodies in a journal.
@@ -83,7 +85,7 @@ impl Replay {
             let required = self.reach.min(self.executed_at_compaction);
             (self.reach, self.durable) = (self.saved, compacted);
             let reached = self.durable.replayed_from(self.saved);
-            verdict.expect(reached >= required, Invariant::Recovers, || {
+            verdict.expect(reached >= required || self.saved < self.skipped_to, Invariant::Recovers, || {
                 format!("a compacted journal replays up to {reached}; expected {required}")
             });
         }
@@ -102,7 +104,7 @@ impl Replay {
         let (reach, epoch) = (found.replayed_from(executed), self.durable.epoch);
         // A hand-off that survived the crash without a sync shows which batches were void.
         let before = self.durable.extend(records).map_or(self.reach, |end| self.reach.min(end));
-        verdict.expect(reach >= before && found.epoch >= epoch, Invariant::Recovers, || {
+        verdict.expect((reach >= before || executed < self.skipped_to) && found.epoch >= epoch, Invariant::Recovers, || {
             format!(
                 "a replica replays up to {reach} in {:?} after a restart, but reached {before} in {epoch:?} before",
                 found.epoch

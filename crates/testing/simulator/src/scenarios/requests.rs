@@ -172,7 +172,10 @@ impl World {
         self.drop_messages(|_, message| matches!(message, Message::Checkpoint(_)));
         for _ in 0..self.members().parameters.log_window {
             self.submit_one(client);
-            self.wait_for(self.now + AGREEMENT_TIME, Self::are_clients_done);
+            // The log is full earlier if clock reports take batches too.
+            if !self.wait_for(self.now + AGREEMENT_TIME, Self::are_clients_done) {
+                break;
+            }
         }
         self.run_until(self.now + Duration::from_millis(600));
         (0..self.replica_count()).for_each(|process| self.crash(process));

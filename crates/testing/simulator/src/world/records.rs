@@ -2,7 +2,7 @@
 
 use crate::checks::{DurableGroup, Replay, Situation, split_by_epoch};
 use crate::world::World;
-use pbft_message::{Epoch, codec};
+use pbft_message::{Epoch, SequenceNumber, codec};
 use pbft_protocol::agreement::{Action, Record, Retirement, Unpersisted};
 use pbft_storage::Journal;
 
@@ -59,6 +59,10 @@ impl World {
             if let Some(base) = unpersisted.base() {
                 checker.compacted(id, base);
                 node.replay.executed_at_compaction = replica.executed();
+                let is_skipped = |target: &SequenceNumber| {
+                    !base.iter().any(|record| matches!(record, Record::Committed(known) if known.sequence <= *target))
+                };
+                node.replay.skipped_to = replica.progress().transferring.filter(is_skipped).unwrap_or(node.replay.skipped_to);
             }
             checker.observe(id, replica);
         }

@@ -16,10 +16,10 @@ impl Oracle {
     /// Applies edits that the operators have drawn for this revision of the policy.
     pub fn change_policy(&mut self, context: &Context, edits: &[u8]) -> Result<(), PolicyRefusal> {
         let result = self.stores.call(|store| store.change_policy(context, edits, &mut |_| Ok(())));
-        // An earlier refusal has left a debt, which the model does not follow.
-        if result == Err(PolicyRefusal::Busy) {
+        if self.may_be_busy && result == Err(PolicyRefusal::Busy) {
             return result;
         }
+        self.may_be_busy |= result.is_err();
         let edits: Vec<PolicyEdit> = codec::decode(edits).unwrap();
         let expected = self.model.access.edited(&edits, self.model.version());
         self.verdict.expect(result.is_ok() == expected.is_some(), Invariant::RightsHold, || {

@@ -34,6 +34,8 @@ pub struct Oracle {
     clock: u64,
     /// The client in whose name the oracle sends its own commands.
     observer: ClientId,
+    /// Whether a refused change of the policy has left a debt of work. The model does not follow debts.
+    may_be_busy: bool,
     verdict: Verdict,
     situations: Situations,
 }
@@ -46,6 +48,7 @@ impl Oracle {
             promised: BTreeMap::new(),
             deadlines: Deadlines::new(situations.clone()),
             clock: 0,
+            may_be_busy: false,
             observer: client_entry(AUDITOR).signing_key,
             verdict,
             situations,
@@ -139,6 +142,8 @@ impl Oracle {
     pub fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let result = self.stores.call(|store| store.execute(context, operation));
         match Command::decode_as(operation).filter(|_| self.model.version() >= 2) {
+            Some(_) if self.may_be_busy && Response::decode(&result) == Err(StoreError::Busy) => {}
+            None if self.may_be_busy && matches!(KvResult::decode(&result), Ok(KvResult::Error(error)) if error.is_busy()) => {}
             Some((login, command)) => self.follow_if_allowed((context.client, login), &command, Response::decode(&result)),
             None if !self.is_operation_allowed(context.client, operation, &result) => {}
             None => self.follow_operation(operation, &result),
