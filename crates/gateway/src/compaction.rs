@@ -32,6 +32,9 @@ pub async fn run(store: Store, retention: AutoCompaction) {
     loop {
         match compact_if_due(&store, &mut schedule).await {
             Ok(()) | Err(Error::Store(StoreError::Compacted { .. })) => {}
+            Err(error @ Error::Store(StoreError::Denied(_))) => {
+                tracing::warn!(event = "compaction_failed", %error, "cannot compact the history: see pbft account grant --compact");
+            }
             Err(error) => tracing::warn!(event = "compaction_failed", %error, "cannot compact the history; retrying later"),
         }
         sleep(schedule.interval()).await;

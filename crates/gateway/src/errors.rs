@@ -37,6 +37,14 @@ pub enum EtcdError {
     TimedOut,
 }
 
+impl EtcdError {
+    /// Logs the option that a request has exceeded. The error cannot name it, because clients compare its text.
+    pub fn exceeding(self, option: &str) -> Self {
+        tracing::warn!(event = "limit_exceeded", option, "a request exceeds a limit of the gateway");
+        self
+    }
+}
+
 impl From<EtcdError> for Status {
     fn from(error: EtcdError) -> Self {
         let (code, text) = match error {

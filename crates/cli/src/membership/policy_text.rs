@@ -19,7 +19,8 @@ pub fn edit_text(edit: &PolicyEdit) -> String {
 }
 
 pub fn guard_text(Guard { keys, accounts, threshold }: &Guard) -> String {
-    format!("the approval of {threshold} of {accounts:?} for changes to {keys}")
+    let remark = if accounts.len() < *threshold as usize { " (too few accounts: replace the guard)" } else { "" };
+    format!("the approval of {threshold} of {accounts:?}{remark} for changes to {keys}")
 }
 
 fn account_edit_text(name: &str, edit: &AccountEdit) -> String {

@@ -98,7 +98,7 @@ impl Flattener {
         let allowance = allowance
             .checked_sub(lengths.into_iter().max().unwrap_or(0))
             .filter(|_| depth <= MAX_TXN_DEPTH && self.operations <= self.max_total)
-            .ok_or(EtcdError::TooManyOperations)?;
+            .ok_or_else(|| EtcdError::TooManyOperations.exceeding("--max-txn-ops"))?;
         let index = self.transactions.len();
         self.transactions.push(Transaction::default());
         let transaction = Transaction {

@@ -65,6 +65,9 @@ impl Listener {
 /// Replaces the socket of a process that has ended, but never one in use or another kind of file.
 fn bind_unix(path: &Path) -> io::Result<UnixListener> {
     let is_socket = path.symlink_metadata().is_ok_and(|file| file.file_type().is_socket());
+    if !is_socket && path.exists() {
+        return Err(io::Error::new(ErrorKind::AddrInUse, "another kind of file has this name"));
+    }
     if is_socket && UnixStream::connect(path).is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
         fs::remove_file(path)?;
     }

@@ -53,6 +53,7 @@ impl Gateway {
         for (urls, serves_calls) in [(config.listen_urls(), true), (config.metrics_urls.clone(), false)] {
             for url in urls {
                 let listener = Listener::bind(Site { tls: tls.clone().filter(|_| url.has_tls), url, serves_calls })?;
+                tracing::info!(event = "listening", url = %listener.site.url, serves_calls, "listening");
                 if serves_calls && tls.is_some() && listener.site.tls.is_none() {
                     tracing::warn!(event = "plain_listener", url = %listener.site.url, "this URL has no TLS, and asks for no certificate");
                 }

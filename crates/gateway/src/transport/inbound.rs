@@ -87,7 +87,11 @@ impl Inbound {
         self.deadline = None;
         self.received_bytes.inc_by(bytes.len() as u64);
         let message: T = self.encoding.decode(bytes)?;
-        if message.encoded_len() > self.max_bytes { Err(EtcdError::RequestTooLarge.into()) } else { Ok(Some(message)) }
+        if message.encoded_len() > self.max_bytes {
+            Err(EtcdError::RequestTooLarge.exceeding("--max-request-bytes").into())
+        } else {
+            Ok(Some(message))
+        }
     }
 
     /// Waits for the start of the body. Returns `false` if the client has announced no length and sends nothing for `time`.

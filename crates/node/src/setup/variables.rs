@@ -80,9 +80,9 @@ fn completed(known: &str, name: &str) -> String {
     format!("{known}{}", rest.collect::<Vec<&str>>().join("_"))
 }
 
-/// A name that is only cut short counts as one mistake.
+/// A name that is only cut short, or has a needless `GATEWAY_`, counts as one mistake.
 fn distance(known: &str, name: &str) -> usize {
-    let longest = if known.starts_with(name) { 1 } else { usize::MAX };
+    let longest = if known.starts_with(name) || known == name.replace("GATEWAY_", "") { 1 } else { usize::MAX };
     damerau_levenshtein(known, name.get(..128).unwrap_or(name)).min(longest)
 }
 
@@ -104,6 +104,7 @@ mod tests {
             ("pbft_backup_recipients", "PBFT_BACKUP_RECIPIENTS"),
             ("PBFT_GATEWAY_TRUSTED_CA", "PBFT_GATEWAY_TRUSTED_CA_FILE"),
             ("PBFT_CONFG_LIMITS__BODY_BYTES", "PBFT_CONFIG_LIMITS__BODY_BYTES"),
+            ("PBFT_GATEWAY_SECRET_FILE", "PBFT_SECRET_FILE"),
             ("PBFTD_HOME", "PBFT_HOME"),
         ] {
             let expected = format!("the variable {name} is unknown and has no effect; the nearest known one is {nearest}");

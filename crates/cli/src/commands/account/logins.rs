@@ -64,7 +64,7 @@ impl Logins {
             } else {
                 format!(
                     "client {client} needs a login in {from}, but {to} asks for no password: first run etcdctl auth enable at a gateway \
-                     of {to}, or move the client to a new account of its own in store version 4"
+                     of {to}, or move the client to a new account of its own, which needs store version 4"
                 )
             };
             warnings.push(match is_client {
@@ -104,7 +104,7 @@ fn bypassed_passwords(edit: &PolicyEdit, protected: &[&Account]) -> Option<Strin
     }
     // The default account comes first, and says least about whose keys these are.
     let owner = &protected.iter().rfind(|account| account.keys_with(*right).overlaps(keys))?.name;
-    Some(format!("{name} asks for no password, and can then {} keys for which the users of {owner} need one", right.verb()))
+    Some(format!("{name} asks for no password, and can then {} {keys}, for which the users of {owner} need one", right.verb()))
 }
 
 async fn list_clients(cluster: &Cluster) -> Option<BTreeMap<ClientId, ClientStatus>> {

@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use pbft_client::Client;
-use pbft_files::duration;
+use pbft_files::{duration, size};
 use pbft_gateway::{AutoCompaction, GatewayConfig};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
@@ -22,8 +22,8 @@ pub struct Tuning {
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TXN_OPS)))]
     max_txn_ops: u32,
     /// The size limit of a request, up to the cluster's max_request_bytes less 1 KiB. The default is 1572864.
-    #[arg(long, env = "PBFT_GATEWAY_MAX_REQUEST_BYTES", value_name = "BYTES", value_parser = clap::value_parser!(u32).range(1..))]
-    max_request_bytes: Option<u32>,
+    #[arg(long, env = "PBFT_GATEWAY_MAX_REQUEST_BYTES", value_name = "BYTES", value_parser = parse_size)]
+    max_request_bytes: Option<usize>,
     /// Whether --auto-compaction-retention is a time or a number of revisions.
     #[arg(long, env = "PBFT_GATEWAY_AUTO_COMPACTION_MODE", value_name = "MODE", value_enum, default_value = "periodic")]
     auto_compaction_mode: Mode,
@@ -41,7 +41,7 @@ enum Mode {
 impl Tuning {
     pub fn apply(&self, config: &mut GatewayConfig) -> Result<(), Failure> {
         config.max_txn_operations = self.max_txn_ops as usize;
-        config.max_request_bytes = self.max_request_bytes.map_or(config.max_request_bytes, |bytes| bytes as usize);
+        config.max_request_bytes = self.max_request_bytes.unwrap_or(config.max_request_bytes);
         config.auto_compaction = retention(self.auto_compaction_mode, &self.auto_compaction_retention)
             .map_err(|problem| Failure::new(ExitCode::Usage, "Usage", format!("invalid --auto-compaction-retention: {problem}")))?;
         Ok(())
@@ -49,7 +49,7 @@ impl Tuning {
 
     /// Refuses a size that the cluster would not accept.
     pub async fn check_cluster(&self, client: &Client) -> Result<(), Failure> {
-        let Some(wanted) = self.max_request_bytes.map(|bytes| bytes as usize) else { return Ok(()) };
+        let Some(wanted) = self.max_request_bytes else { return Ok(()) };
         let allowed = || client.chain().head().amended().parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD_BYTES);
         if wanted > allowed() {
             // Any request tells the client of a change that has raised the limit.
@@ -68,6 +68,11 @@ impl Tuning {
         }
         Ok(())
     }
+}
+
+fn parse_size(text: &str) -> Result<usize, String> {
+    let bytes = size::parse(text)?;
+    if bytes == 0 { Err("it must be above 0".to_owned()) } else { Ok(bytes) }
 }
 
 fn retention(mode: Mode, text: &str) -> Result<Option<AutoCompaction>, String> {

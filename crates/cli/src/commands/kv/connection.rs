@@ -142,6 +142,10 @@ pub fn refusal(error: &StoreError) -> Failure {
 
 /// The failure for a lock, a leadership or a place in a queue that can no longer be relied on.
 pub fn lost(subject: &str, loss: Loss) -> Failure {
-    let advice = if loss == Loss::Unconfirmed { "; run `pbft doctor`, or raise --ttl" } else { "" };
+    let advice = if loss == Loss::Unconfirmed {
+        "; run `pbft doctor`, check that the account may still write the key, or raise --ttl"
+    } else {
+        ""
+    };
     Failure::new(ExitCode::Unknown, "LockLost", format!("{subject} was lost: {loss}{advice}"))
 }

@@ -9,7 +9,7 @@ use pbft_files::{parse_toml, undo_mail};
 use pbft_message::{Approval, Chain, Change, Epoch, HandOff, PolicyChange, Succession, codec};
 use serde::{Deserialize, Serialize};
 
-const HEADER: &str = "# pbft proposal. Read it with pbft proposal show; an edit voids its signatures.";
+const HEADER: &str = "# pbft proposal. Read it with pbft proposal show; an edit voids its signatures. Comments are not signed.";
 const FIRST_FORMAT: u32 = 1;
 /// Adds changes of the policy. Other subjects keep the first format, so that operators with an earlier release can sign them.
 const POLICY_FORMAT: u32 = 2;

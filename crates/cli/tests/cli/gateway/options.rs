@@ -27,6 +27,8 @@ fn limits_compaction_and_listeners_follow_etcds_options() {
     assert_eq!(gateway.error("kv/txn", puts(200, 8_500)), "400 3 etcdserver: request is too large");
     assert_eq!(gateway.error("kv/txn", puts(201, 1)), "400 3 etcdserver: too many operations in txn request");
 
+    eventually("the setting's name", || gateway.process.log().find(r#"option="--max-txn-ops""#));
+    assert_contains(gateway.process.log(), r#"option="--max-request-bytes""#);
     eventually("a compaction", || gateway.process.log().find(r#"event="compacted" revision=2"#));
     assert_contains(gateway.error("kv/range", json!({ "key": "YQ==", "revision": 1 })), "has been compacted");
 
@@ -40,7 +42,7 @@ fn limits_compaction_and_listeners_follow_etcds_options() {
         assert_contains(std::io::read_to_string(socket).unwrap(), expected);
     }
 
-    let refused = network.line("gateway --listen 127.0.0.1:0 --max-request-bytes 10485760");
+    let refused = network.line("gateway --listen 127.0.0.1:0 --max-request-bytes 10MiB");
     assert_eq!(refused.code, 3);
     assert_contains(refused.stderr, "at most 2096128 for this cluster: lower it, or have the operators raise max_request_bytes");
 }

@@ -7,6 +7,9 @@ use crate::kv::state::State;
 use crate::kv::table::EntryRef;
 use crate::kv::{Interval, Range, RangeResult};
 
+/// From this size on, an entry shares the memory from which it was read until the page is encoded.
+const MIN_SHARED_BYTES: usize = 1 << 10;
+
 /// The work on one page. Its result equals that of the ordered command, apart from the size of the page.
 pub(in crate::kv) struct RangeJob {
     keys: Interval,
@@ -101,7 +104,9 @@ impl Page {
             self.result.entries.push(entry.load_metadata().to_entry_without_value());
             return bytes;
         }
-        self.result.entries.push(entry.load().to_entry());
+        // A small value is copied, so that the page does not hold a block of the disk's cache for each.
+        let is_small = bytes < MIN_SHARED_BYTES;
+        self.result.entries.push(if is_small { entry.load().to_entry() } else { entry.to_entry() });
         bytes.max(Budget::MIN_READ_BYTES)
     }
 }
