@@ -7,6 +7,7 @@ use pbft_kv::{Error, Store};
 use pbft_message::Blob;
 use pbft_services::kv::{
     Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, StoreError, Transaction,
+    max_command_value_bytes,
 };
 use std::collections::BTreeMap;
 
@@ -58,7 +59,7 @@ impl<'a> Writer<'a> {
         Ok(Self {
             store,
             max_request_bytes: genesis.parameters.max_request_bytes,
-            max_value_bytes: genesis.service.max_value_bytes,
+            max_value_bytes: max_command_value_bytes(&genesis.service),
             max_key_bytes: genesis.service.max_key_bytes,
             unchecked: summary.is_resumed.then(|| Interval::prefix(prefix)),
             summary,
