@@ -1,7 +1,7 @@
 //! Domain-separated SHA-256 digests.
 
+use crate::sha256;
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
 use std::cmp::Ordering;
 use std::fmt;
 
@@ -19,13 +19,8 @@ impl Digest {
     /// make the boundaries unambiguous.
     #[inline]
     pub fn of(domain: &str, parts: &[&[u8]]) -> Self {
-        let mut hasher = Sha256::new();
-        hasher.update((domain.len() as u64).to_le_bytes());
-        hasher.update(domain.as_bytes());
-        for part in parts {
-            hasher.update(part);
-        }
-        Self(hasher.finalize().into())
+        let length = (domain.len() as u64).to_le_bytes();
+        Self(sha256::hash([&length, domain.as_bytes()].iter().chain(parts).copied()))
     }
 
     /// Wraps the bytes of an existing digest.

@@ -8,6 +8,7 @@ mod fixed;
 mod key_file;
 mod keys;
 mod pem;
+mod sha256;
 mod verify;
 mod workers;
 
