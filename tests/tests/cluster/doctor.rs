@@ -5,7 +5,7 @@ use crate::amnesia::append;
 use crate::full_disk::SmallDisk;
 use crate::http::rewrite_config;
 use crate::start::{rewrite_genesis, run_pbftd};
-use crate::{OBSERVER, plan_with_timeout, replica};
+use crate::{OBSERVER, highest_view, replica, report_of};
 use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
@@ -20,9 +20,6 @@ use tokio::time::timeout;
 
 /// The client whose home `pbft doctor` uses.
 pub const DOCTOR: usize = 3;
-
-/// A base timeout for tests that need view 0 to last until they cause a timeout themselves.
-const LONG_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Runs `pbft doctor`, and returns its JSON output.
 pub async fn diagnosis(home: &Path) -> Value {
@@ -72,6 +69,33 @@ async fn healthy(plan: &Plan) -> (Network, PathBuf) {
     (network, home)
 }
 
+/// The primary of a view.
+fn primary_of(view: u64) -> ReplicaId {
+    replica((view % 4) as u32)
+}
+
+/// Kills the replicas at these distances from the primary, and returns the last view that began. Without a quorum no other can
+/// begin, but a busy machine may change the view just before, and the attempt is then repeated.
+async fn kill_two(network: &mut Network, distances: [u64; 2]) -> u64 {
+    let observer = network.client(OBSERVER);
+    loop {
+        let view = highest_view(network, &observer).await.0;
+        let killed = distances.map(|distance| primary_of(view + distance));
+        killed.into_iter().for_each(|id| network.kill(id));
+        let mut is_as_planned = true;
+        for id in network.ids().into_iter().filter(|id| !killed.contains(id)) {
+            let report = report_of(network, &observer, id).await;
+            is_as_planned &=
+                if report.active { report.view.0 == view } else { distances.contains(&0) && report.view.0 == view + 1 };
+        }
+        if is_as_planned {
+            return view;
+        }
+        killed.into_iter().for_each(|id| network.start(id));
+        wait_for_no_findings(&network.client_home(DOCTOR)).await;
+    }
+}
+
 async fn put(network: &Network, key: &str) {
     network.client(0).request(vec![put_command(key, "value")]).await.unwrap();
 }
@@ -79,33 +103,34 @@ async fn put(network: &Network, key: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a long scenario"]
 async fn unreachable_replicas_a_lost_quorum_and_a_stuck_request() {
-    let (mut network, home) = healthy(&plan_with_timeout(LONG_TIMEOUT)).await;
-    network.kill(replica(3));
-    wait_for_finding(&home, "Unreachable", Some(replica(3)), &["Check that it is running"]).await;
-    network.kill(replica(2));
+    let (mut network, home) = healthy(&Plan::of(4)).await;
+    let view = kill_two(&mut network, [2, 3]).await;
+    wait_for_finding(&home, "Unreachable", Some(primary_of(view + 3)), &["Check that it is running"]).await;
     wait_for_finding(&home, "NoQuorum", None, &["2 of 4 replicas vote, 3 are required", "Bring back 1 of these"]).await;
     wait_for_finding(&home, "TooManyFaults", None, &[]).await;
     // This request gets the primary's proposal and one backup's vote, and then waits.
     let client = network.client(0);
     let waits = tokio::spawn(async move { client.request(vec![put_command("waits", "long")]).await });
     wait_for_finding(&home, "RequestOwed", None, &["has 2 of 3 PREPAREs", "Bring back a quorum"]).await;
-    wait_for_finding(&home, "Suspected", Some(replica(0)), &["suspected by replica 1: a request is not ordered in time"]).await;
-    network.start(replica(2));
-    network.start(replica(3));
+    let suspicion = format!("suspected by replica {}: a request is not ordered in time", primary_of(view + 1));
+    wait_for_finding(&home, "Suspected", Some(primary_of(view)), &[&suspicion]).await;
+    network.start(primary_of(view + 2));
+    network.start(primary_of(view + 3));
     waits.await.unwrap().unwrap();
     wait_for_no_findings(&home).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_view_change_without_a_quorum() {
-    let (mut network, home) = healthy(&plan_with_timeout(LONG_TIMEOUT)).await;
-    network.kill(replica(0));
-    network.kill(replica(3));
-    let message = "replicas 1 and 2 cannot yet enter view 1, whose primary is replica 1: 2 of 3 VIEW-CHANGEs";
-    wait_for_finding(&home, "ViewChange", None, &[message, "the timer resend expires in"]).await;
-    network.start(replica(3));
-    wait_for_finding(&home, "Unreachable", Some(replica(0)), &[]).await;
-    network.start(replica(0));
+    let (mut network, home) = healthy(&Plan::of(4)).await;
+    let view = kill_two(&mut network, [0, 3]).await;
+    let [next, other] = [view + 1, view + 2].map(primary_of);
+    let waiting = format!("replicas {} and {}", next.min(other), next.max(other));
+    let message = format!("{waiting} cannot yet enter view {}, whose primary is replica {next}: 2 of 3 VIEW-CHANGEs", view + 1);
+    wait_for_finding(&home, "ViewChange", None, &[&message, "the timer resend expires in"]).await;
+    network.start(primary_of(view + 3));
+    wait_for_finding(&home, "Unreachable", Some(primary_of(view)), &[]).await;
+    network.start(primary_of(view));
     wait_for_no_findings(&home).await;
 }
 

@@ -8,6 +8,27 @@ use pbft_tests::{HookedStore, Network, Plan, put_command};
 use std::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
+/// Compiles a library for `LD_PRELOAD`, and returns its path.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+fn build_library(network: &Network, name: &str) -> String {
+    let library = network.home(replica(0)).join(format!("{name}.so")).to_str().unwrap().to_owned();
+    let source = format!("{}/tests/cluster/{name}.c", env!("CARGO_MANIFEST_DIR"));
+    assert!(std::process::Command::new("cc").args(["-shared", "-fPIC", &source, "-o", &library]).status().unwrap().success());
+    library
+}
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replica_admits_clients_however_late_its_executor_starts() {
+    use crate::{OBSERVER, report_of, wait_for_event};
+
+    let mut network = Network::new(&Plan::of(4)).await;
+    let library = build_library(&network, "hang_executor");
+    network.start_with(replica(2), &[("LD_PRELOAD", &library)]);
+    wait_for_event(&network, replica(2), "executor_held").await;
+    assert_eq!(report_of(&network, &network.client(OBSERVER), replica(2)).await.replica, replica(2));
+}
+
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a long scenario"]
@@ -16,9 +37,8 @@ async fn a_hung_journal_and_a_hung_snapshot_are_named_even_when_all_queues_are_f
     use pbft_tests::{Load, Samples};
 
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
-    let [library, hang] = ["hang_disk.so", "hang"].map(|name| network.home(replica(0)).join(name).to_str().unwrap().to_owned());
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cluster/hang_disk.c");
-    assert!(std::process::Command::new("cc").args(["-shared", "-fPIC", source, "-o", &library]).status().unwrap().success());
+    let library = build_library(&network, "hang_disk");
+    let hang = network.home(replica(0)).join("hang").to_str().unwrap().to_owned();
     let hung = [(replica(2), "/journal-", "the journal"), (replica(3), "/snapshot-", "the snapshot writer")];
     network.start(replica(0));
     network.start(replica(1));
