@@ -36,11 +36,7 @@ impl NeededSnapshot {
     }
 
     /// Fails unless the journal's directory holds the needed snapshot or a newer one, intact. Call it after the last record.
-    pub fn check<D: Disk>(self, mut disk: D, journal: &Inspection) -> Result<(), SnapshotError> {
-        // A long state transfer compacts the journal without a snapshot (R14).
-        if Snapshots::of(&mut disk, &journal.summary.identity).is_fetching()? {
-            return Ok(());
-        }
+    pub fn check<D: Disk>(self, disk: D, journal: &Inspection) -> Result<(), SnapshotError> {
         self.choose(disk, journal, checked, |sequence| *sequence).map(drop)
     }
 
@@ -56,16 +52,27 @@ impl NeededSnapshot {
         load: fn(&mut Snapshots<D>, u64) -> Result<T, SnapshotError>,
         sequence_of: fn(&T) -> u64,
     ) -> Result<Option<T>, SnapshotError> {
-        let (snapshot, damaged) = choose_with(&mut Snapshots::of(disk, &journal.summary.identity), load)?;
-        match self.missing(journal.is_compacted, snapshot.as_ref().map(sequence_of)) {
+        let mut snapshots = Snapshots::of(disk, &journal.summary.identity);
+        let (snapshot, damaged) = choose_with(&mut snapshots, load)?;
+        match self.missing_from(&mut snapshots, journal.is_compacted, snapshot.as_ref().map(sequence_of))? {
             Some(missing) => Err(damaged.unwrap_or(missing)),
             None => Ok(snapshot),
         }
     }
 
+    /// Like [`missing`](Self::missing), but excuses a long state transfer, which compacts the journal without a snapshot (R14).
+    pub(crate) fn missing_from<D: Disk>(
+        self,
+        snapshots: &mut Snapshots<D>,
+        is_compacted: bool,
+        found: Option<u64>,
+    ) -> Result<Option<SnapshotError>, SnapshotError> {
+        Ok(self.missing(is_compacted && !snapshots.is_fetching()?, found))
+    }
+
     /// The error for the needed snapshot, if `found` is older. A journal that was never compacted needs none: its replica may
     /// just have been lagging.
-    pub(crate) fn missing(self, is_compacted: bool, found: Option<u64>) -> Option<SnapshotError> {
+    fn missing(self, is_compacted: bool, found: Option<u64>) -> Option<SnapshotError> {
         let needed = self.lowest.filter(|needed| is_compacted && *needed > found.unwrap_or(0))?;
         let (file, source) = (format!("snapshot-{needed:020}.bin"), io::Error::new(io::ErrorKind::NotFound, CONSEQUENCE));
         Some(SnapshotError::Disk(DiskError { operation: "find", file, source }))
@@ -75,8 +82,23 @@ impl NeededSnapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_crypto::Digest;
+    use crate::backup::read_records;
+    use pbft_crypto::{Digest, SecretKey};
     use pbft_message::{CommitCertificate, SequenceNumber, StableCertificate, View};
+    use pbft_storage::{FetchedChunks, Identity, Journal, MemoryDisk};
+
+    #[test]
+    fn r14_neither_a_check_nor_a_backup_misses_the_snapshot_that_is_being_fetched() {
+        let mut disk = MemoryDisk::default();
+        let owner = Identity { cluster: Digest::ZERO, owner: SecretKey::from_seed(&[1; 32]).public() };
+        Journal::create(&mut disk, &owner, &[0; 32], 1 << 16).unwrap();
+        let (mut journal, _) = read_records(&mut disk).unwrap();
+        journal.is_compacted = true;
+        let needed = NeededSnapshot { lowest: Some(64) };
+        assert!(needed.check(&mut disk, &journal).is_err() && needed.load(&mut disk, &journal).is_err());
+        FetchedChunks::new(&mut disk).open(64).unwrap();
+        assert!(needed.check(&mut disk, &journal).is_ok() && needed.load(&mut disk, &journal).is_ok());
+    }
 
     #[test]
     fn r09_a_compacted_journal_needs_the_snapshot_below_its_first_batch_or_at_its_checkpoint() {

@@ -181,9 +181,7 @@ fn resume<D: Disk, S: Service>(
     if damaged.as_ref().is_some_and(SnapshotError::is_damaged_chunk) {
         fetched.lost = snapshots.lost_files()?;
     }
-    // A long state transfer compacts the journal without a snapshot (R14).
-    let needs_snapshot = journal.is_compacted() && !snapshots.is_fetching()?;
-    let damaged = damaged.or_else(|| NeededSnapshot::of(&records).missing(needs_snapshot, found));
+    let damaged = damaged.or(NeededSnapshot::of(&records).missing_from(&mut snapshots, journal.is_compacted(), found)?);
     let chain = extend_chain(config.authenticator.chain(), &records).map_err(|_| broken_chain(&records, &locations))?;
     // A snapshot with invalid hand-offs is reported below.
     let chain = snapshot.as_ref().and_then(|snapshot| chain.extend(&saved_hand_offs(&snapshot.header)).ok()).unwrap_or(chain);

@@ -110,9 +110,8 @@ impl Salvage {
         let mut snapshots = Snapshots::of(snapshot_disk, &journal.summary.identity);
         let (snapshot, damaged) =
             choose_with(&mut snapshots, |snapshots, sequence| snapshots.unpack(sequence, self.files.as_ref()))?;
-        // A long state transfer compacts the journal without a snapshot (R14).
-        let needs_snapshot = journal.is_compacted && !snapshots.is_fetching()?;
-        let missing = needed.missing(needs_snapshot, snapshot.as_ref().map(|snapshot| snapshot.sequence));
+        let found = snapshot.as_ref().map(|snapshot| snapshot.sequence);
+        let missing = needed.missing_from(&mut snapshots, journal.is_compacted, found)?;
         snapshot.map(|snapshot| self.add_snapshot(snapshot)).transpose()?;
         damaged.or(missing).map_or(Ok(()), |error| Err(error.into()))
     }

@@ -154,11 +154,19 @@ async fn check_running(
     time: Duration,
 ) -> Result<(), Failure> {
     let reports = client.prompt_reports(time).await.into_iter().filter_map(|(_, report)| report);
-    // A replica that objects stops after the change, and one that is cut off from its peers adds nothing to their quorum.
-    let is_running = |report: &ReplicaReport| {
-        is_voting(report) && !is_cut_off(report) && answers.get(&report.replica).is_some_and(Result::is_ok)
-    };
-    let running: Vec<ReplicaId> = reports.filter(is_running).map(|report| report.replica).collect();
+    // A replica that is cut off from its peers adds nothing to their quorum.
+    let is_running = |report: &ReplicaReport| is_voting(report) && !is_cut_off(report);
+    check_quorum_stays(reports.filter(is_running).map(|report| report.replica).collect(), answers, current, next)
+}
+
+fn check_quorum_stays(
+    mut running: Vec<ReplicaId>,
+    answers: &Answers,
+    current: &Configuration,
+    next: &Configuration,
+) -> Result<(), Failure> {
+    // A replica that objects stops after the change.
+    running.retain(|replica| answers.get(replica).is_some_and(Result::is_ok));
     let stays = |replica: &ReplicaId| next.current_id(current.epoch(), *replica).is_some();
     let (staying, quorum) = (running.iter().copied().filter(stays).count(), next.amended().quorum());
     if staying >= quorum {
@@ -214,6 +222,18 @@ pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::doctor::fixture::healthy;
+
+    #[test]
+    fn r22_a_replica_that_objects_does_not_count_towards_the_next_quorum() {
+        let members = Configuration::of_genesis(healthy().genesis);
+        let running = [0, 1, 2].map(ReplicaId);
+        let mut answers = Answers::from(running.map(|replica| (replica, Ok(Signature::from_bytes([0; 64])))));
+        assert_eq!(check_quorum_stays(running.into(), &answers, &members, &members), Ok(()));
+        answers.insert(ReplicaId(2), Err(ChangeError::Pending));
+        let failure = check_quorum_stays(running.into(), &answers, &members, &members).unwrap_err();
+        assert!(failure.message.contains("First start or replace replicas 2 and 3"), "{failure:?}");
+    }
 
     #[test]
     fn r22_a_change_is_reported_as_refused_only_if_it_cannot_be_the_one_in_progress() {

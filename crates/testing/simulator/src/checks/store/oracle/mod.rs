@@ -32,6 +32,8 @@ pub struct Oracle {
     deadlines: Deadlines,
     /// The latest reading of any correct replica's clock.
     clock: u64,
+    /// The batch that is running.
+    sequence: SequenceNumber,
     /// The client in whose name the oracle sends its own commands.
     observer: ClientId,
     /// Whether a refused change of the policy has left a debt of work. The model does not follow debts.
@@ -48,6 +50,7 @@ impl Oracle {
             promised: BTreeMap::new(),
             deadlines: Deadlines::new(situations.clone()),
             clock: 0,
+            sequence: SequenceNumber::GENESIS,
             may_be_busy: false,
             observer: client_entry(AUDITOR).signing_key,
             verdict,
@@ -78,6 +81,7 @@ impl Oracle {
         }
         self.stores.call(|store| store.observe_clock(ClockReading::Proposal { sequence, clock: proposed, agreed }));
         self.clock = clock;
+        self.sequence = sequence;
         if self.model.version() >= 3 {
             self.deadlines.begin_proposal(sequence, proposed);
         } else {
@@ -130,7 +134,7 @@ impl Oracle {
     }
 
     const fn observer_context(&self, time: u64) -> Context {
-        Context { client: self.observer, time, sequence: SequenceNumber::GENESIS, max_result_bytes: 1 << 20 }
+        Context { client: self.observer, time, sequence: self.sequence, max_result_bytes: 1 << 20 }
     }
 
     fn has_ended(&mut self, id: LeaseId, time: u64) -> bool {
