@@ -13,7 +13,7 @@ use std::sync::Arc;
 use tokio::net::{TcpListener, UnixListener};
 use tokio_util::either::Either;
 
-/// What a listener offers to its connections.
+/// The services and settings that a listener offers to its connections.
 pub struct Site {
     pub url: ListenUrl,
     pub tls: Option<Arc<Tls>>,

@@ -25,7 +25,7 @@ pub struct FetchPlan {
     pub patience: Duration,
 }
 
-/// What a client remembers about who serves it well.
+/// A client's record of the replicas that serve it well.
 #[derive(Debug)]
 pub struct FetchSources {
     /// The replicas that vouched for the last page.

@@ -99,7 +99,7 @@ impl KeySet {
         !self.overlapping(keys).is_empty()
     }
 
-    /// How many of the two ends of all keys the set reaches. What is left after a revocation from all keys reaches at least one.
+    /// The number of ends of the key space that the set reaches. All keys less one range still reach at least one.
     pub(super) fn open_ends(&self) -> usize {
         let ends = [self.contains(FIRST_KEY), self.0.last().is_some_and(|last| last.end.is_none())];
         ends.into_iter().filter(|is_open| *is_open).count()
