@@ -1,8 +1,8 @@
 //! The result of a lookup.
 
-use crate::Error;
 use crate::index::Pointer;
 use crate::log::{Extent, Log};
+use crate::{Chunk, Error};
 use bytes::Bytes;
 
 /// A key of a map with its metadata. The value is read only on request.
@@ -39,6 +39,13 @@ impl<'a> Entry<'a> {
     /// Reads the value from the log. The result may share a whole segment's memory, so copy a value to keep it.
     pub fn value(&self) -> Result<Bytes, Error> {
         self.log.value(self.record)
+    }
+
+    /// The stored chunk and the value's offset in it, if the chunk holds nothing but this entry. A caller can keep the value by
+    /// keeping that chunk, without copying or hashing it.
+    #[doc(hidden)]
+    pub fn own_chunk(&self) -> Option<(&'a Chunk, usize)> {
+        Some((self.log.own_chunk(self.record)?, self.record.record_bytes.saturating_sub(self.record.value_bytes)))
     }
 }
 

@@ -14,6 +14,8 @@ const CLEANING_RATE: usize = 4;
 /// The steps of compaction for each table's worth of new pointers. A step moves one table down by one run, and even the largest index
 /// has fewer than half this many runs, so compaction keeps up with the writes.
 const COMPACTION_RATE: usize = 16;
+/// Upkeep ends the tail early once it has this many times the marks that count as dense.
+const TAIL_MARKS_FACTOR: usize = 4;
 
 /// An ordered map from keys to values. Each key also has a few bytes of metadata, which can be read without reading the value.
 ///
@@ -51,6 +53,12 @@ impl ChunkMap {
     /// The sizes with which the map was created or opened.
     pub const fn sizes(&self) -> &Sizes {
         &self.sizes
+    }
+
+    /// Switches to [separating](Sizes::separating) sizes. All replicas must do so between the same writes.
+    #[doc(hidden)]
+    pub fn start_separating(&mut self) {
+        self.sizes = self.sizes.separating();
     }
 
     /// The store for new chunks.
@@ -104,14 +112,34 @@ impl ChunkMap {
 
     /// Whether [`maintain`](Self::maintain) has work to do.
     pub fn needs_maintenance(&self) -> bool {
-        self.index.needs_compaction() || self.log.has_excess_garbage(self.sizes.slack_bytes)
+        self.index.needs_compaction() || self.has_many_marks() || self.log.has_excess_garbage(self.sizes.slack_bytes)
     }
 
     /// Does one bounded step of upkeep. It changes the chunks, so all replicas must call it between the same writes.
     pub fn maintain(&mut self) -> Result<(), Error> {
         self.change(|map| {
-            if map.index.needs_compaction() { map.index.compact(&map.sizes, &*map.store) } else { map.clean(map.sizes.table_bytes) }
+            if map.index.needs_compaction() {
+                map.index.compact(&map.sizes, &*map.store)
+            } else if map.has_many_marks() {
+                map.end_tail();
+                Ok(())
+            } else {
+                map.clean(map.sizes.table_bytes)
+            }
         })
+    }
+
+    /// Whether the tail's marks of removals would slow scans down. Compaction reaches them only in tables.
+    fn has_many_marks(&self) -> bool {
+        self.index.tail_marks() >= self.sizes.min_dense_marks.saturating_mul(TAIL_MARKS_FACTOR)
+    }
+
+    /// Moves the tail's keys from memory into tables.
+    fn end_tail(&mut self) {
+        self.is_header_changed = true;
+        self.log.seal(&self.sizes, &*self.store);
+        self.index.flush(&self.sizes, &*self.store);
+        self.log.end_tail();
     }
 
     /// The current state. This copies one pointer for every 64 chunks.
@@ -171,17 +199,20 @@ impl ChunkMap {
         self.is_header_changed = true;
         let steps_allowed = |index: &Index| index.tail_weight().saturating_mul(COMPACTION_RATE).checked_div(sizes.table_bytes);
         let steps_before = steps_allowed(index);
-        index.insert(record, log.append(record, sizes.segment_bytes));
+        let mut segment_bytes = sizes.segment_bytes;
+        if record.size() >= sizes.min_lone_bytes {
+            log.seal(sizes, &**store);
+            segment_bytes = 0;
+        }
+        index.insert(record, log.append(record, segment_bytes));
         replaced.map_or(Ok(()), |replaced| log.release(replaced))?;
         if steps_allowed(index) > steps_before {
             index.compact(sizes, &**store)?;
         }
         if index.tail_weight() >= sizes.tail_weight {
-            log.seal(&**store);
-            index.flush(sizes, &**store);
-            log.end_tail();
-        } else if log.head_bytes() >= sizes.segment_bytes {
-            log.seal(&**store);
+            self.end_tail();
+        } else if log.head_bytes() >= segment_bytes {
+            log.seal(sizes, &**store);
         }
         Ok(())
     }

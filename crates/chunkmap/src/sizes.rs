@@ -23,6 +23,12 @@ pub struct Sizes {
     pub(crate) tail_weight: usize,
     /// The garbage that the log may hold in addition to half of its live bytes.
     pub(crate) slack_bytes: u64,
+    /// The size from which a record gets a segment of its own.
+    pub(crate) min_lone_bytes: usize,
+    /// The size for which a sealed segment counts at least. The rest is taken for garbage, so that the cleaner joins small segments.
+    pub(crate) min_segment_bytes: usize,
+    /// The fewest neighbouring marks of removals that get a table of their own.
+    pub(crate) min_dense_marks: usize,
 }
 
 impl Sizes {
@@ -34,11 +40,34 @@ impl Sizes {
         min_entries: 32,
         tail_weight: 8 << 20,
         slack_bytes: 64 << 20,
+        min_lone_bytes: usize::MAX,
+        min_segment_bytes: 0,
+        min_dense_marks: usize::MAX,
     };
 
     /// Sizes for tests, with which a few hundred writes seal, merge and clean.
-    pub const TINY: Self =
-        Self { segment_bytes: 512, block_bytes: 96, table_bytes: 512, min_entries: 2, tail_weight: 1 << 10, slack_bytes: 8 << 10 };
+    pub const TINY: Self = Self {
+        segment_bytes: 512,
+        block_bytes: 96,
+        table_bytes: 512,
+        min_entries: 2,
+        tail_weight: 1 << 10,
+        slack_bytes: 8 << 10,
+        ..Self::STANDARD
+    };
+
+    /// The same sizes, for a map that separates large values and dense marks of removals from its other data. Such a value can then be
+    /// [taken over](crate::Entry::own_chunk), and [upkeep](crate::ChunkMap::maintain) removes such marks without further writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn separating(self) -> Self {
+        Self {
+            min_lone_bytes: self.table_bytes,
+            min_segment_bytes: self.table_bytes / 4,
+            min_dense_marks: self.min_entries.saturating_mul(4),
+            ..self
+        }
+    }
 
     /// The size at which a segment of the log is sealed.
     pub const fn segment_bytes(&self) -> usize {

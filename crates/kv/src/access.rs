@@ -6,13 +6,21 @@ use pbft_crypto::Digest;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
 use pbft_services::kv::{
     AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport, Response, ResponseBody, Rights,
-    StoreError, Transaction,
+    StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
 };
 
 impl Store {
     /// The accounts and guards. Operators may call this too.
     pub async fn policy(&self) -> Result<PolicyReport, Error> {
-        let ResponseBody::Policy(report) = self.execute(&Command::Policy).await?.body else { return Err(Error::UnexpectedResult) };
+        let ResponseBody::Policy(mut report) = self.execute(&Command::Policy).await?.body else {
+            return Err(Error::UnexpectedResult);
+        };
+        if !report.policy.guards.is_empty() && self.client().chain().head().service_version() >= ZONES_STORE_VERSION {
+            let ResponseBody::AppendOnly(keys) = self.execute(&Command::AppendOnly).await?.body else {
+                return Err(Error::UnexpectedResult);
+            };
+            report.policy.set_append_only(keys);
+        }
         Ok(report)
     }
 
@@ -51,6 +59,20 @@ impl Store {
     pub async fn history(&self, key: impl AsRef<[u8]>, through: u64) -> Result<KeyHistory, Error> {
         let response = self.execute(&Command::History { key: key.as_ref().into(), through }).await?;
         if let ResponseBody::History(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
+    }
+
+    /// Like [`history`](Self::history), with the agreed time of each version. Before store version 4, no version has one.
+    pub async fn timed_history(&self, key: impl AsRef<[u8]>, through: u64) -> Result<TimedHistory, Error> {
+        let has_times = || self.client().chain().head().service_version() >= ZONES_STORE_VERSION;
+        if !has_times() {
+            let page = self.history(&key, through).await?;
+            // The answer tells the client of any switch that it had missed.
+            if !has_times() {
+                return Ok(page.into());
+            }
+        }
+        let response = self.execute(&Command::TimedHistory { key: key.as_ref().into(), through }).await?;
+        if let ResponseBody::TimedHistory(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
     }
 
     /// Proposes a transaction on guarded keys, which expires after `ttl` seconds. If this client may approve it, it does so too.

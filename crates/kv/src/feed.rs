@@ -6,7 +6,7 @@ use crate::store::Store;
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, codec};
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Command, Event, EventPage, EventsQuestion, PageQuestion, Query, RangeEvents, ResponseBody, Revision,
+    ACCESS_STORE_VERSION, Command, Cursor, Event, EventPage, EventsQuestion, KeyRange, Query, ResponseBody, Revision,
     RevisionAssembler, Rights, RightsVersion, StoreError, agreed_page,
 };
 use std::time::Duration;
@@ -54,20 +54,6 @@ impl Store {
     pub fn feed_under(&self, revision: u64, rights: RightsVersion) -> Feed {
         Feed { store: self.without_receipts(), assembler: RevisionAssembler::new(revision), rights }
     }
-
-    /// The first past events of a range of keys, with at least one whole revision (R34). Returns `None` if the replicas decline: a
-    /// [`Feed`] then gives the events, or the reason.
-    #[doc(hidden)]
-    pub async fn past_events(&self, question: EventsQuestion) -> Option<RangeEvents> {
-        let mut all = RangeEvents { events: Vec::new(), next: question.from };
-        loop {
-            let next = PageQuestion::Events(EventsQuestion { from: all.next, ..question.clone() });
-            all.append(codec::decode(&self.client().fetch(next.encode()).await?).ok()?);
-            if !all.needs_more() {
-                return Some(all);
-            }
-        }
-    }
 }
 
 impl Feed {
@@ -111,6 +97,23 @@ impl Feed {
                     return Ok(Update::Rights(rights));
                 }
                 None => sleep(STRAGGLER_WAIT).await,
+            }
+        }
+    }
+
+    /// Like [`advance`](Self::advance), for a caller that needs only the events of `keys`. It passes revisions that only other keys
+    /// have lost (R35).
+    pub(crate) async fn advance_within(&mut self, keys: &KeyRange) -> Result<Update, Error> {
+        loop {
+            let oldest = match self.advance().await {
+                Err(Error::Store(StoreError::Compacted { oldest })) => oldest,
+                update => return update,
+            };
+            let from = Cursor { revision: self.position(), index: 0 };
+            let question = EventsQuestion { keys: keys.clone(), from, end: oldest, compacted: 0, rights: self.rights };
+            if let Some(found) = Box::pin(self.store.events_in_gap(question, oldest)).await? {
+                self.assembler = RevisionAssembler::new(found.next.revision);
+                return Ok(Update::Revisions(found.revisions()));
             }
         }
     }

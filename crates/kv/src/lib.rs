@@ -17,6 +17,7 @@ mod feed;
 mod lease;
 mod lock;
 mod pages;
+mod past_events;
 mod queue;
 mod retry;
 mod scan;

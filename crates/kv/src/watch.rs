@@ -28,7 +28,7 @@ impl Watch {
     /// Waits, through outages too, for the next revision that changes the range, and returns its events in the range. Cancelling
     /// the call loses nothing.
     ///
-    /// Fails with [`Compacted`](StoreError::Compacted) if the history does not reach back to the position, and with
+    /// Fails with [`Compacted`](StoreError::Compacted) if the range's history does not reach back to the position, and with
     /// [`Denied`](StoreError::Denied) if the client may not read the whole range, or loses that right.
     pub async fn next(&mut self) -> Result<Revision, Error> {
         loop {
@@ -38,7 +38,7 @@ impl Watch {
             if let Some(denial) = self.denial {
                 return Err(StoreError::Denied(denial).into());
             }
-            match self.feed.advance().await? {
+            match self.feed.advance_within(&self.keys).await? {
                 Update::Rights(rights) => self.denial = rights.check_read(&self.keys).err(),
                 Update::Revisions(mut revisions) => {
                     revisions.iter_mut().for_each(|revision| revision.retain(|event| self.keys.contains(&event.key)));

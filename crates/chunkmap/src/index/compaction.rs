@@ -7,6 +7,7 @@
 //! the sizes of the runs, until its marks meet the pointers that they hide and both are dropped.
 
 use super::merge::Merge;
+use super::pointer::Pointer;
 use super::run::{Member, Run, drop_needless_removals, scan_table, size_of};
 use super::table::Table;
 use crate::slots::Slots;
@@ -40,11 +41,33 @@ pub(super) fn step(runs: &mut [Run], tables: &mut Slots<Table>, sizes: &Sizes, s
         let merged = Merge::new([scan_table(&upper, &[]), Box::new(lower.iter().flat_map(|table| scan_table(table, &[])))]);
         let pointers = drop_needless_removals(merged, oldest)?;
         replaced.iter().chain([moved]).for_each(|member| tables.remove(member.slot));
-        enrol(Table::build_all(&pointers, older.number, sizes, store), tables)
+        enrol(build(&pointers, older.number, oldest, sizes, store), tables)
     };
     older.splice(range, members);
     newer.splice(index..index.saturating_add(1), Vec::new());
     Ok(())
+}
+
+/// Writes ascending pointers to the tables of a run. Many marks that lie above one table of each `older` run get tables of their own,
+/// because other keys in their table could keep them from moving down.
+pub(super) fn build(mut pointers: &[Pointer], run: u64, older: &[Run], sizes: &Sizes, store: &dyn ChunkStore) -> Vec<Table> {
+    let are_neighbouring_marks = |one: &Pointer, next: &Pointer| {
+        let are_marks = one.record().is_none() && next.record().is_none();
+        are_marks && older.iter().all(|run| run.first_reaching(one.key()) == run.first_reaching(next.key()))
+    };
+    let mut parts = Vec::new();
+    let mut others = 0_usize;
+    for group in pointers.chunk_by(are_neighbouring_marks) {
+        if group.len() < sizes.min_dense_marks {
+            others = others.saturating_add(group.len());
+            continue;
+        }
+        parts.extend(pointers.split_off(..others));
+        parts.extend(pointers.split_off(..group.len()));
+        others = 0;
+    }
+    parts.push(pointers);
+    parts.into_iter().flat_map(|part| Table::build_all(part, run, sizes, store)).collect()
 }
 
 /// Gives each new table a slot.

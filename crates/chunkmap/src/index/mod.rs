@@ -35,6 +35,8 @@ const LEAVES_NO_MARK: &[u8] = &[0];
 pub(crate) struct Index {
     recent: Recent,
     tail_weight: usize,
+    /// The number of removals in the tail that have left a mark.
+    tail_marks: usize,
     tables: Slots<Table>,
     /// From new to old. No run is empty.
     runs: Vec<Run>,
@@ -47,7 +49,7 @@ impl Index {
         members.sort_by(|left, right| right.table.run.cmp(&left.table.run).then(left.table.first_key.cmp(&right.table.first_key)));
         let groups = members.chunk_by(|left, right| left.table.run == right.table.run);
         let runs = groups.filter_map(|group| Some(Run::new(group.first()?.table.run, group.to_vec()))).collect();
-        Self { recent: Recent::default(), tail_weight: 0, tables, runs, last_lookup: LastLookup::default() }
+        Self { recent: Recent::default(), tail_weight: 0, tail_marks: 0, tables, runs, last_lookup: LastLookup::default() }
     }
 
     pub const fn tables(&self) -> &Pages<Table> {
@@ -60,6 +62,10 @@ impl Index {
 
     pub const fn tail_weight(&self) -> usize {
         self.tail_weight
+    }
+
+    pub const fn tail_marks(&self) -> usize {
+        self.tail_marks
     }
 
     /// The newest pointer for a key. It may mark a removal.
@@ -91,6 +97,7 @@ impl Index {
         if record.value.is_none() && record.metadata == LEAVES_NO_MARK {
             self.recent.remove(record.key);
         } else {
+            self.tail_marks = self.tail_marks.saturating_add(record.value.is_none().into());
             self.recent.insert(pointer);
         }
     }
@@ -99,9 +106,10 @@ impl Index {
     pub fn flush(&mut self, sizes: &Sizes, store: &dyn ChunkStore) {
         let pointers = self.recent.take();
         self.tail_weight = 0;
+        self.tail_marks = 0;
         if !pointers.is_empty() {
             let number = self.runs.first().map_or(0, |newest| newest.number.saturating_add(1));
-            let members = compaction::enrol(Table::build_all(&pointers, number, sizes, store), &mut self.tables);
+            let members = compaction::enrol(compaction::build(&pointers, number, &self.runs, sizes, store), &mut self.tables);
             self.runs.insert(0, Run::new(number, members));
         }
     }

@@ -71,7 +71,7 @@ impl Run {
     }
 
     /// The index of the first member whose last key is at least `key`.
-    fn first_reaching(&self, key: &[u8]) -> usize {
+    pub fn first_reaching(&self, key: &[u8]) -> usize {
         self.members.partition_point(|member| *member.table.last_key < *key)
     }
 }

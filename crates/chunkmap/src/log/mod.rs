@@ -9,10 +9,10 @@ mod segment;
 pub(crate) use record::{Extent, NO_VALUE, Position, Record};
 pub(crate) use segment::Segment;
 
-use crate::Error;
 use crate::chunk::{Chunk, ChunkStore, computed};
 use crate::encoding::{Reader, put_length, put_string};
 use crate::slots::{Pages, Slots};
+use crate::{Error, Sizes};
 use bytes::Bytes;
 use pbft_invariant::{Checked, ensure_equal};
 use std::collections::BTreeMap;
@@ -109,10 +109,13 @@ impl Log {
     }
 
     /// Turns the head into a stored chunk.
-    pub fn seal(&mut self, store: &dyn ChunkStore) {
+    pub fn seal(&mut self, sizes: &Sizes, store: &dyn ChunkStore) {
         if let Some(segment) = self.header.head_slot().and_then(|slot| self.segments.item_mut(slot)) {
             let records = Arc::unwrap_or_clone(std::mem::take(&mut self.header.head));
             segment.chunk = store.store(records.into_boxed_slice().into());
+            let padding = sizes.min_segment_bytes.saturating_sub(segment.size);
+            segment.size = segment.size.saturating_add(padding);
+            self.size = self.size.saturating_add(padding as u64);
         }
     }
 
@@ -159,6 +162,13 @@ impl Log {
             return self.chunk(record.position.slot)?.read(range);
         }
         self.header.head.get(range).map(Bytes::copy_from_slice).ok_or(Error::Malformed("a value lies outside the head"))
+    }
+
+    /// The chunk of a sealed segment that has only this record.
+    pub fn own_chunk(&self, record: Extent) -> Option<&Chunk> {
+        let segment = self.segments().get(record.position.slot)?;
+        let is_sealed = self.header.head_slot() != Some(record.position.slot);
+        (is_sealed && segment.size == record.record_bytes).then_some(&segment.chunk)
     }
 
     fn chunk(&self, slot: u32) -> Result<&Chunk, Error> {

@@ -4,4 +4,5 @@ mod bounds;
 mod faults;
 mod fixture;
 mod results;
+mod separating;
 mod state;

@@ -13,6 +13,9 @@ pub fn edit_text(edit: &PolicyEdit) -> String {
     match edit {
         PolicyEdit::Account(name, edit) => account_edit_text(name, edit),
         PolicyEdit::Guard(guard) => format!("Require {}, in place of any earlier guard on these keys.", guard_text(guard)),
+        PolicyEdit::AppendOnly(guard) => {
+            format!("Require {}, except to add a new key, in place of any earlier guard on these keys.", guard_text(guard))
+        }
         PolicyEdit::Unguard(keys) => format!("Stop requiring approvals for {keys}."),
         other => format!("{other:?}"),
     }

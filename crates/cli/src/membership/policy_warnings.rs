@@ -83,9 +83,10 @@ fn of_edit(edit: &PolicyEdit) -> Option<String> {
 /// The warning for an edit that replaces a stricter guard, or a key's binding to a user.
 fn of_replacement(before: &Policy, edit: &PolicyEdit) -> Option<String> {
     match edit {
-        PolicyEdit::Guard(new) => {
-            let Guard { keys, accounts, threshold } = before.guards.iter().find(|old| old.keys == new.keys)?;
-            let is_weaker = new.threshold < *threshold || new.accounts.iter().any(|name| !accounts.contains(name));
+        PolicyEdit::Guard(new) | PolicyEdit::AppendOnly(new) => {
+            let old @ Guard { keys, accounts, threshold } = before.guards.iter().find(|old| old.keys == new.keys)?;
+            let admits_more = matches!(edit, PolicyEdit::AppendOnly(_)) && !before.is_append_only(old);
+            let is_weaker = admits_more || new.threshold < *threshold || new.accounts.iter().any(|name| !accounts.contains(name));
             is_weaker.then(|| format!("this weakens the guard on {keys}, which at present needs {threshold} of {accounts:?}"))
         }
         PolicyEdit::Account(_, AccountEdit::AddKey { keys, user: None }) => {

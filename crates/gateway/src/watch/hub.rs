@@ -9,7 +9,7 @@ use crate::limits::{EVENT_CACHE_BYTES, EVENT_RING_BYTES, MAX_CONCURRENT_CATCH_UP
 use crate::lock;
 use crate::metrics::Metrics;
 use pbft_kv::{Error, Store, Update};
-use pbft_services::kv::{Cursor, EventsQuestion, Interval, KeyRange, RangeEnd, Revision, RightsVersion, StoreError};
+use pbft_services::kv::{Cursor, EventsQuestion, Interval, KeyRange, RangeEnd, RangeEvents, Revision, RightsVersion, StoreError};
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -102,13 +102,23 @@ impl Hub {
 
     async fn fetch(&self, keys: &KeyRange, wanted: &Range<u64>, rights: RightsVersion) -> Result<Option<Segment>, Error> {
         let from = Cursor { revision: wanted.start, index: 0 };
-        if let Some(found) = self.store.past_events(EventsQuestion { keys: keys.clone(), from, end: wanted.end, rights }).await {
-            return Ok(Some(Segment::of_keys(wanted.start, rights, keys, &found)));
+        let question = EventsQuestion { keys: keys.clone(), from, end: wanted.end, compacted: 0, rights };
+        let segment_of = |found: RangeEvents| Segment::of_keys(wanted.start, rights, keys, &found);
+        if let Some(found) = self.store.past_events(question.clone()).await {
+            return Ok(Some(segment_of(found)));
         }
-        let Update::Revisions(revisions) = self.store.feed_under(wanted.start, rights).advance().await? else { return Ok(None) };
-        let mut page = Segment::new(wanted.start, rights);
-        page.extend(revisions);
-        Ok(Some(page))
+        match self.store.feed_under(wanted.start, rights).advance().await {
+            Ok(Update::Revisions(revisions)) => {
+                let mut page = Segment::new(wanted.start, rights);
+                page.extend(revisions);
+                Ok(Some(page))
+            }
+            Ok(Update::Rights(_)) => Ok(None),
+            Err(Error::Store(StoreError::Compacted { oldest })) => {
+                Ok(self.store.events_in_gap(question, oldest).await?.map(segment_of))
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Fills the ring from `start` on.
@@ -161,7 +171,7 @@ impl State {
         self.ring.trim(EVENT_RING_BYTES);
     }
 
-    /// Continues after a gap, or under new rights. Watchers before a gap learn of the compaction when they try to catch up.
+    /// Continues after a gap, or under new rights. Watchers before a gap fetch their own events, or learn that those are gone.
     fn restart(&mut self, revision: u64, rights: RightsVersion) {
         self.ring = Segment::new(revision, rights);
         self.streams.values().for_each(|stream| stream.wake.notify_one());

@@ -11,13 +11,13 @@ use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::transport::{Encoding, Inbound, Outbound};
 use pbft_kv::Error;
-use pbft_services::kv::{Denial, RangeEnd, Rights, StoreError};
+use pbft_services::kv::{Denial, KeyRange, RangeEnd, Rights, StoreError, Zones};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OnceCell, OwnedSemaphorePermit};
 use tokio::time::{MissedTickBehavior, interval};
 use tonic::Status;
 
@@ -101,13 +101,17 @@ fn with_waiting_requests(first: WatchRequest, inbound: &mut Inbound) -> Result<V
     Ok(requests)
 }
 
-/// The store's status and the caller's rights, once they have been read for a group of requests.
-type SharedRead = Option<(StoreStatus, Rights)>;
+/// The answers that a group of requests shares. Each is read when the first request needs it.
+#[derive(Default)]
+struct SharedRead {
+    status_and_rights: Option<(StoreStatus, Rights)>,
+    zones: OnceCell<Option<Zones>>,
+}
 
 impl WatchStream {
     /// All these requests have arrived already, so one later read is current for each of them.
     async fn handle_all(&mut self, requests: Vec<WatchRequest>) -> Result<(), Status> {
-        let mut read = None;
+        let mut read = SharedRead::default();
         for request in requests {
             self.handle(request, &mut read).await?;
         }
@@ -141,13 +145,17 @@ impl WatchStream {
         let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
             return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
         };
-        let (status, rights) = match read {
-            Some(read) => read,
-            None => read.insert(self.status_and_rights().await?),
+        let (status, rights) = match &mut read.status_and_rights {
+            Some(known) => known,
+            unknown => unknown.insert(self.status_and_rights().await?),
         };
         self.enforce(rights).await?;
         if let Err(denial) = rights.check_read(&keys) {
             return self.refuse(denial_reason(denial)).await;
+        }
+        let mut status = *status;
+        if (1..=signed(status.compacted)).contains(&request.start_revision) {
+            status.compacted = self.compacted_revision(&keys, read).await?.unwrap_or(status.compacted);
         }
         let id = if request.watch_id == 0 { self.unused_id() } else { request.watch_id };
         self.outbound.send(&WatchResponse { created: true, ..self.response(id, status.revision) }).await?;
@@ -157,10 +165,16 @@ impl WatchStream {
             _ => return self.cancel(id, status.compacted.max(1)).await,
         };
         self.subscription.add(id, keys.clone(), start, status.revision);
-        let watcher = Watcher::new(&request, keys, start, status);
+        let watcher = Watcher::new(&request, keys, start, &status);
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
         Ok(())
+    }
+
+    /// The oldest readable revision of a range, which may be below that of the whole store (R35).
+    async fn compacted_revision(&self, keys: &KeyRange, read: &SharedRead) -> Result<Option<u64>, Status> {
+        let zones = read.zones.get_or_try_init(|| self.api.store().zones()).await.map_err(to_status)?;
+        Ok(zones.as_ref().map(|zones| zones.floor_of(keys).compacted))
     }
 
     /// Cancels the watchers that `rights` do not allow, if those are new.

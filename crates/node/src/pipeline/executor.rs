@@ -22,7 +22,7 @@ use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificat
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
 use pbft_replica::{ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, keep_for_forensics};
-use pbft_services::kv::{AccountStatus, Query};
+use pbft_services::kv::Query;
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -146,9 +146,7 @@ impl<S: Service> ExecutionThread<S> {
             return;
         }
         let answer = self.execution.query(&Query::Accounts.encode()).unwrap_or_default();
-        let accounts: Vec<AccountStatus> = codec::decode(&answer).unwrap_or_default();
-        let percent = accounts.iter().map(|account| account.used_percent).max().unwrap_or(0);
-        self.shared.meters.fullest_account_percent.store(percent, Ordering::Relaxed);
+        *self.shared.accounts() = codec::decode(&answer).unwrap_or_default();
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.

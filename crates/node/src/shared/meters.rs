@@ -135,7 +135,6 @@ pub struct Meters {
     /// Size of the last snapshot.
     pub snapshot_bytes: AtomicU64,
     pub unmigrated_entries: AtomicU64,
-    pub fullest_account_percent: AtomicU64,
 }
 
 /// The service's last reported [`Usage`].
@@ -204,7 +203,6 @@ impl Default for Meters {
             snapshots: durations(),
             snapshot_bytes: AtomicU64::new(0),
             unmigrated_entries: AtomicU64::new(0),
-            fullest_account_percent: AtomicU64::new(0),
         }
     }
 }

@@ -19,6 +19,7 @@ use pbft_message::{Epoch, Evidence, FastPathReport, Lie, ReplicaId, SequenceNumb
 use pbft_protocol::agreement::{
     Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Retirement, Timer,
 };
+use pbft_services::kv::AccountStatus;
 use pbft_storage::ChunkCounts;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,6 +39,7 @@ pub struct Shared {
     read_barrier: Mutex<Option<ReadBarrier>>,
     details: Mutex<Option<StatusDetails>>,
     chunk_counts: Mutex<ChunkCounts>,
+    accounts: Mutex<Vec<AccountStatus>>,
     evidence: Mutex<Vec<Evidence>>,
     past_evidence: Mutex<Vec<(Epoch, Evidence)>>,
     roster: watch::Sender<Arc<Roster>>,
@@ -136,6 +138,7 @@ impl Shared {
             snapshots_full: AtomicBool::default(),
             transfer_full: AtomicBool::default(),
             chunk_counts: Mutex::default(),
+            accounts: Mutex::default(),
             damaged_chunks: AtomicU64::default(),
             is_damaged: AtomicBool::default(),
             watchdog: Watchdog::default(),
@@ -159,6 +162,11 @@ impl Shared {
     /// A copy of the figures of the chunk files, whose own lock is held while the disk is read.
     pub fn chunk_counts(&self) -> MutexGuard<'_, ChunkCounts> {
         self.chunk_counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The store's accounts, as the executor last reported them.
+    pub fn accounts(&self) -> MutexGuard<'_, Vec<AccountStatus>> {
+        self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn evidence(&self) -> MutexGuard<'_, Vec<Evidence>> {

@@ -442,3 +442,20 @@ fn r19_a_backup_rejects_bodies_beyond_its_limit() {
     assert!(full >= 8, "only {full} proposals were rejected");
     assert!(cluster.rejections.iter().all(|(_, rejection)| rejection.is_ordinary()), "nobody misbehaves");
 }
+
+#[test]
+fn r19_beside_small_requests_a_bulk_load_has_one_unexecuted_batch_and_alone_it_has_more() {
+    for (has_neighbour, ordered) in [(false, 4), (true, 1)] {
+        let mut cluster = Cluster::with(4, Parameters::default());
+        cluster.submit_spaced(has_neighbour.into(), 5, "");
+        let before = cluster.requests_executed(1);
+        cluster.nodes[0].executor.stalled = true;
+        (0..4).for_each(|_| cluster.submit_as(1, [0], &"x".repeat(300_000)));
+        cluster.run(10);
+        assert_eq!(cluster.requests_executed(1) - before, ordered);
+        cluster.submit_spaced(1, 5, "");
+        assert_eq!(cluster.requests_executed(1) - before, ordered + 1, "a small request passes the waiting ones");
+        cluster.run(400);
+        assert_eq!((cluster.requests_executed(1) - before, cluster.views()), (5, vec![0; 4]));
+    }
+}

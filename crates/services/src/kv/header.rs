@@ -1,7 +1,7 @@
 //! The first chunk of a snapshot. Each version of the store appends a part to it.
 
 use super::access::AccountId;
-use super::history::Extent;
+use super::history::{Catalogue, Extent};
 use super::leases::{ClockCorrection, LeaseClock};
 use super::state::State;
 use super::version::StoreVersion;
@@ -16,6 +16,7 @@ pub(super) struct WholeHeader {
     pub base: Header,
     pub version_2: Version2,
     pub version_3: Version3,
+    pub version_4: Option<Version4>,
 }
 
 /// The part that every version has.
@@ -42,10 +43,11 @@ pub(super) struct Version3 {
     pub entry_bytes: u64,
 }
 
-/// Follows the parts of version 3, because the number of chunks does not tell later versions from that one.
-#[derive(Serialize, Deserialize)]
-enum Tag {
-    Version4,
+/// Only this part tells version 4 from version 3, because the number of chunks does not.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Version4 {
+    pub history: Catalogue,
+    pub paused_until: u64,
 }
 
 impl WholeHeader {
@@ -60,6 +62,8 @@ impl WholeHeader {
                 is_importing: state.is_importing,
                 entry_bytes: state.entry_bytes,
             },
+            version_4: (state.version >= StoreVersion::V4)
+                .then(|| Version4 { history: state.history.catalogue(), paused_until: state.paused_until }),
         }
     }
 
@@ -68,7 +72,7 @@ impl WholeHeader {
             StoreVersion::V1 => codec::encode(&self.base),
             StoreVersion::V2 => codec::encode(&(&self.base, &self.version_2)),
             StoreVersion::V3 => codec::encode(&(&self.base, &self.version_2, &self.version_3)),
-            StoreVersion::V4 => codec::encode(&(&self.base, &self.version_2, &self.version_3, Tag::Version4)),
+            StoreVersion::V4 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4)),
         }
     }
 
@@ -78,7 +82,7 @@ impl WholeHeader {
             StoreVersion::V1 => header.base = codec::decode(bytes)?,
             StoreVersion::V2 => (header.base, header.version_2) = codec::decode(bytes)?,
             StoreVersion::V3 => (header.base, header.version_2, header.version_3) = codec::decode(bytes)?,
-            StoreVersion::V4 => (header.base, header.version_2, header.version_3, Tag::Version4) = codec::decode(bytes)?,
+            StoreVersion::V4 => (header.base, header.version_2, header.version_3, header.version_4) = codec::decode(bytes)?,
         }
         Ok(header)
     }

@@ -10,11 +10,11 @@
 //! - [`Model`]: a simple reference implementation to check results against.
 //!
 //! An operation runs in three steps: `limits` checks its size, `draft` (for a command, `evaluate`) computes its result and changes
-//! without modifying the store, and `state` applies the changes. A refused operation therefore has no effect.
+//! without modifying the store, and `commit` applies the changes. A refused operation therefore has no effect.
 //!
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
 //! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
-//! In version 4, logins, guards and leases follow a change of that policy.
+//! In version 4, logins, guards and leases follow a change of that policy, and the `history` is kept by zone.
 //!
 //! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, apart
 //! from version 1's hashed placement in `table`.
@@ -23,6 +23,7 @@ mod access;
 mod bounds;
 mod changes;
 mod command;
+mod commit;
 mod draft;
 mod entries;
 mod evaluate;
@@ -59,11 +60,13 @@ pub use command::{
     AccountStatus, AccountUsage, Action, ActionResult, AuthCommand, AuthError, AuthResult, Author, Command, Condition, Cursor,
     Denial, Event, EventPage, ImportPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo,
     Login, MAX_IMPORTED_REVISION, Operand, Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody,
-    Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError, Transaction, UserCommand,
+    Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError, TimedHistory, Transaction, UserCommand,
 };
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
 pub use fetch::{EventsQuestion, PageQuestion, RangeEvents};
+#[doc(hidden)]
+pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
 pub use limits::MAX_TRANSACTION_STEPS;
 #[doc(hidden)]
 pub use limits::max_command_value_bytes;
@@ -76,4 +79,4 @@ pub use result::{Entry, KvError, KvResult, StepResult};
 #[doc(hidden)]
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
-pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, STRICT_POLICY_STORE_VERSION};
+pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION};

@@ -2,11 +2,12 @@
 //!
 //! Chunk 0 is a header, and one chunk follows for each bucket. Version 2 extends the header, and appends the chunks of the leases
 //! and then those of the history. Version 3 extends the header again, and appends the chunks of access control and then
-//! those of its map. Its buckets are empty once their entries have moved there. Version 4 adds a tag to the header.
+//! those of its map. Its buckets are empty once their entries have moved there. Version 4 extends the header once more, and
+//! lets the history add chunks, which moves those after it.
 
 use super::access::{ACCESS_CHUNKS, Access, AccessChunks};
 use super::header::{Version3, WholeHeader};
-use super::history::{HISTORY_CHUNKS, History, Log};
+use super::history::{FrozenHistory, History, RING_SLOTS};
 use super::leases::{LEASE_CHUNKS, LeaseBuckets, Leases};
 use super::state::{FIRST_REVISION, State};
 use super::table::{Bucket, BucketTable, CowBuckets, MapTable, Storage};
@@ -16,30 +17,41 @@ use pbft_protocol::service::{RestoreError, Snapshot, read_chunk};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// The number of chunks that version 2 adds.
-const ADDED_CHUNKS: u32 = LEASE_CHUNKS + HISTORY_CHUNKS;
-
 /// The index of a bucket's chunk.
 pub(super) fn chunk_of(bucket: u32) -> u32 {
     bucket.saturating_add(1)
 }
 
-/// The index of the first chunk that version 3 adds to a store with this many buckets.
-fn first_access_chunk(buckets: u32) -> u32 {
-    chunk_of(buckets).saturating_add(ADDED_CHUNKS)
+/// The index of the first chunk of each part.
+#[derive(Clone, Copy)]
+struct Layout {
+    leases: u32,
+    history: u32,
+    access: u32,
+    map: u32,
 }
 
-fn first_map_chunk(buckets: u32) -> u32 {
-    first_access_chunk(buckets).saturating_add(ACCESS_CHUNKS)
+impl Layout {
+    fn new(buckets: u32, history_slots: u32) -> Self {
+        let leases = chunk_of(buckets);
+        let history = leases.saturating_add(LEASE_CHUNKS);
+        let access = history.saturating_add(history_slots);
+        Self { leases, history, access, map: access.saturating_add(ACCESS_CHUNKS) }
+    }
+
+    fn of(state: &State) -> Self {
+        Self::new(state.entries.buckets.buckets().count(), state.history.slot_count())
+    }
 }
 
 /// A snapshot of the store. It shares each chunk's contents with the live store until they change.
 pub(super) struct FrozenStore {
     version: StoreVersion,
+    layout: Layout,
     header: WholeHeader,
     buckets: CowBuckets,
     leases: LeaseBuckets,
-    history: Log,
+    history: FrozenHistory,
     access: AccessChunks,
     map: Option<FrozenMap>,
 }
@@ -48,10 +60,11 @@ impl FrozenStore {
     pub(super) fn of(state: &State) -> Self {
         Self {
             version: state.version,
+            layout: Layout::of(state),
             header: WholeHeader::of(state),
             buckets: state.entries.buckets.buckets().clone(),
             leases: state.leases.buckets().clone(),
-            history: state.history.log().clone(),
+            history: state.history.freeze(),
             access: state.access.chunks().clone(),
             map: state.entries.map.as_ref().and_then(MapTable::freeze),
         }
@@ -60,17 +73,17 @@ impl FrozenStore {
 
 impl Snapshot for FrozenStore {
     fn chunk_count(&self) -> u32 {
-        let added = if self.version >= StoreVersion::V2 { ADDED_CHUNKS } else { 0 };
-        let in_version_3 = self.map.as_ref().map_or(0, |map| map.chunk_count().saturating_add(ACCESS_CHUNKS));
-        chunk_of(self.buckets.count()).saturating_add(added).saturating_add(in_version_3)
+        match &self.map {
+            Some(map) => self.layout.map.saturating_add(map.chunk_count()),
+            None if self.version >= StoreVersion::V2 => self.layout.access,
+            None => self.layout.leases,
+        }
     }
 
     fn stored_chunk(&self, index: u32) -> Option<Chunk> {
-        let map = self.map.as_ref()?;
-        match index.checked_sub(first_map_chunk(self.buckets.count())) {
-            Some(in_map) => Some(map.chunk(in_map)),
-            None if index >= first_access_chunk(self.buckets.count()) => None,
-            None => self.history.stored_chunk(index.checked_sub(chunk_of(self.buckets.count()).saturating_add(LEASE_CHUNKS))?),
+        match index.checked_sub(self.layout.map) {
+            Some(in_map) => Some(self.map.as_ref()?.chunk(in_map)),
+            None => self.history.stored_chunk(index.checked_sub(self.layout.history)?),
         }
     }
 
@@ -80,12 +93,14 @@ impl Snapshot for FrozenStore {
             return read_chunk(index, stored).unwrap_or_default();
         }
         let Some(bucket) = index.checked_sub(1) else { return self.header.encode(self.version) };
-        match bucket.checked_sub(self.buckets.count()) {
-            None => self.buckets.get(bucket).map(Bucket::encode).unwrap_or_default(),
-            Some(added @ ..LEASE_CHUNKS) => self.leases.chunk(added),
-            Some(added @ ..ADDED_CHUNKS) => self.history.chunk(added.saturating_sub(LEASE_CHUNKS)),
-            Some(added) if self.version >= StoreVersion::V3 => self.access.chunk(added.saturating_sub(ADDED_CHUNKS)),
-            Some(_) => Vec::new(),
+        if let Some(number) = index.checked_sub(self.layout.access) {
+            if self.version >= StoreVersion::V3 { self.access.chunk(number) } else { Vec::new() }
+        } else if let Some(slot) = index.checked_sub(self.layout.history) {
+            self.history.chunk(slot)
+        } else if let Some(number) = index.checked_sub(self.layout.leases) {
+            self.leases.chunk(number)
+        } else {
+            self.buckets.get(bucket).map(Bucket::encode).unwrap_or_default()
         }
     }
 }
@@ -96,23 +111,25 @@ pub(super) fn take_changed_chunks(state: &mut State) -> Vec<u32> {
     let header = (std::mem::take(&mut state.is_revised) || state.version >= StoreVersion::V2).then_some(0);
     let mut changed: Vec<u32> =
         header.into_iter().chain(std::mem::take(&mut state.entries.buckets.changed).into_iter().map(chunk_of)).collect();
+    let layout = Layout::of(state);
     if state.version >= StoreVersion::V2 {
-        let first = chunk_of(state.entries.buckets.buckets().count());
-        let slots = state.history.changed_slots().into_iter().map(|slot| slot.saturating_add(LEASE_CHUNKS));
-        changed.extend(state.leases.changed_buckets().into_iter().chain(slots).map(|added| added.saturating_add(first)));
+        changed.extend(state.leases.changed_buckets().into_iter().map(|index| index.saturating_add(layout.leases)));
+        changed.extend(state.history.changed_slots().into_iter().map(|slot| slot.saturating_add(layout.history)));
     }
     if state.version >= StoreVersion::V3 {
-        let first = first_access_chunk(state.entries.buckets.buckets().count());
-        changed.extend(state.access.changed_chunks().into_iter().map(|index| index.saturating_add(first)));
+        changed.extend(state.access.changed_chunks().into_iter().map(|index| index.saturating_add(layout.access)));
     }
-    let first = first_map_chunk(state.entries.buckets.buckets().count());
-    changed.extend(state.entries.map.iter_mut().flat_map(MapTable::changed_chunks).map(|index| index.saturating_add(first)));
+    changed.extend(state.entries.map.iter_mut().flat_map(MapTable::changed_chunks).map(|index| index.saturating_add(layout.map)));
+    if state.history.take_growth() {
+        changed.retain(|index| *index < layout.history);
+        changed.extend(layout.history..FrozenStore::of(state).chunk_count());
+    }
     changed
 }
 
 /// The first version whose snapshots have this many chunks.
 fn version_with(chunks: usize, buckets: u32) -> Option<StoreVersion> {
-    match chunks.cmp(&(first_access_chunk(buckets) as usize)) {
+    match chunks.cmp(&(Layout::new(buckets, RING_SLOTS).access as usize)) {
         Ordering::Less => (chunks == chunk_of(buckets) as usize).then_some(StoreVersion::V1),
         Ordering::Equal => Some(StoreVersion::V2),
         Ordering::Greater => Some(StoreVersion::V3),
@@ -123,20 +140,23 @@ fn version_with(chunks: usize, buckets: u32) -> Option<StoreVersion> {
 /// chunks of the map are not read.
 pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> Result<State, RestoreError> {
     let refuse = |chunk: u32, reason: String| RestoreError { chunk, reason };
-    let (first_added, first_of_access, first_of_map) = (chunk_of(count), first_access_chunk(count), first_map_chunk(count));
     let Some(version) = version_with(chunks.len(), count) else {
         return Err(refuse(0, format!("there are {} chunks; this store has a header and {count} buckets", chunks.len())));
     };
-    let map_chunks = chunks.split_off(chunks.len().min(first_of_map as usize));
-    let access_chunks = chunks.split_off(chunks.len().min(first_of_access as usize));
-    let history_chunks = chunks.split_off(chunks.len().min(first_added.saturating_add(LEASE_CHUNKS) as usize));
-    let mut chunks = (0..).zip(chunks).map(|(index, chunk)| read_chunk(index, chunk));
-    let header = chunks.next().ok_or_else(|| refuse(0, "it is missing".to_owned()))??;
-    let is_tagged = version == StoreVersion::V3 && WholeHeader::decode(&header, StoreVersion::V4).is_ok();
-    let version = if is_tagged { StoreVersion::V4 } else { version };
+    let header = read_chunk(0, chunks.first().cloned().ok_or_else(|| refuse(0, "it is missing".to_owned()))?)?;
+    let is_version_4 = WholeHeader::decode(&header, StoreVersion::V4).is_ok_and(|header| header.version_4.is_some());
+    let version = if version == StoreVersion::V3 && is_version_4 { StoreVersion::V4 } else { version };
     let decoded = WholeHeader::decode(&header, version);
-    let WholeHeader { base: header, version_2, version_3 } =
+    let WholeHeader { base: header, version_2, version_3, version_4 } =
         decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
+    let layout = Layout::new(count, version_4.as_ref().map_or(RING_SLOTS, |added| added.history.slots));
+    if version_4.is_some() && chunks.len() <= layout.access as usize {
+        return Err(refuse(0, "the header gives the history more chunks than there are".to_owned()));
+    }
+    let map_chunks = chunks.split_off(chunks.len().min(layout.map as usize));
+    let access_chunks = chunks.split_off(chunks.len().min(layout.access as usize));
+    let history_chunks = chunks.split_off(chunks.len().min(layout.history as usize));
+    let mut chunks = (0..).zip(chunks).skip(1).map(|(index, chunk)| read_chunk(index, chunk));
     if header.revision < FIRST_REVISION {
         return Err(refuse(0, format!("the revision is below {FIRST_REVISION}")));
     }
@@ -152,20 +172,25 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
     state.version = version;
     if version >= StoreVersion::V2 {
         let leases = Leases::restore(chunks.collect::<Result<_, _>>()?);
-        state.leases = leases.map_err(|reason| refuse(first_added, reason))?;
-        let history = History::restore(version_2.history, history_chunks, version.rules().is_on_disk);
-        state.history = history.map_err(|reason| refuse(first_added.saturating_add(LEASE_CHUNKS), reason))?;
+        state.leases = leases.map_err(|reason| refuse(layout.leases, reason))?;
+        state.paused_until = version_4.as_ref().map_or(0, |added| added.paused_until);
+        let catalogue = version_4.map(|added| added.history);
+        let history = History::restore(version_2.history, catalogue, &history_chunks, version.rules().is_on_disk);
+        state.history = history.map_err(|reason| refuse(layout.history, reason))?;
         state.entries.buckets.stop_hashing_keys(version_2.open_bucket);
         state.clock = version_2.clock;
     }
     if version >= StoreVersion::V3 {
         let access =
-            (first_of_access..).zip(access_chunks).map(|(index, chunk)| read_chunk(index, chunk)).collect::<Result<_, _>>()?;
-        state.access = Access::restore(access).map_err(|error| refuse(first_of_access, format!("the accounts have a {error}")))?;
-        let map = MapTable::open(storage, &map_chunks, in_map).map_err(|error| refuse(first_of_map, error.to_string()))?;
+            (layout.access..).zip(access_chunks).map(|(index, chunk)| read_chunk(index, chunk)).collect::<Result<_, _>>()?;
+        state.access = Access::restore(access).map_err(|error| refuse(layout.access, format!("the accounts have a {error}")))?;
+        let map = MapTable::open(storage, &map_chunks, in_map).map_err(|error| refuse(layout.map, error.to_string()))?;
         state.entries.map = Some(map);
         let Version3 { debts, correction, account_bytes, is_importing, entry_bytes } = version_3;
         state = State { debts, correction, account_bytes, is_importing, entry_bytes, ..state };
+    }
+    if version.rules().has_zones {
+        state.entries.start_separating();
     }
     Ok(state)
 }

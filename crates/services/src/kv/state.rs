@@ -1,19 +1,17 @@
-//! The store's contents, and the one place that changes its entries.
+//! The store's contents.
 
-use super::access::{Access, AccountId, DEFAULT_ID, Writer};
+use super::access::{Access, AccountId, Policy};
 use super::changes::Change;
 use super::entries::StoredEntry;
-use super::history::{self, History, Previous, Record};
+use super::history::{History, RING_SLOTS, Record};
 use super::leases::{ClockCorrection, LeaseClock, Leases};
 use super::table::{BucketTable, EntryRef, MapTable, Storage, Table};
 use super::version::{Rules, StoreVersion};
 use super::work::Debts;
-use super::{Cursor, Event, EventPage, StoreError};
-use pbft_invariant::deduct;
+use super::{Cursor, Denial, Event, EventPage, Range, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The revision of a new store, as in etcd. In comparisons, 0 means "absent".
 pub(super) const FIRST_REVISION: u64 = 1;
@@ -37,6 +35,10 @@ pub(super) struct State {
     pub leases: Leases,
     pub clock: LeaseClock,
     pub correction: ClockCorrection,
+    /// Leases that fall due before this time get their grace, because a large deletion may have kept their renewals waiting (R25).
+    pub paused_until: u64,
+    /// The agreed time of the changes that are being made. It is not part of the state.
+    pub time: Option<u64>,
     pub debts: Debts,
     /// Before version 3, it restricts nobody and has no chunks.
     pub access: Access,
@@ -73,6 +75,8 @@ impl State {
             leases: Leases::default(),
             clock: LeaseClock::default(),
             correction: ClockCorrection::default(),
+            paused_until: 0,
+            time: None,
             debts: Debts::default(),
             access: Access::default(),
             quota: DEFAULT_QUOTA_BYTES,
@@ -103,11 +107,28 @@ impl State {
                 self.history.discard_through(self.revision);
             }
         }
+        if self.rules().has_zones && !before.has_zones {
+            self.entries.start_separating();
+            self.history.allow_zones(RING_SLOTS);
+            self.cut_zones();
+        }
+    }
+
+    pub fn set_policy(&mut self, policy: Policy) {
+        self.access.set_policy(policy);
+        self.cut_zones();
+    }
+
+    /// Gives the policy's ranges zones of their own. Zones are never joined, so expelling an account erases no evidence.
+    fn cut_zones(&mut self) {
+        for bound in self.access.policy().write_bounds() {
+            self.history.cut(bound);
+        }
     }
 
     pub fn usage(&self) -> Usage {
         let bytes = self.entry_bytes.saturating_add(LEASE_BYTES.saturating_mul(self.leases.len() as u64));
-        Usage { bytes, quota: self.quota, history_bytes: self.history.bytes() }
+        Usage { bytes, quota: self.quota, history_bytes: self.history.size().total }
     }
 
     /// Refuses growth beyond the quota. Anything that does not grow the store passes, even above the quota.
@@ -126,39 +147,11 @@ impl State {
         added.saturating_sub(changes.iter().filter_map(|change| self.entries.get(&change.key)).map(|old| quota_bytes(&old)).sum())
     }
 
-    /// Applies the changes as the next revision. Without changes, the revision stays.
-    pub fn commit(&mut self, changes: Vec<Change>, writer: Option<&Writer>) {
-        if changes.is_empty() {
-            return;
-        }
-        self.revision = self.revision.saturating_add(1);
-        self.is_revised = true;
-        // A resumed import would remove this client's change.
-        if writer.is_some() {
-            self.is_importing = false;
-        }
-        let (budget, bytes_before) = (history::budget(self.quota), self.history.bytes());
-        let has_deleter = self.rules().has_access_control && changes.iter().any(|change| change.entry.is_none());
-        let deleter = writer.filter(|_| has_deleter).cloned().map(Arc::new);
-        for Change { key, entry } in changes {
-            let old = self.entries.get(&key);
-            let (old_lease, removed) = (old.as_ref().map(|old| old.metadata().lease), old.as_ref().map_or(0, quota_bytes));
-            // A revision that exceeds the history's budget loses the entries that it replaced, so they need not be read.
-            let is_kept = !self.rules().is_on_disk || self.history.bytes().saturating_sub(bytes_before) <= budget;
-            let old_account = old.as_ref().map_or(DEFAULT_ID, EntryRef::account);
-            let (previous, previous_writer) = old.filter(|_| is_kept).map(|old| old.load_with_writer()).unzip();
-            self.entries.set(&key, entry.as_ref(), old_lease, writer);
-            let added = entry.as_ref().map_or(0, stored_quota_bytes);
-            self.count_bytes(old_account, |bytes| deduct(bytes, removed));
-            self.count_bytes(writer.map_or(DEFAULT_ID, |writer| writer.account), |bytes| *bytes = bytes.saturating_add(added));
-            if self.rules().has_commands {
-                let (previous, previous_writer) = (previous.map(Previous::InMemory), previous_writer.flatten().map(Arc::new));
-                let deleter = deleter.clone().filter(|_| entry.is_none());
-                let record = Record { revision: self.revision, key, previous, previous_writer, deleter };
-                self.history.push(record, self.entries.map.as_ref());
-            }
-        }
-        self.history.shrink(budget, self.revision);
+    /// Refuses changes without approvals if they replace a key in an append-only range (R29). This follows the evaluation, so that
+    /// a transaction can create a key if it is absent.
+    pub fn check_appends(&self, changes: &[Change]) -> Result<(), Denial> {
+        let is_replaced = |change: &Change| self.access.is_append_only(&change.key) && self.entries.get(&change.key).is_some();
+        if changes.iter().any(is_replaced) { Err(Denial::Guarded) } else { Ok(()) }
     }
 
     /// Raises the revision to at least `revision`, and discards the history.
@@ -168,22 +161,20 @@ impl State {
         self.is_revised = true;
     }
 
-    /// Changes the count of the entries' bytes, for the store and for an account.
-    fn count_bytes(&mut self, account: AccountId, change: impl Fn(&mut u64)) {
-        change(&mut self.entry_bytes);
-        if account != DEFAULT_ID {
-            change(self.account_bytes.entry(account).or_default());
-        }
-    }
-
     /// A key's entry at an earlier revision that is still in the history.
     pub fn entry_at(&self, key: &[u8], revision: u64) -> Option<EntryRef<'_>> {
         self.history.overwritten(key, revision).unwrap_or_else(|| self.entries.get(key))
     }
 
-    /// Checks that `revision` can be read; 0 stands for the current one.
-    pub fn check_readable(&self, revision: u64) -> Result<(), StoreError> {
-        let oldest = self.history.extent().compacted;
+    /// Checks that a range can be read at its revision; 0 stands for the current one.
+    pub fn check_readable(&self, range: &Range) -> Result<(), StoreError> {
+        if range.revision == 0 {
+            return Ok(());
+        }
+        self.check_revision(range.revision, self.history.zones().floor_of(&range.keys).compacted)
+    }
+
+    fn check_revision(&self, revision: u64, oldest: u64) -> Result<(), StoreError> {
         match revision {
             _ if revision > self.revision => Err(StoreError::FutureRevision { current: self.revision }),
             1.. if revision < oldest => Err(StoreError::Compacted { oldest }),
@@ -191,27 +182,31 @@ impl State {
         }
     }
 
+    /// Checks that a compaction would raise the floor of some zone.
     pub fn check_compactable(&self, revision: u64) -> Result<(), StoreError> {
-        let oldest = self.history.extent().compacted;
+        let oldest = self.history.zones().lowest_floor().compacted;
         if oldest > 0 && revision <= oldest {
             return Err(StoreError::Compacted { oldest });
         }
-        self.check_readable(revision)
+        self.check_revision(revision, oldest)
     }
 
     /// The events from `cursor` on, or `None` if there are none yet. Those that fail `may_read` become placeholders.
     pub fn events(&self, cursor: Cursor, may_read: impl Fn(&[u8]) -> bool, may_continue: impl Fn() -> bool) -> Option<EventPage> {
-        let oldest = self.history.extent().oldest_event;
+        if cursor.revision > self.revision {
+            return None;
+        }
+        let oldest = self.history.zones().highest_floor().oldest_event;
         if cursor.revision < oldest {
             return Some(EventPage::Compacted { oldest });
         }
-        let mut records = self.history.records_from(cursor.revision, cursor.index).peekable();
+        let mut records = self.history.records_from(cursor).peekable();
         let (mut events, mut bytes) = (Vec::new(), 0_usize);
         while bytes < EVENT_PAGE_BYTES
             && may_continue()
-            && let Some(Record { revision, key, previous, .. }) = records.next()
+            && let Some(Record { at: Cursor { revision, .. }, key, previous, .. }) = records.next()
         {
-            let ends_revision = records.peek().is_none_or(|next| next.revision > *revision);
+            let ends_revision = records.peek().is_none_or(|next| next.at.revision > *revision);
             if !may_read(key) {
                 bytes = bytes.saturating_add(PLACEHOLDER_BYTES);
                 events.push(Event { revision: *revision, key: Blob::default(), entry: None, previous: None, ends_revision });

@@ -95,6 +95,7 @@ impl KeyValueStore {
     /// Runs one operation, without checking any right. Its encoded result has at most `max_result_bytes` bytes, except for
     /// [`KvResult::Error`], which may have a few more. It is meaningless if there is a [storage failure](Service::storage_failure).
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
+        self.state.time = None;
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
     }
 
@@ -117,12 +118,14 @@ impl KeyValueStore {
     /// Decodes a command, if the store's version has it.
     fn command(&self, bytes: &[u8]) -> Option<(Option<Login>, Command)> {
         let (login, command) = self.state.rules().has_commands.then(|| Command::decode_as(bytes))??;
-        (self.state.rules().has_access_control || (login.is_none() && command.is_in_version_2())).then_some((login, command))
+        let is_known = command.first_version() <= self.state.version && (login.is_none() || self.state.rules().has_access_control);
+        is_known.then_some((login, command))
     }
 }
 
 impl Service for KeyValueStore {
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
+        self.state.time = Some(context.time);
         let running = Some((context.client, context.sequence));
         if self.running != running {
             (self.running, self.wasted) = (running, 0);
@@ -187,6 +190,7 @@ impl Service for KeyValueStore {
     }
 
     fn advance_clock(&mut self, clock: u64, time: u64) {
+        self.state.time = Some(time);
         self.repay_debts(self.proposal().unwrap_or_default().0, time);
         self.state.advance_clock(clock, self.batch_time(time));
         self.state.entries.maintain();
@@ -223,6 +227,7 @@ impl Service for KeyValueStore {
     fn is_status_query(&self, question: &[u8]) -> bool {
         matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime | Query::UnrestrictedAccounts))
             || question == Command::Policy.encode()
+            || (self.state.rules().has_audit_trail && question == Command::AppendOnly.encode())
     }
 
     fn is_open_to_operators(&self, question: &[u8]) -> bool {

@@ -5,6 +5,7 @@ mod behaviour;
 mod chunks;
 mod clock_steps;
 mod commands;
+mod deletions;
 mod feed;
 mod fetches;
 mod history;

@@ -9,6 +9,8 @@ pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
 /// The version from which logins, guards and leases follow a change of the policy.
 pub const STRICT_POLICY_STORE_VERSION: u32 = StoreVersion::V4 as u32;
+/// The version that keeps the history by zone, and adds append-only ranges and the times of changes.
+pub const ZONES_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 
 /// A version of the store. It decides the layout of snapshots and the [`Rules`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -37,6 +39,14 @@ pub(super) struct Rules {
     /// A client keeps its logins when it changes its account, an account's approvals and renewals end with its rights, and the
     /// operators together can undo a revocation by one of them.
     pub has_strict_policy: bool,
+    /// The history is kept by zone, and has a budget for values. The map separates large values and dense marks of removals.
+    pub has_zones: bool,
+    /// Changes record their time, and guards can admit new keys.
+    pub has_audit_trail: bool,
+    /// An account that may compact has a higher limit on deletions, and on the keys of a lease.
+    pub has_large_deletions: bool,
+    /// A backlog of expiring leases causes no grace, and checking a lease's keys does not read each of them.
+    pub has_prompt_leases: bool,
 }
 
 impl StoreVersion {
@@ -59,6 +69,10 @@ impl StoreVersion {
             scans_history_lazily: self >= Self::V3,
             corrects_clock: self >= Self::V3,
             has_strict_policy: self >= Self::V4,
+            has_zones: self >= Self::V4,
+            has_audit_trail: self >= Self::V4,
+            has_large_deletions: self >= Self::V4,
+            has_prompt_leases: self >= Self::V4,
         }
     }
 }

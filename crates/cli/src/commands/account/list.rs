@@ -6,7 +6,7 @@ use pbft_files::size;
 use pbft_kv::Store;
 use pbft_message::ClientId;
 use pbft_node::ExitCode;
-use pbft_services::kv::{Account, AccountUsage, DEFAULT_ACCOUNT, KeySet, PolicyReport, Right};
+use pbft_services::kv::{Account, AccountUsage, DEFAULT_ACCOUNT, Guard, KeySet, Policy, PolicyReport, Right};
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_table, print_text};
@@ -49,15 +49,26 @@ pub fn list(options: &ClientOptions) -> ExitCode {
         Err(failure) => return options.format.fail(&failure),
     };
     let accounts: Vec<Value> = policy.accounts.iter().zip(&usage).map(account_json).collect();
-    let guards: Vec<Value> = policy.guards.iter().map(guard_json).collect();
+    let guards: Vec<Value> = policy.guards.iter().map(|guard| listed_guard_json(&policy, guard)).collect();
     let output = json!({ "ok": true, "revision": policy.revision, "accounts": accounts, "guards": guards });
     options.format.end(Ok((output, ExitCode::Yes)), |_| {
         print_table(
             &["account", "clients", "reads", "writes", "space", "leases", "compacts"],
             policy.accounts.iter().zip(&usage).map(row),
         );
-        policy.guards.iter().for_each(|guard| print_text(&format!("A guard requires {}.", guard_text(guard))));
+        for guard in &policy.guards {
+            let exception = if policy.is_append_only(guard) { ", except to add a new key" } else { "" };
+            print_text(&format!("A guard requires {}{exception}.", guard_text(guard)));
+        }
     })
+}
+
+fn listed_guard_json(policy: &Policy, guard: &Guard) -> Value {
+    let mut json = guard_json(guard);
+    if let Some(fields) = json.as_object_mut() {
+        fields.insert("append_only".to_owned(), policy.is_append_only(guard).into());
+    }
+    json
 }
 
 /// The policy, and the home's client.

@@ -124,6 +124,9 @@ struct AddGuard {
     /// The accounts that may approve, separated by commas.
     #[arg(long, value_name = "ACCOUNTS", value_delimiter = ',', required = true)]
     of: Vec<String>,
+    /// Make the range append-only: its writers may add new keys without approvals.
+    #[arg(long)]
+    append: bool,
     #[command(flatten)]
     options: PolicyOptions,
 }
@@ -153,8 +156,9 @@ impl AccountCommand {
             AccountSubcommand::Quota(Quota { name, size, leases, options }) => {
                 edit_account(&name, size.map(AccountEdit::Quota).into_iter().chain(leases.map(AccountEdit::Leases)), &options)
             }
-            AccountSubcommand::Guard(AddGuard { range, approvals, of, options }) => {
-                options.run(vec![PolicyEdit::Guard(Guard { keys: range, accounts: of, threshold: approvals })])
+            AccountSubcommand::Guard(AddGuard { range, approvals, of, append, options }) => {
+                let guard = Guard { keys: range, accounts: of, threshold: approvals };
+                options.run(vec![if append { PolicyEdit::AppendOnly(guard) } else { PolicyEdit::Guard(guard) }])
             }
             AccountSubcommand::Unguard(Unguard { range, options }) => options.run(vec![PolicyEdit::Unguard(range)]),
             AccountSubcommand::List(options) => list::list(&options),

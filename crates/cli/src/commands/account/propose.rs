@@ -9,7 +9,7 @@ use crate::membership::propose::print_next_steps;
 use pbft_kv::{Error, Store};
 use pbft_message::{Chain, Configuration, PolicyChange, codec};
 use pbft_node::ExitCode;
-use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError, Transition};
+use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError, Transition, ZONES_STORE_VERSION};
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_text, print_warning};
@@ -146,7 +146,9 @@ impl Outcome {
     fn of(edits: &[PolicyEdit], Current { chain, policy, logins }: &Current) -> Result<Self, Failure> {
         let configuration = chain.head();
         let (members, settings) = (configuration.amended(), configuration.service_settings());
-        if settings.version < ACCESS_STORE_VERSION {
+        let appends = edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_)));
+        let needed_version = if appends { ZONES_STORE_VERSION } else { ACCESS_STORE_VERSION };
+        if settings.version < needed_version {
             return Err(invalid(StoreError::Unsupported));
         }
         if members.operators.is_empty() {

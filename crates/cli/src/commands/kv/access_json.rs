@@ -1,6 +1,6 @@
 //! Formats ranges, guards, versions and joint writes as JSON.
 
-use super::describe::proposed_text;
+use super::describe::{proposed_text, time_text};
 use super::text::{EntryJson, KeyJson, lease_hex};
 use pbft_services::kv::{Guard, Interval, JointState, JointWrite, KeyVersion};
 use serde_json::{Value, json};
@@ -13,9 +13,9 @@ pub fn guard_json(guard: &Guard) -> Value {
     json!({ "range": interval_json(&guard.keys), "accounts": guard.accounts, "approvals": guard.threshold })
 }
 
-pub fn version_json(KeyVersion { revision, entry, author }: &KeyVersion) -> Value {
+pub fn version_json((KeyVersion { revision, entry, author }, time): (&KeyVersion, Option<u64>)) -> Value {
     let kind = if entry.is_some() { "put" } else { "delete" };
-    json!({ "revision": revision, "type": kind, "kv": entry.as_ref().map(EntryJson::from), "author": author })
+    json!({ "revision": revision, "type": kind, "kv": entry.as_ref().map(EntryJson::from), "author": author, "time": time.map(time_text) })
 }
 
 pub fn joint_json(write: &JointWrite) -> Value {

@@ -1,5 +1,7 @@
 //! `pbft delete`: removes a key or a range of keys.
 
+use super::connection::StoreOptions;
+use super::delete_in_parts;
 use super::errors::{ErrorBody, unexpected};
 use super::keys::Keys;
 use super::request::{Position, RequestOptions};
@@ -27,6 +29,9 @@ pub struct Delete {
     /// Also print the deleted entries.
     #[arg(long)]
     prev_kv: bool,
+    /// Delete a range of any size in many revisions, which is not atomic. It needs the right to read the range too.
+    #[arg(long, conflicts_with_all = ["prev_kv", "timestamp"])]
+    in_parts: bool,
     #[command(flatten)]
     options: RequestOptions,
 }
@@ -48,7 +53,12 @@ struct Output {
 
 impl Delete {
     pub fn run(self) -> ExitCode {
-        self.options.client.format.end(self.delete(), |output| self.show(output))
+        match self.keys.range() {
+            Ok(keys) if self.in_parts && self.keys.is_range() => {
+                delete_in_parts::run(&keys, &StoreOptions { client: self.options.client, receipt: self.options.receipt })
+            }
+            _ => self.options.client.format.end(self.delete(), |output| self.show(output)),
+        }
     }
 
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {

@@ -4,10 +4,16 @@ use super::errors::error_message;
 use super::text::lease_hex;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use humantime_serde::re::humantime::format_rfc3339_micros;
 use pbft_services::kv::{
     Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult,
-    Operand, Operation, Range, RangeEnd, Relation, Response, ResponseBody, SortField, Step, StepResult, Target, Transaction,
+    Operand, Operation, Range, RangeEnd, Relation, Response, ResponseBody, SortField, Step, StepResult, Target, TimedHistory,
+    Transaction,
 };
+use std::time::{Duration, UNIX_EPOCH};
+
+/// The start of the year 10000 in microseconds since 1970, which RFC 3339 cannot express.
+const END_OF_DATES: u64 = 253_402_300_800_000_000;
 
 /// Describes an operation and its result, in one line each.
 pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, String) {
@@ -134,8 +140,12 @@ fn command_text(command: &Command) -> String {
         Command::TimeToLive { id, .. } => format!("describe lease {}", lease_hex(*id)),
         Command::Leases | Command::LeasesByExpiry => "list the leases".to_owned(),
         Command::Import(page) => format!("import {} keys and remove {}", page.entries.len(), page.removed.len()),
-        Command::History { key, through: u64::MAX } => format!("list the versions of {}", quote(key)),
-        Command::History { key, through } => format!("list the versions of {} up to revision {through}", quote(key)),
+        Command::History { key, through: u64::MAX } | Command::TimedHistory { key, through: u64::MAX } => {
+            format!("list the versions of {}", quote(key))
+        }
+        Command::History { key, through } | Command::TimedHistory { key, through } => {
+            format!("list the versions of {} up to revision {through}", quote(key))
+        }
         Command::Propose { transaction, ttl, .. } => format!("propose for {ttl} s: {}", proposed_text(transaction)),
         Command::Approve { id, digest } => format!("approve joint write {} with the digest {digest}", lease_hex(*id)),
         Command::JointWrite { id } => format!("describe joint write {}", lease_hex(*id)),
@@ -209,19 +219,31 @@ fn response_text(Response { revision, body }: &Response) -> String {
             format!("lease {} had {} of {} s left{keys}", lease_hex(lease.id), lease.ttl, lease.granted_ttl)
         }
         ResponseBody::Leases(ids) => list(ids, |id| lease_hex(*id)),
-        ResponseBody::History(page) => {
-            let rest = match page.compacted {
-                _ if page.more => " and older ones".to_owned(),
-                0 => String::new(),
-                oldest => format!("; the history started at revision {oldest}"),
-            };
-            format!("{}{rest}; the store was at revision {revision}", list(&page.versions, version_text))
-        }
+        ResponseBody::History(page) => history_text(&page.clone().into(), *revision),
+        ResponseBody::TimedHistory(history) => history_text(history, *revision),
         ResponseBody::JointWrite(write) => {
             let JointWrite { author, transaction, state, .. } = &**write;
             format!("{}, by {}: {}", proposed_text(transaction), author_text(author), state_text(*state))
         }
         other => format!("{other:?}"),
+    }
+}
+
+fn history_text(history: &TimedHistory, revision: u64) -> String {
+    let rest = match history.page.compacted {
+        _ if history.page.more => " and older ones".to_owned(),
+        0 => String::new(),
+        oldest => format!("; the history started at revision {oldest}"),
+    };
+    let versions: Vec<String> = history.versions().map(version_text).collect();
+    format!("[{}]{rest}; the store was at revision {revision}", versions.join("; "))
+}
+
+/// An agreed time as a date in UTC.
+pub(super) fn time_text(micros: u64) -> String {
+    match UNIX_EPOCH.checked_add(Duration::from_micros(micros)).filter(|_| micros < END_OF_DATES) {
+        Some(time) => format_rfc3339_micros(time).to_string(),
+        None => format!("{micros} µs after 1970"),
     }
 }
 
@@ -260,13 +282,16 @@ pub(super) fn author_text(Author { account, client, user, approvers }: &Author) 
     format!("account {account} with key {client}{user}{approvers}")
 }
 
-pub(super) fn version_text(KeyVersion { revision, entry, author }: &KeyVersion) -> String {
+pub(super) fn version_text((KeyVersion { revision, entry, author }, time): (&KeyVersion, Option<u64>)) -> String {
     let change = entry.as_ref().map_or_else(|| "deleted".to_owned(), |entry| format!("put {}", quote(&entry.value)));
-    match (author, entry) {
-        (Some(author), _) => format!("revision {revision}: {change} by {}", author_text(author)),
-        (None, Some(_)) => format!("revision {revision}: {change} before authors were recorded"),
-        (None, None) => format!("revision {revision}: {change} by the expiry of its lease, or before authors were recorded"),
-    }
+    let cause = match (author, entry) {
+        (Some(author), _) => format!("by {}", author_text(author)),
+        (None, Some(_)) => "before authors were recorded".to_owned(),
+        (None, None) if time.is_some() => "by the expiry of its lease".to_owned(),
+        (None, None) => "by the expiry of its lease, or before authors were recorded".to_owned(),
+    };
+    let when = time.map(|time| format!(", at {}", time_text(time)));
+    format!("revision {revision}: {change} {cause}{}", when.unwrap_or_default())
 }
 
 fn action_result_text(result: &ActionResult) -> String {

@@ -6,12 +6,12 @@ use super::describe::version_text;
 use super::input::bytes;
 use pbft_kv::{Error, Store};
 use pbft_node::ExitCode;
-use pbft_services::kv::KeyHistory;
+use pbft_services::kv::TimedHistory;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_stderr, print_text};
 use serde_json::{Value, json};
 
-/// Show who wrote a key: each kept version and deletion, newest first, with its revision, account and signing key.
+/// Show who wrote a key: each kept version and deletion, newest first, with its revision, time, account and signing key.
 ///
 /// With --receipt, anyone who has the genesis can check the answer. The exit code is 1 if no version is kept.
 #[derive(clap::Args)]
@@ -30,16 +30,16 @@ impl History {
     pub fn run(self) -> ExitCode {
         let format = self.options.client.format;
         let key = bytes("KEY", &self.key, self.key_base64);
-        let KeyHistory { versions, compacted, .. } =
-            match key.and_then(|key| with_store(&self.options, async |store| read(store, &key).await)) {
-                Ok(history) if !history.versions.is_empty() => history,
-                Ok(_) => return format.fail(&Failure::new(ExitCode::No, "NoSuchKey", "the store keeps no version of this key")),
-                Err(failure) => return format.fail(&failure),
-            };
+        let history = match key.and_then(|key| with_store(&self.options, async |store| read(store, &key).await)) {
+            Ok(history) if !history.page.versions.is_empty() => history,
+            Ok(_) => return format.fail(&Failure::new(ExitCode::No, "NoSuchKey", "the store keeps no version of this key")),
+            Err(failure) => return format.fail(&failure),
+        };
+        let compacted = history.page.compacted;
         let output =
-            json!({ "ok": true, "versions": versions.iter().map(version_json).collect::<Vec<Value>>(), "compacted": compacted });
+            json!({ "ok": true, "versions": history.versions().map(version_json).collect::<Vec<Value>>(), "compacted": compacted });
         format.end(Ok((output, ExitCode::Yes)), |_| {
-            versions.iter().for_each(|version| print_text(&version_text(version)));
+            history.versions().for_each(|version| print_text(&version_text(version)));
             if compacted > 0 {
                 print_stderr(&format!(
                     "pbft: the history starts at revision {compacted}; versions that were replaced before are gone"
@@ -50,12 +50,14 @@ impl History {
 }
 
 /// Reads all pages. The history's budget bounds their size.
-async fn read(store: &Store, key: &[u8]) -> Result<KeyHistory, Error> {
-    let mut all = store.history(key, u64::MAX).await?;
-    while let Some(oldest) = all.versions.last().filter(|_| all.more) {
-        let page = store.history(key, oldest.revision.saturating_sub(1)).await?;
-        all.versions.extend(page.versions);
-        (all.more, all.compacted) = (page.more, page.compacted);
+async fn read(store: &Store, key: &[u8]) -> Result<TimedHistory, Error> {
+    let mut all = store.timed_history(key, u64::MAX).await?;
+    while let Some(oldest) = all.page.versions.last().filter(|_| all.page.more) {
+        let TimedHistory { page, times, .. } = store.timed_history(key, oldest.revision.saturating_sub(1)).await?;
+        all.page.versions.extend(page.versions);
+        all.page.more = page.more;
+        all.page.compacted = page.compacted;
+        all.times.extend(times);
     }
     Ok(all)
 }

@@ -9,6 +9,7 @@ mod compact;
 mod connection;
 mod contender;
 mod delete;
+mod delete_in_parts;
 mod describe;
 mod elect;
 mod errors;

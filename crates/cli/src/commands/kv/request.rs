@@ -7,7 +7,9 @@ use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_kv::Retries;
 use pbft_message::{Blob, RequestRefusal, Timestamp};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Action, ActionResult, Command, KvResult, Operation, Response, ResponseBody, Setback, Step, StoreError};
+use pbft_services::kv::{
+    Action, ActionResult, Command, KvResult, Operation, Refusal, Response, ResponseBody, Setback, Step, StoreError,
+};
 use pbft_toolkit::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use pbft_toolkit::failure::Failure;
 use serde::Serialize;
@@ -47,6 +49,7 @@ impl RequestOptions {
 
     /// Submits an action of store version 2 and waits for its result.
     pub(super) fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
+        let is_deletion = matches!(action, Action::Delete { .. });
         let command = Command::Action(action);
         self.run(async |cluster, receipts| {
             let mut retries = Retries::within(cluster.timeout);
@@ -56,6 +59,11 @@ impl RequestOptions {
                     Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
                     Ok(_) => return Err(unexpected()),
                     Err(StoreError::Busy) if self.timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
+                    Err(error) if is_deletion && error.refusal() == Some(Refusal::Work) => {
+                        let mut failure = connection::refusal(&error);
+                        failure.message.push_str(". --in-parts deletes a range of any size");
+                        return Err(failure);
+                    }
                     Err(error) => return Err(connection::refusal(&error)),
                 }
             }

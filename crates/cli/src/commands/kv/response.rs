@@ -6,7 +6,7 @@ use super::response;
 use super::text::{EntryJson, StepJson, lease_hex};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use pbft_services::kv::{ActionResult, Entry, KvResult, Response, ResponseBody, StoreError};
+use pbft_services::kv::{ActionResult, Entry, KvResult, Response, ResponseBody, StoreError, TimedHistory};
 use serde_json::{Value, json};
 
 /// Decodes the result of a command, or returns `None` for any other bytes.
@@ -36,13 +36,17 @@ pub fn response_json(Response { revision, body }: &Response) -> Value {
             json!({ "op": "leases", "revision": revision, "leases": ids.iter().copied().map(lease_hex).collect::<Vec<_>>() })
         }
         ResponseBody::Status { .. } => json!({ "op": "status", "revision": revision }),
-        ResponseBody::History(page) => {
-            let versions: Vec<Value> = page.versions.iter().map(version_json).collect();
-            json!({ "op": "history", "revision": revision, "versions": versions, "more": page.more, "compacted": page.compacted })
-        }
+        ResponseBody::History(page) => history_json(&page.clone().into(), *revision),
+        ResponseBody::TimedHistory(history) => history_json(history, *revision),
         ResponseBody::JointWrite(write) => json!({ "op": "joint_write", "revision": revision, "joint_write": joint_json(write) }),
         _ => json!({ "op": "done", "revision": revision }),
     }
+}
+
+fn history_json(history: &TimedHistory, revision: u64) -> Value {
+    let versions: Vec<Value> = history.versions().map(version_json).collect();
+    let page = &history.page;
+    json!({ "op": "history", "revision": revision, "versions": versions, "more": page.more, "compacted": page.compacted })
 }
 
 /// The results of a nested transaction follow its own entry, which says how many there are.

@@ -33,10 +33,13 @@ fn r29_a_joint_write_needs_its_second_account_and_a_receipt_proves_its_authors()
     assert_eq!(network.line(&format!("joint approve {rival} {rival_digest} {AS_BETA}")).code, 1);
 
     let [alpha, beta] = ["net/client-0", "net/client-1"].map(|home| signing_key(&network, home));
+    let versions = network.succeed("history shared/key")["versions"].clone();
+    let [third, second, first] = [0, 1, 2].map(|index| versions[index]["time"].as_str().unwrap());
+    assert!(first < second && second < third);
     let lines = [
-        format!(r#"revision 4: put "2\n" by account alpha with key {alpha}, approved by alpha and beta"#),
-        format!("revision 3: deleted by account alpha with key {alpha}"),
-        format!(r#"revision 2: put "1" by account beta with key {beta}"#),
+        format!(r#"revision 4: put "2\n" by account alpha with key {alpha}, approved by alpha and beta, at {third}"#),
+        format!("revision 3: deleted by account alpha with key {alpha}, at {second}"),
+        format!(r#"revision 2: put "1" by account beta with key {beta}, at {first}"#),
     ];
     assert_eq!(network.line("history shared/key --receipt proof").text().lines().collect::<Vec<_>>(), lines);
     let verified = network.line("receipt verify proof --genesis net/genesis.toml");

@@ -14,6 +14,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     process_metrics(inspector, writer)?;
     stages(inspector, writer)?;
     store(inspector, writer)?;
+    accounts(inspector, writer)?;
     chunk_files(inspector, writer)?;
     disk(inspector, writer)?;
     log_lines(writer)
@@ -64,6 +65,14 @@ fn store(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.gauge("pbft_store_history_bytes", "Bytes of history, which has a budget of its own.", usage.history_bytes)
 }
 
+fn accounts(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let accounts = inspector.shared.accounts().clone();
+    let percent = accounts.iter().map(|account| account.used_percent).max().unwrap_or(0);
+    writer.gauge("pbft_fullest_account_percent", "Highest use of a writing account's quota or leases, in percent.", percent)?;
+    let discarded = accounts.iter().map(|account| (vec![("account", account.name.as_str())], account.discarded_changes));
+    writer.counters("pbft_history_discarded", "Recent changes that an account's writes pushed out of the history.", discarded)
+}
+
 fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let counts = *inspector.shared.chunk_counts();
     writer.gauge("pbft_chunk_files", "Files that hold the state on disk.", counts.files)?;
@@ -72,8 +81,6 @@ fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.counter("pbft_chunks_scrubbed", "Chunk files that were checked in the background.", counts.scrubbed)?;
     let unmigrated = inspector.shared.meters.unmigrated_entries.load(Ordering::Relaxed);
     writer.gauge("pbft_unmigrated_entries", "Entries that are still to move to disk after a change of version.", unmigrated)?;
-    let percent = inspector.shared.meters.fullest_account_percent.load(Ordering::Relaxed);
-    writer.gauge("pbft_fullest_account_percent", "Highest use of a writing account's quota or leases, in percent.", percent)?;
     let damaged = inspector.shared.damaged_chunks.load(Ordering::Relaxed);
     writer.counter("pbft_chunks_damaged", "Times that a chunk file was found damaged or missing.", damaged)
 }

@@ -4,6 +4,7 @@
 //! work, so the time that they have already waited counts too. That reacts only once a queue exists. After a slow batch, the primary
 //! therefore expects more of them, and keeps the next batches few and small.
 
+use super::bulk::OPERATION_WEIGHT;
 use super::propose::Primary;
 use super::state::{LARGE_BATCH_DIVISOR, LARGE_BATCH_OPERATIONS};
 use crate::agreement::context::Context;
@@ -42,7 +43,9 @@ impl Primary<'_> {
         } else {
             (FULL_BATCH_OPERATIONS, max_bytes)
         };
-        BatchLimits { max_requests, max_bytes, full_operations, full_bytes }
+        let full_weight = self.proposer.bulk.0.full_weight(self.context.now.monotonic, self.ordering.executed);
+        let full_operations = full_operations.min(full_weight / OPERATION_WEIGHT);
+        BatchLimits { max_requests, max_bytes, full_operations, full_bytes: full_bytes.min(full_weight) }
     }
 
     /// Whether the primary must wait for its executor. It may always propose while only one batch executes.

@@ -1,5 +1,6 @@
 //! Ordering: the normal case, in which the primary proposes batches and the replicas commit them in sequence (R3-R7, R31, R33).
 
+mod bulk;
 mod committed;
 pub(super) mod dispatch;
 pub(super) mod execution_lag;

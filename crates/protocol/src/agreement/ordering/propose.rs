@@ -65,10 +65,15 @@ impl Primary<'_> {
             return;
         }
         while self.requests.has_unproposed() && self.has_capacity_to_propose() && !self.should_delay_batch() {
-            let requests = self.requests.next_batch(self.context.now.monotonic, self.batch_limits());
+            let now = self.context.now.monotonic;
+            let executed = self.ordering.executed;
+            let limits = self.batch_limits();
+            let bulk = &mut self.proposer.bulk.0;
+            let requests = self.requests.next_batch(now, limits, |request| bulk.admits(request, now, executed));
             if requests.is_empty() {
                 return;
             }
+            bulk.record(self.context, self.proposer.next_sequence, executed, &requests);
             // The time may be lower than an earlier batch's: the executor keeps it monotonic (R3).
             self.propose_body(Some(Batch::of_verified(self.context.now.wall, requests)));
         }

@@ -1,6 +1,8 @@
 //! The committed batches, the progress of execution, and the primary's counters.
 
+use super::bulk::BulkPacer;
 use super::idle::IdleDelay;
+use crate::agreement::requests::delays::NotCompared;
 use pbft_crypto::Digest;
 use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
 use std::collections::BTreeMap;
@@ -22,13 +24,14 @@ pub(crate) struct Proposer {
     pub padding_paused_at: Option<SequenceNumber>,
     pub(super) idle: IdleDelay,
     pub(super) pace: ExecutionPace,
+    pub(super) bulk: NotCompared<BulkPacer>,
 }
 
 impl Proposer {
     /// The counters at the start of an epoch that follows `start`.
     pub fn after(start: SequenceNumber) -> Self {
         let (idle, pace) = (IdleDelay::default(), ExecutionPace::default());
-        Self { next_sequence: start.next(), heartbeat: 0, padding_paused_at: None, idle, pace }
+        Self { next_sequence: start.next(), heartbeat: 0, padding_paused_at: None, idle, pace, bulk: NotCompared::default() }
     }
 }
 

@@ -256,8 +256,13 @@ impl RequestPool {
     }
 
     /// Selects the requests for a batch, round-robin over clients. They stay in the pool until they are ordered. A request that
-    /// does not fit goes first in the next batch, and the first round continues, so small requests overtake large ones (R24).
-    pub fn next_batch(&mut self, now: Duration, limits: BatchLimits) -> Vec<Verified<Signed<Request>>> {
+    /// does not fit, or fails `admits`, goes first in the next batch. The first round continues, so small requests overtake large ones (R24).
+    pub fn next_batch(
+        &mut self,
+        now: Duration,
+        limits: BatchLimits,
+        admits: impl Fn(&Signed<Request>) -> bool,
+    ) -> Vec<Verified<Signed<Request>>> {
         let mut batch = Vec::new();
         let room = limits.max_bytes.saturating_sub(64);
         let (mut first_round, mut skipped) = (self.round_robin.len(), Vec::new());
@@ -272,7 +277,7 @@ impl RequestPool {
             let Some(waiting) = self.waiting.get_mut(&client) else { continue };
             let Some(timestamp) = waiting.unproposed.first().copied() else { continue };
             let Some(pending) = waiting.requests.get(&timestamp) else { continue };
-            if pending.request.size() > room.saturating_sub(bytes) {
+            if pending.request.size() > room.saturating_sub(bytes) || !admits(&pending.request) {
                 skipped.push(client);
                 continue;
             }

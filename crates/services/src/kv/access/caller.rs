@@ -6,7 +6,7 @@ use super::users::Users;
 use super::writer::Writer;
 use crate::kv::work::{Task, Work};
 use crate::kv::{Action, AuthCommand, Denial, Login, Operation, ROOT, RangeEnd, RoleCommand, Step, Transaction, UserCommand};
-use pbft_message::ClientId;
+use pbft_message::{Blob, ClientId};
 use std::collections::BTreeSet;
 
 /// A client with its account and user. A check fails if it exceeds its `work`, so test the work before reporting a denial.
@@ -22,6 +22,8 @@ pub(in crate::kv) struct Caller<'a> {
     pub(super) roles: Option<&'a BTreeSet<String>>,
     /// The keys that it may not write directly.
     pub guarded: &'a KeySet,
+    /// The guarded keys that it may create. The store checks after the evaluation that they are new.
+    pub(super) append_only: &'a KeySet,
 }
 
 impl<'a> Caller<'a> {
@@ -70,6 +72,13 @@ impl<'a> Caller<'a> {
         if self.is_root() { Ok(()) } else { self.granted_around(right, key, work).map(drop) }
     }
 
+    /// Checks a right on one key, and returns a later key before which the right holds too, or `None` if it holds for all.
+    pub fn end_of_right(&self, right: Right, key: &[u8], work: &Work) -> Result<Option<&'a Blob>, Denial> {
+        let of_account = self.account.keys_with(right).around(key).ok_or(Denial::Account)?;
+        let of_user = if self.is_root() { of_account } else { self.granted_around(right, key, work)? };
+        Ok(of_account.end.iter().chain(&of_user.end).min())
+    }
+
     /// Checks that the caller may write one key without approvals.
     pub fn check_write(&self, key: &[u8], work: &Work) -> Result<(), Denial> {
         self.check(Right::Write, key, &RangeEnd::Start, work)
@@ -92,20 +101,29 @@ impl<'a> Caller<'a> {
             Action::Delete { keys, previous } => (&keys.start, &keys.end, *previous),
             Action::Nested(_) => return Ok(()),
         };
-        self.check(Right::Write, start, end, work)?;
+        // The end of a lease could not remove an appended key.
+        if matches!(action, Action::Put(put) if put.lease == Some(0)) && self.append_only.contains(start) {
+            self.check_key(Right::Write, start, work)?;
+        } else {
+            self.check(Right::Write, start, end, work)?;
+        }
         if returns_previous { self.check(Right::Read, start, end, work) } else { Ok(()) }
     }
 
     pub fn check_operation(&self, operation: &Operation, work: &Work) -> Result<(), Denial> {
         let check_one = |right: Right, key: &[u8]| self.check(right, key, &RangeEnd::Start, work);
+        let check_put = |key: &[u8]| {
+            if self.append_only.contains(key) { self.check_key(Right::Write, key, work) } else { check_one(Right::Write, key) }
+        };
         let check_step = |step: &Step| match step {
-            Step::Put { key, .. } | Step::Delete { key } => check_one(Right::Write, key),
+            Step::Put { key, .. } => check_put(key),
+            Step::Delete { key } => check_one(Right::Write, key),
             Step::Get { key } => check_one(Right::Read, key),
             Step::Range { start, end, .. } => self.check(Right::Read, start, end, work),
         };
         match operation {
             Operation::Step(step) => check_step(step),
-            Operation::CompareAndSwap { key, .. } => check_one(Right::Read, key).and_then(|()| check_one(Right::Write, key)),
+            Operation::CompareAndSwap { key, .. } => check_one(Right::Read, key).and_then(|()| check_put(key)),
             Operation::Transaction { compare, success, failure } => {
                 compare.iter().try_for_each(|compare| check_one(Right::Read, &compare.key))?;
                 success.iter().chain(failure).try_for_each(check_step)

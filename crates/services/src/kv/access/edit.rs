@@ -22,6 +22,8 @@ pub enum PolicyEdit {
     Guard(Guard),
     /// Removes the guard on exactly these keys.
     Unguard(Interval),
+    /// Like [`Guard`](Self::Guard), but the range's writers may add new keys without approvals. It needs store version 4.
+    AppendOnly(Guard),
 }
 
 /// A change to one account.
@@ -108,7 +110,13 @@ impl Policy {
         match edit {
             PolicyEdit::Account(name, edit) => self.edit_account(name, edit),
             PolicyEdit::Guard(guard) => self.add_guard(guard),
+            PolicyEdit::AppendOnly(guard) => {
+                self.add_guard(guard)?;
+                self.append_only.insert(guard.keys.clone());
+                Ok(())
+            }
             PolicyEdit::Unguard(keys) => {
+                self.append_only.remove(keys);
                 let removed = self.guards.extract_if(.., |guard| guard.keys == *keys).count();
                 require(removed > 0, || format!("there is no guard on exactly {keys}: see pbft account list"))
             }
@@ -213,6 +221,7 @@ impl Policy {
             })?;
         }
         self.guards.push(guard.clone());
+        self.append_only.remove(keys);
         require(self.guards.len() <= MAX_GUARDS, || format!("a store has at most {MAX_GUARDS} guards: join some"))
     }
 }

@@ -40,6 +40,11 @@ impl Interval {
         self.ends_by(FIRST_KEY.max(&self.start))
     }
 
+    /// Its start, and its end if it has one.
+    pub(in crate::kv) fn bounds(&self) -> impl Iterator<Item = &Blob> {
+        std::iter::once(&self.start).chain(&self.end)
+    }
+
     /// Whether all its keys are below `key`.
     pub(super) fn ends_by(&self, key: &[u8]) -> bool {
         self.end.as_deref().is_some_and(|end| end <= key)

@@ -23,4 +23,4 @@ pub use policy::{Account, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_USE
 pub(super) use policy::{DEFAULT_ID, MAX_LEASES};
 pub(super) use state::{ACCESS_CHUNKS, Access, AccessChunks};
 pub use transition::{Move, Transition};
-pub(super) use writer::Writer;
+pub(super) use writer::{EncodedStamp, Stamp, Writer};

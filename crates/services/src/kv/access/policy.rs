@@ -1,7 +1,7 @@
 //! The policy: the accounts and guards that the operators have agreed on.
 
 use super::key_set::{Interval, KeySet};
-use pbft_message::ClientId;
+use pbft_message::{Blob, ClientId};
 use serde::{Deserialize, Serialize};
 
 /// The position of an account in [`Policy::accounts`]. Accounts are never removed, so it stays valid.
@@ -26,6 +26,9 @@ pub struct Policy {
     pub accounts: Vec<Account>,
     /// The guards. No two share a key.
     pub guards: Vec<Guard>,
+    /// The ranges of the guards that admit new keys. Released programs decode a policy, so this is stored and sent apart from it.
+    #[serde(skip)]
+    pub(in crate::kv) append_only: KeySet,
 }
 
 /// The clients of one organisation, and their rights.
@@ -81,17 +84,37 @@ impl Policy {
     /// The policy of a new store, under which every client may do everything.
     pub fn open() -> Self {
         let default = Account { read: KeySet::all(), write: KeySet::all(), may_compact: true, ..Account::named(DEFAULT_ACCOUNT) };
-        Self { revision: 0, accounts: vec![default], guards: Vec::new() }
+        Self { revision: 0, accounts: vec![default], guards: Vec::new(), append_only: KeySet::default() }
     }
 
     /// The first policy of a cluster that [starts with accounts](pbft_message::Genesis::has_accounts). No client has any right.
     pub fn closed() -> Self {
-        Self { revision: 1, accounts: vec![Account::named(DEFAULT_ACCOUNT)], guards: Vec::new() }
+        Self { revision: 1, accounts: vec![Account::named(DEFAULT_ACCOUNT)], guards: Vec::new(), append_only: KeySet::default() }
     }
 
     /// The accounts that may write every key.
     pub fn unrestricted_accounts(&self) -> impl Iterator<Item = &Account> {
         self.accounts.iter().filter(|account| account.write.covers(&Interval::prefix("")))
+    }
+
+    /// Whether one of the policy's guards lets its range's writers add new keys without approvals.
+    pub fn is_append_only(&self, guard: &Guard) -> bool {
+        self.append_only.covers(&guard.keys)
+    }
+
+    /// Completes a decoded policy with the result of [`Command::AppendOnly`](crate::kv::Command::AppendOnly).
+    #[doc(hidden)]
+    pub fn set_append_only(&mut self, keys: KeySet) {
+        self.append_only = keys;
+    }
+
+    /// The keys at which the right to write may change. The guards come first, and then the accounts take turns, so that an account
+    /// with many ranges cannot use up the zones of the others.
+    pub(in crate::kv) fn write_bounds(&self) -> impl Iterator<Item = &Blob> {
+        let mut ranges = Vec::from_iter(self.accounts.iter().flat_map(|account| account.write.intervals().iter().enumerate()));
+        ranges.sort_by_key(|(turn, _)| *turn);
+        let guarded = self.guards.iter().map(|guard| &guard.keys);
+        guarded.chain(ranges.into_iter().map(|(_, keys)| keys)).flat_map(Interval::bounds)
     }
 
     /// The account with this name.

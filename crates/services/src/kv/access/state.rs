@@ -47,7 +47,8 @@ pub(in crate::kv) struct AccessChunks {
 impl AccessChunks {
     pub fn chunk(&self, index: u32) -> Vec<u8> {
         match index {
-            POLICY_CHUNK => codec::encode(&*self.policy),
+            POLICY_CHUNK if self.policy.append_only.intervals().is_empty() => codec::encode(&*self.policy),
+            POLICY_CHUNK => codec::encode(&(&*self.policy, &self.policy.append_only)),
             id => self.accounts.get(id as usize).map(|data| codec::encode(&**data)).unwrap_or_default(),
         }
     }
@@ -84,7 +85,11 @@ impl Access {
     }
 
     pub fn restore(mut chunks: Vec<Vec<u8>>) -> Result<Self, codec::DecodeError> {
-        let policy: Policy = codec::decode(&chunks.pop().unwrap_or_default())?;
+        let bytes = chunks.pop().unwrap_or_default();
+        let policy = match codec::decode(&bytes) {
+            Ok((policy, append_only)) => Policy { append_only, ..policy },
+            Err(_) => codec::decode(&bytes)?,
+        };
         let accounts = chunks.iter().take(policy.accounts.len()).map(|chunk| codec::decode(chunk).map(Arc::new));
         Ok(Self { changed: BTreeSet::new(), ..Self::new(policy, accounts.collect::<Result<_, _>>()?) })
     }
@@ -134,12 +139,29 @@ impl Access {
         self.guarded.around(key).is_some()
     }
 
+    pub fn is_append_only(&self, key: &[u8]) -> bool {
+        self.policy().append_only.contains(key)
+    }
+
+    pub fn may_compact(&self, id: AccountId) -> bool {
+        self.policy().accounts.get(usize::from(id)).is_some_and(|account| account.may_compact)
+    }
+
     /// A client with all of its account's rights. Most commands must [log it in](Caller::log_in) first.
     pub fn member(&self, client: ClientId) -> Result<Caller<'_>, Denial> {
         let id = self.account_of(client);
         let (account, data) = self.policy().accounts.get(usize::from(id)).zip(self.data(id)).ok_or(Denial::Account)?;
         let user = account.keys.iter().find(|key| key.client == client).and_then(|key| key.user.as_deref());
-        Ok(Caller { client, id, account, users: &data.users, user, roles: None, guarded: &self.guarded })
+        Ok(Caller {
+            client,
+            id,
+            account,
+            users: &data.users,
+            user,
+            roles: None,
+            guarded: &self.guarded,
+            append_only: &self.policy().append_only,
+        })
     }
 
     pub fn rights_version(&self, client: ClientId) -> RightsVersion {

@@ -14,7 +14,7 @@ impl Command {
         match self {
             Self::Action(action) => check_action(action, limits),
             Self::Transaction(all) | Self::Propose { transaction: all, .. } => check_transactions(all, limits),
-            Self::History { key, .. } => check_key(key, limits),
+            Self::History { key, .. } | Self::TimedHistory { key, .. } => check_key(key, limits),
             Self::Import(page) => check_import(page, limits),
             _ => Ok(()),
         }

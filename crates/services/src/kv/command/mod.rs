@@ -16,6 +16,8 @@ pub use denial::Denial;
 pub use error::{JointError, StoreError};
 pub use import::{ImportPage, MAX_IMPORTED_REVISION};
 pub use query::{Cursor, Event, EventPage, Query, RightsVersion};
-pub use reports::{AccountStatus, AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights};
+pub use reports::{
+    AccountStatus, AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights, TimedHistory,
+};
 pub use request::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, Sort, SortField, Transaction};
 pub use response::{ActionResult, LeaseInfo, RangeResult, Response, ResponseBody};

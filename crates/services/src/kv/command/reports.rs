@@ -56,6 +56,12 @@ pub struct AccountStatus {
     pub exposure: Option<Exposure>,
     /// The percentage in use of its quota or its leases. It is 0 if it may not write, or if it has the whole store.
     pub used_percent: u64,
+    /// The number of recent changes that its writes have pushed out of the history, since this replica loaded its state (R35).
+    pub discarded_changes: u64,
+    /// The agreed time at which that last happened, in microseconds since 1970.
+    pub last_discard: u64,
+    /// Whether a range that it may write shares a zone with other keys, because the store has no room for more zones.
+    pub lacks_zones: bool,
 }
 
 /// The keys that a caller may watch.
@@ -118,6 +124,29 @@ pub struct KeyHistory {
     pub more: bool,
     /// The oldest readable revision, or 0. Versions that were replaced up to then are gone.
     pub compacted: u64,
+}
+
+/// A page of the kept versions of a key, with their times.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TimedHistory {
+    /// The versions.
+    pub page: KeyHistory,
+    /// The agreed time of each version in microseconds since 1970, or `None` if it is from before store version 4.
+    pub times: Vec<Option<u64>>,
+}
+
+impl TimedHistory {
+    /// The versions with their times, newest first.
+    pub fn versions(&self) -> impl Iterator<Item = (&KeyVersion, Option<u64>)> {
+        self.page.versions.iter().zip(self.times.iter().copied())
+    }
+}
+
+impl From<KeyHistory> for TimedHistory {
+    fn from(page: KeyHistory) -> Self {
+        Self { times: vec![None; page.versions.len()], page }
+    }
 }
 
 /// A transaction that several accounts must approve.

@@ -1,6 +1,7 @@
 //! The commands that clients send to a store of version 2.
 
 use super::{AuthCommand, ImportPage, Login};
+use crate::kv::version::StoreVersion;
 use crate::kv::{RangeEnd, Relation};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
@@ -99,6 +100,18 @@ pub enum Command {
     LeasesByExpiry,
     /// Writes entries of another store with their own revisions and versions (R30).
     Import(ImportPage),
+    /// Like [`History`](Self::History), with the agreed time of each version. This and all later commands need store version 4.
+    TimedHistory {
+        /// The key.
+        key: Blob,
+        /// The highest revision to list.
+        through: u64,
+    },
+    /// Reports the ranges of the guards that admit new keys. Every client and operator may read them.
+    AppendOnly,
+    /// Reports how far back the history of each zone reaches (R35).
+    #[doc(hidden)]
+    Zones,
 }
 
 /// A read or write, alone or in a transaction.
@@ -252,13 +265,19 @@ impl Command {
         }
     }
 
-    /// Whether store version 2 has the command. That version must treat any other as its released builds do.
-    pub(in crate::kv) const fn is_in_version_2(&self) -> bool {
-        matches!(self, Self::Action(_) | Self::Transaction(_) | Self::Compact { .. } | Self::Status)
-            || matches!(
-                self,
-                Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } | Self::TimeToLive { .. } | Self::Leases
-            )
+    /// The first version of the store that has the command. An earlier one must treat it as its released builds do.
+    pub(in crate::kv) const fn first_version(&self) -> StoreVersion {
+        match self {
+            Self::Action(_) | Self::Transaction(_) | Self::Compact { .. } | Self::Status => StoreVersion::V2,
+            Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } | Self::TimeToLive { .. } | Self::Leases => {
+                StoreVersion::V2
+            }
+            Self::History { .. } | Self::Policy | Self::Rights | Self::Auth(_) | Self::LeasesByExpiry | Self::Import(_) => {
+                StoreVersion::V3
+            }
+            Self::Propose { .. } | Self::Approve { .. } | Self::JointWrite { .. } | Self::JointWrites => StoreVersion::V3,
+            Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => StoreVersion::V4,
+        }
     }
 
     /// Whether the command is read-only in every state of the store.
@@ -269,6 +288,7 @@ impl Command {
             Self::Transaction(all) => all.iter().flat_map(Transaction::actions).all(is_read),
             Self::TimeToLive { .. } | Self::Leases | Self::LeasesByExpiry | Self::Status => true,
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
+            Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => true,
             Self::Auth(command) => command.is_read(),
             Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,

@@ -1,7 +1,7 @@
 //! The results of commands.
 
-use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, Rights, StoreError};
-use crate::kv::Entry;
+use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, Rights, StoreError, TimedHistory};
+use crate::kv::{Entry, KeySet, Zones};
 use pbft_message::{Blob, codec};
 use pbft_protocol::service::Usage;
 use serde::{Deserialize, Serialize};
@@ -30,7 +30,7 @@ pub enum ResponseBody {
     Leases(Vec<LeaseId>),
     /// The store's status.
     Status {
-        /// The oldest readable revision, or 0 if nothing was compacted.
+        /// The oldest revision at which all keys are readable, or 0 if nothing was compacted.
         compacted: u64,
         /// The number of keys.
         keys: u64,
@@ -51,6 +51,13 @@ pub enum ResponseBody {
     JointWrite(Box<JointWrite>),
     /// The ids of pending joint writes.
     JointWrites(Vec<LeaseId>),
+    /// The versions of a key, with their times.
+    TimedHistory(TimedHistory),
+    /// The append-only ranges.
+    AppendOnly(KeySet),
+    /// The zones of the history.
+    #[doc(hidden)]
+    Zones(Zones),
 }
 
 /// The result of an action. `revision` is the store's revision after that action.

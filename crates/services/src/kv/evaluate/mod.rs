@@ -29,6 +29,8 @@ const ACTION_RESULT_BYTES: usize = 32;
 pub(super) struct Evaluation<'a> {
     state: &'a State,
     work: &'a Work,
+    /// The meter for deleting ranges.
+    deletions: &'a Work,
     /// Whether later actions must see the changes, which `pending` then holds by key.
     is_transaction: bool,
     pending: Pending,
@@ -48,6 +50,7 @@ impl<'a> Evaluation<'a> {
         Self {
             state,
             work,
+            deletions: work,
             is_transaction: false,
             pending: Pending::new(),
             changes: Vec::new(),
@@ -56,9 +59,14 @@ impl<'a> Evaluation<'a> {
         }
     }
 
+    /// Charges deletions to another meter.
+    pub fn deleting_with(self, deletions: &'a Work) -> Self {
+        Self { deletions, ..self }
+    }
+
     pub fn action(mut self, action: &Action) -> Evaluated {
         if let Action::Range(range) = action {
-            self.state.check_readable(range.revision)?;
+            self.state.check_readable(range)?;
         }
         let result = self.run(action)?;
         Ok((vec![result], self.changes))
@@ -96,7 +104,7 @@ impl<'a> Evaluation<'a> {
             self.check_lease(put)?;
         }
         planned.iter().try_for_each(|step| match step {
-            Planned::Action(Action::Range(range)) => self.state.check_readable(range.revision),
+            Planned::Action(Action::Range(range)) => self.state.check_readable(range),
             _ => Ok(()),
         })
     }
@@ -179,15 +187,15 @@ impl<'a> Evaluation<'a> {
     fn attach(&mut self, lease: LeaseId, key: &[u8]) -> Result<(), StoreError> {
         let size = self.attached.entry(lease).or_insert_with(|| self.state.entries.lease_size(lease));
         size.add(key);
-        self.state.check_lease_size(*size)
+        self.state.check_lease_size(lease, *size)
     }
 
     fn delete(&mut self, keys: &KeyRange, with_previous: bool) -> Result<Outcome, StoreError> {
-        let view = View { state: self.state, pending: &self.pending, work: self.work };
+        let view = View { state: self.state, pending: &self.pending, work: self.deletions };
         let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(Task::Delete(found.key_length())));
         let found: Vec<EntryRef<'_>> = affordable.filter_map(|found| view.entry(found)).collect();
-        self.work.check()?;
-        self.work.pay(Task::Replace(found.iter().map(EntryRef::value_len).sum()))?;
+        self.deletions.check()?;
+        self.deletions.pay(Task::Replace(found.iter().map(EntryRef::value_len).sum()))?;
         let (mut deleted, mut previous) = (Vec::with_capacity(found.len()), Vec::new());
         for entry in &found {
             if self.pending.contains_key(entry.key()) {

@@ -14,13 +14,14 @@ const MAX_INDEXED_KEYS: usize = 64;
 pub(in crate::kv) struct EventsJob {
     keys: KeyRange,
     end: u64,
+    compacted: u64,
     page: RangeEvents,
     bytes: usize,
 }
 
 impl EventsJob {
-    pub fn new(EventsQuestion { keys, from, end, .. }: EventsQuestion) -> Self {
-        Self { keys, end, page: RangeEvents { events: Vec::new(), next: from }, bytes: 0 }
+    pub fn new(EventsQuestion { keys, from, end, compacted, .. }: EventsQuestion) -> Self {
+        Self { keys, end, compacted, page: RangeEvents { events: Vec::new(), next: from }, bytes: 0 }
     }
 
     /// Does one step, and returns the page after the last. The history must still hold the wanted revisions whole.
@@ -28,15 +29,15 @@ impl EventsJob {
         let bounds = Bounds::new(&self.keys.start, &self.keys.end);
         let revision = state.history.first_possible_change(&bounds, self.page.next.revision, MAX_INDEXED_KEYS);
         let start = self.page.next.max(Cursor { revision, index: 0 });
-        let records = state.history.records_from(start.revision, start.index).take_while(|record| record.revision < self.end);
+        let records = state.history.records_from(start).take_while(|record| record.at.revision < self.end);
         let mut read = 0_usize;
         for (passed, record) in records.enumerate() {
-            self.page.next = self.page.next.max(Cursor { revision: record.revision, index: 0 });
+            self.page.next = record.at;
             if passed >= budget.step_keys || read >= budget.step_bytes {
                 return None;
             }
             if self.keys.contains(&record.key) {
-                let event = event_of(state, record);
+                let event = event_of(state, record, self.compacted);
                 let bytes = codec::encoded_size(&event);
                 if !budget.has_room(self.bytes, bytes) {
                     return Some(&self.page);
@@ -45,7 +46,6 @@ impl EventsJob {
                 read = read.saturating_add(bytes.max(Budget::MIN_READ_BYTES));
                 self.page.events.push(event);
             }
-            self.page.next.index = self.page.next.index.saturating_add(1);
         }
         self.page.next = Cursor { revision: self.end, index: 0 };
         Some(&self.page)
@@ -53,8 +53,8 @@ impl EventsJob {
 }
 
 /// The values are copied, because the job outlives the step and must not hold whole chunks.
-fn event_of(state: &State, Record { revision, key, previous, .. }: &Record) -> Event {
+fn event_of(state: &State, Record { at: Cursor { revision, .. }, key, previous, .. }: &Record, compacted: u64) -> Event {
     let entry = state.entry_at(key, *revision).map(|entry| entry.load().to_entry());
-    let previous = previous.as_ref().map(|previous| previous.as_entry().to_entry());
+    let previous = previous.as_ref().filter(|_| *revision > compacted).map(|previous| previous.as_entry().to_entry());
     Event { revision: *revision, key: (**key).into(), entry, previous, ends_revision: false }
 }

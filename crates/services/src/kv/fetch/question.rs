@@ -1,8 +1,6 @@
 //! The questions of fetches, and the steps that a client takes before and after one.
 
-use crate::kv::{
-    Action, Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, Revision, RightsVersion, Transaction,
-};
+use crate::kv::{Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, Revision, RightsVersion};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 
@@ -24,6 +22,8 @@ pub struct EventsQuestion {
     pub from: Cursor,
     /// The first revision that is not wanted.
     pub end: u64,
+    /// A revision at which the client knows the keys to be compacted, or 0. Its events come without the entries that they replaced.
+    pub compacted: u64,
     /// The version of the rights for which the client has checked its watcher (R28).
     pub rights: RightsVersion,
 }
@@ -72,13 +72,11 @@ impl RangeEvents {
 }
 
 impl Range {
-    /// The read that gives the store's revision, and fails exactly if this range would. It reads no key: the rights are checked for
-    /// both branches of a transaction, but only the empty range in the first one is evaluated.
+    /// The read that gives the store's revision, and fails exactly if this range would. It reads no key, because it asks only for
+    /// a count, and a read with an offset does not count.
     #[doc(hidden)]
     pub fn pin(&self) -> Command {
-        let nothing = KeyRange { start: self.keys.start.clone(), end: RangeEnd::Before(self.keys.start.clone()) };
-        let success = vec![Action::Range(Self { revision: self.revision, ..Self::new(nothing) })];
-        Command::Transaction(vec![Transaction { conditions: Vec::new(), success, failure: vec![Action::Range(self.clone())] }])
+        Self { revision: self.revision, count_only: true, offset: 1, ..Self::new(self.keys.clone()) }.into()
     }
 
     /// The read of the entries that follow a partial page.

@@ -1,18 +1,18 @@
-//! The entry that a change replaced. From version 3 on, a large value stays in the stored chunk of its segment.
+//! The entry that a change replaced. From version 3 on, a large value stays in a stored chunk.
 
-use crate::kv::entries::{METADATA_BYTES, StoredEntry};
+use crate::kv::entries::StoredEntry;
 use crate::kv::table::EntryRef;
 use pbft_chunkmap::{Bytes, Chunk, Error};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 /// A shorter value takes less memory than a reference to it.
-const MIN_STORED_VALUE_BYTES: usize = 160;
+pub(super) const MIN_STORED_VALUE_BYTES: usize = 160;
 
 /// The first failed read of a history's chunks. The reader continues with no bytes, and the store reports the failure.
 pub(super) type Failure = Arc<OnceLock<Error>>;
 
-/// The stored chunk of a segment.
+/// A stored chunk that holds values.
 #[derive(Clone, Debug)]
 pub(super) struct Source {
     pub chunk: Chunk,
@@ -22,6 +22,10 @@ pub(super) struct Source {
 impl Source {
     pub fn read_all(&self) -> Bytes {
         self.checked(self.chunk.read_all())
+    }
+
+    pub fn read(&self, range: Range<usize>) -> Bytes {
+        self.checked(self.chunk.read(range))
     }
 
     fn checked(&self, read: Result<Bytes, Error>) -> Bytes {
@@ -39,8 +43,10 @@ pub(in crate::kv) enum Previous {
 #[derive(Debug)]
 pub(in crate::kv) struct ChunkEntry {
     pub without_value: StoredEntry,
-    source: Source,
-    value: Range<usize>,
+    pub(super) source: Source,
+    pub(super) value: Range<usize>,
+    /// The chunk's slot, unless it is the chunk of the record's segment.
+    pub(super) own_slot: Option<u32>,
 }
 
 impl ChunkEntry {
@@ -49,7 +55,7 @@ impl ChunkEntry {
     }
 
     pub fn value(&self) -> Bytes {
-        self.source.checked(self.source.chunk.read(self.value.clone()))
+        self.source.read(self.value.clone())
     }
 
     /// The whole entry, given the bytes of its chunk.
@@ -59,14 +65,10 @@ impl ChunkEntry {
 }
 
 impl Previous {
-    /// Refers to an entry whose encoding ends at `end` in the chunk of `source`. Returns `None` if its value is too short for that.
-    pub(super) fn in_chunk([key, value, metadata]: [&[u8]; 3], end: usize, source: &Source) -> Option<Self> {
-        let value_end = end.saturating_sub(METADATA_BYTES);
-        (value.len() >= MIN_STORED_VALUE_BYTES).then(|| {
-            let (without_value, value) =
-                (StoredEntry::from_parts(key, &[], metadata), value_end.saturating_sub(value.len())..value_end);
-            Self::InChunk(Arc::new(ChunkEntry { without_value, source: source.clone(), value }))
-        })
+    /// Refers to a value in the chunk of the record's segment.
+    pub(super) fn in_segment(key: &[u8], metadata: &[u8], value: Range<usize>, source: &Source) -> Self {
+        let without_value = StoredEntry::from_parts(key, &[], metadata);
+        Self::InChunk(Arc::new(ChunkEntry { without_value, source: source.clone(), value, own_slot: None }))
     }
 
     pub fn as_entry(&self) -> EntryRef<'_> {
@@ -74,9 +76,5 @@ impl Previous {
             Self::InMemory(entry) => EntryRef::InMemory(entry),
             Self::InChunk(entry) => EntryRef::InHistory(entry),
         }
-    }
-
-    pub fn encoded_len(&self) -> usize {
-        self.as_entry().encoded_len()
     }
 }

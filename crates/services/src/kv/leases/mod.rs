@@ -6,6 +6,7 @@
 
 mod clock;
 mod correction;
+mod expiry;
 mod table;
 
 pub(super) use clock::{ClockCorrection, LeaseClock};
@@ -16,9 +17,9 @@ use super::changes::Change;
 use super::refusal::Refusal;
 use super::state::{LEASE_BYTES, State};
 use super::table::LeaseSize;
-use super::work::{Debtor, MAX_EXPIRED_PER_REPORT, MAX_WORK, Work, price};
+use super::work::{MAX_WORK, Work, price};
 use super::{LeaseId, LeaseInfo, StoreError};
-use clock::{MAX_CLOCK_LEAD, MAX_GRACE, OVERDUE, SECOND};
+use clock::{MAX_CLOCK_LEAD, SECOND};
 use pbft_crypto::Digest;
 use table::Lease;
 
@@ -104,18 +105,15 @@ impl State {
         }
         let mut keys = self.entries.lease_keys(id, &Work::new(u64::MAX));
         keys.retain(|key| !self.access.is_guarded(key));
-        self.commit(keys.into_iter().map(|key| Change { key, entry: None }).collect(), writer);
-    }
-
-    /// Whether the limits on work let another of an account's leases expire, after `expired` leases and keys for this report.
-    fn may_expire(&self, account: AccountId, expired: usize) -> bool {
-        if self.rules().has_debts { !self.debts.is_high(Debtor::Expiry(account)) } else { expired < MAX_EXPIRED_PER_REPORT }
+        self.commit_for(lease.account, keys.into_iter().map(|key| Change { key, entry: None }).collect(), writer);
     }
 
     /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.
-    pub(super) fn check_lease_size(&self, size: LeaseSize) -> Result<(), StoreError> {
+    pub(super) fn check_lease_size(&self, id: LeaseId, size: LeaseSize) -> Result<(), StoreError> {
         Refusal::LeaseKeys.check(size.keys, MAX_LEASE_KEYS)?;
-        if self.rules().has_debts && price(size.ending()) >= MAX_WORK {
+        let is_trusted =
+            || self.rules().has_large_deletions && self.leases.get(id).is_some_and(|lease| self.access.may_compact(lease.account));
+        if self.rules().has_debts && price(size.ending()) >= MAX_WORK && !is_trusted() {
             return Err(Refusal::LeaseWork.above(MAX_WORK).into());
         }
         Ok(())
@@ -133,33 +131,6 @@ impl State {
             Some(0)
         } else {
             self.leases.earliest(|_| true).map(|(_, lease)| lease.deadline)
-        }
-    }
-
-    /// Expires the leases that are due at the certified `clock`, each in its own revision.
-    pub(super) fn advance_clock(&mut self, clock: u64, time: u64) {
-        // A smaller step could be a faulty replica's doing alone.
-        self.clock.doubted.take_if(|doubted| doubted.abs_diff(clock) > SECOND);
-        self.clock.certified = clock;
-        self.survey_if_ahead_of(clock);
-        let (now, mut expired) = (clock.max(time), 0_usize);
-        while let Some((id, lease)) =
-            self.leases.earliest(|account| self.may_expire(account, expired)).filter(|(_, lease)| lease.deadline <= clock)
-        {
-            let size = self.entries.lease_size(id);
-            let ends = lease.had_grace || now <= lease.deadline.saturating_add(OVERDUE);
-            let deleted = if ends { size } else { LeaseSize::default() };
-            if self.rules().has_debts {
-                self.debts.add(Debtor::Expiry(lease.account), price(deleted.ending()));
-            }
-            expired = expired.saturating_add(size.keys).saturating_add(1);
-            if ends {
-                self.end_lease(id, lease, None);
-            } else {
-                // The holder may have been unable to renew.
-                let deadline = now.saturating_add(lease.ttl.min(MAX_GRACE).saturating_mul(SECOND));
-                self.leases.put(id, Lease { deadline, had_grace: true, ..lease });
-            }
         }
     }
 }

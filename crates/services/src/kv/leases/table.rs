@@ -18,7 +18,7 @@ pub(in crate::kv) struct Lease {
     pub ttl: u64,
     /// The time from which it may expire, in microseconds since 1970.
     pub deadline: u64,
-    /// Whether the deadline was extended after an outage. That happens at most once per renewal.
+    /// Whether the deadline is final until the next renewal: it was extended after an outage, or was reached without one.
     pub had_grace: bool,
     /// The owner. A chunk lists the owners after its leases, unless all belong to the default account, as in version 2.
     #[serde(skip)]
@@ -153,6 +153,17 @@ impl Leases {
         self.count = self.count.saturating_add(1);
         self.by_deadline.entry(lease.account).or_default().insert((lease.deadline, id));
         self.short_by_start.extend(lease.start_if_short().map(|start| (start, id)));
+    }
+
+    /// The leases with a deadline after `after`, up to `through`.
+    pub fn due_between(&self, after: u64, through: u64) -> impl Iterator<Item = (LeaseId, Lease)> {
+        let first = (after.saturating_add(1), 0);
+        let due = self.by_deadline.values().flat_map(move |leases| leases.range(first..).take_while(move |(at, _)| *at <= through));
+        due.filter_map(|(_, id)| Some((*id, self.get(*id)?)))
+    }
+
+    pub fn deny_grace(&mut self, id: LeaseId) {
+        self.bucket_mut(id).entry(id).and_modify(|lease| lease.had_grace = true);
     }
 
     /// Makes the next renewal of each of an account's leases check its keys.

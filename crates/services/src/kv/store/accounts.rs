@@ -2,7 +2,7 @@
 
 use super::KeyValueStore;
 use super::call::Call;
-use crate::kv::access::{Account, AccountId, Move, Transition};
+use crate::kv::access::{Account, AccountId, Interval, Move, Transition};
 use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
 use crate::kv::{AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
@@ -25,6 +25,9 @@ impl KeyValueStore {
 
     fn try_edit_policy(&mut self, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         let edits: Vec<PolicyEdit> = codec::decode(edits).or(Err(PolicyRefusal::Edits))?;
+        if !self.state.rules().has_audit_trail && edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_))) {
+            return Err(PolicyRefusal::Edits);
+        }
         let before = self.state.access.policy();
         let mut next = before.edited(&edits, self.state.quota, self.limits.result_bytes).or(Err(PolicyRefusal::Edits))?;
         let mut moves = Vec::new();
@@ -36,7 +39,7 @@ impl KeyValueStore {
             next.guards = transition.guards_without_expelled();
         }
         update(edits.iter().filter_map(PolicyEdit::membership_operation).collect())?;
-        self.state.access.set_policy(next);
+        self.state.set_policy(next);
         moves.into_iter().for_each(|moved| self.state.access.copy_users(moved));
         narrowed.into_iter().for_each(|account| self.state.leases.require_check(account));
         Ok(())
@@ -59,6 +62,7 @@ impl State {
 
     pub(super) fn account_statuses(&self, asker: Option<ClientId>) -> Vec<AccountStatus> {
         let policy = self.access.policy();
+        let has_zones = |keys: &Interval| keys.bounds().all(|bound| self.history.zones().has_cut(bound));
         let status = |(id, account): (AccountId, &Account)| AccountStatus {
             name: account.name.clone(),
             is_own: asker.is_some_and(|asker| self.access.account_of(asker) == id),
@@ -72,6 +76,9 @@ impl State {
             } else {
                 0
             },
+            discarded_changes: self.history.discards.of(id).changes,
+            last_discard: self.history.discards.of(id).last_time,
+            lacks_zones: self.rules().has_zones && !account.write.intervals().iter().all(has_zones),
         };
         (0..=AccountId::MAX).zip(&policy.accounts).map(status).collect()
     }

@@ -18,7 +18,7 @@ impl State {
         let member = self.access.member(client)?;
         match command {
             _ if self.access.is_open() => Ok(member),
-            Command::Status | Command::Policy | Command::Rights => Ok(member),
+            Command::Status | Command::Policy | Command::Rights | Command::AppendOnly | Command::Zones => Ok(member),
             Command::Auth(AuthCommand::Credentials(_)) => member.user.map_or(Ok(member), |_| Err(Denial::User.into())),
             _ => {
                 let caller = member.log_in(login)?;
@@ -65,12 +65,12 @@ impl State {
             Command::Leases | Command::LeasesByExpiry if !caller.is_root() => {
                 self.leases.of(caller.id).try_for_each(|id| self.check_leased_keys(caller, Right::Read, id, work))
             }
-            Command::History { key, .. } => caller.check_key(Right::Read, key, work),
+            Command::History { key, .. } | Command::TimedHistory { key, .. } => caller.check_key(Right::Read, key, work),
             Command::Auth(command) => caller.check_auth(command),
             // `joint` checks these against the proposal.
             Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),
             Command::Grant { .. } | Command::Leases | Command::LeasesByExpiry => Ok(()),
-            Command::Status | Command::Policy | Command::Rights => Ok(()),
+            Command::Status | Command::Policy | Command::Rights | Command::AppendOnly | Command::Zones => Ok(()),
         }
     }
 
@@ -103,10 +103,24 @@ impl State {
         if self.leases.get(id).is_none() {
             return Ok(());
         }
+        if self.rules().has_prompt_leases {
+            return self.check_leased_ranges(caller, right, id, work);
+        }
         if !(work.afford(Task::Find(0)) && work.afford(Task::List(self.entries.lease_size(id).keys))) {
             return Err(Denial::User);
         }
         self.entries.lease_keys(id, work).iter().try_for_each(|key| caller.check_key(right, key, work))
+    }
+
+    /// Checks a lease's first key in each of the caller's ranges, and skips the other keys of that range.
+    fn check_leased_ranges(&self, caller: &Caller<'_>, right: Right, id: LeaseId, work: &Work) -> Result<(), Denial> {
+        let mut unchecked: &[u8] = &[0];
+        while work.afford(Task::Find(unchecked.len())) {
+            let Some(key) = self.entries.next_lease_key(id, unchecked, work) else { return Ok(()) };
+            let Some(end) = caller.end_of_right(right, &key, work)? else { return Ok(()) };
+            unchecked = end;
+        }
+        Err(Denial::User)
     }
 }
 

@@ -15,6 +15,8 @@ pub(super) struct Call<'a> {
     /// The time of the batch.
     pub time: u64,
     pub work: &'a Work,
+    /// The meter for deleting ranges. It is `work`, unless the sender is trusted with large deletions.
+    pub deletions: &'a Work,
     /// The size limit of the result's lists.
     pub remaining: usize,
 }

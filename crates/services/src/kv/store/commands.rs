@@ -1,10 +1,11 @@
-//! Runs the commands of versions 2 and 3.
+//! Runs the commands that the store has from version 2 on.
 
 use super::KeyValueStore;
 use super::call::Call;
 use crate::kv::access::Writer;
 use crate::kv::evaluate::{Evaluated, Evaluation, Outcome};
-use crate::kv::work::Task;
+use crate::kv::refusal::Refusal;
+use crate::kv::work::{MAX_DELETION_WORK, Task, Work};
 use crate::kv::{AccountUsage, Command, JointWrite, LeaseId, LeaseInfo, Login, Response, ResponseBody, StoreError};
 use pbft_message::Blob;
 use pbft_protocol::service::{Context, Usage};
@@ -23,31 +24,43 @@ impl KeyValueStore {
         command.check(&self.limits)?;
         let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
         let time = self.batch_time(context.time);
-        let debtor =
-            if matches!(command, Command::Policy) { self.policy_debtor(context.client) } else { self.debtor(context.client) };
+        let debtor = if matches!(command, Command::Policy | Command::AppendOnly) {
+            self.policy_debtor(context.client)
+        } else {
+            self.debtor(context.client)
+        };
         let work = self.admit(context, debtor);
         let caller = self.state.authorise((context.client, login), command, &work);
-        let call =
-            caller.map(|caller| Call { writer: caller.writer(), is_root: caller.is_root(), login, time, work: &work, remaining });
+        let large_deletions = Work::new(MAX_DELETION_WORK);
+        let call = caller.map(|caller| {
+            let is_trusted = self.state.rules().has_large_deletions && caller.account.may_compact && caller.is_root();
+            // A client that is in debt waits like any other.
+            let deletions = if is_trusted && work.whole_limit().is_some() { &large_deletions } else { &work };
+            Call { writer: caller.writer(), is_root: caller.is_root(), login, time, work: &work, deletions, remaining }
+        });
         let body = call.and_then(|call| self.dispatch(command, &call));
+        work.include(&large_deletions);
         self.charge(context.client, debtor, &work);
+        self.last_work = self.last_work.max(large_deletions.paid());
+        self.state.excuse_pause(large_deletions.paid(), time);
         match (body, work.whole_limit()) {
+            (Err(StoreError::Busy), _) if large_deletions.is_exceeded() => Err(Refusal::Work.above(MAX_DELETION_WORK).into()),
             (Err(StoreError::Busy), Some(exceeded)) => Err(exceeded.into()),
             (body, _) => Ok(Response { revision: self.state.revision, body: body? }),
         }
     }
 
     fn dispatch(&mut self, command: &Command, call: &Call<'_>) -> Result<ResponseBody, StoreError> {
-        let Call { ref writer, time, work, remaining, .. } = *call;
+        let Call { ref writer, time, work, deletions, remaining, .. } = *call;
         let joint = |write: JointWrite| ResponseBody::JointWrite(Box::new(write));
         let state = &mut self.state;
         match *command {
             Command::Action(ref action) => {
-                let evaluated = Evaluation::new(state, work, remaining).action(action);
+                let evaluated = Evaluation::new(state, work, remaining).deleting_with(deletions).action(action);
                 self.finish(evaluated, writer)
             }
             Command::Transaction(ref all) => {
-                let evaluated = Evaluation::new(state, work, remaining).transaction(all);
+                let evaluated = Evaluation::new(state, work, remaining).deleting_with(deletions).transaction(all);
                 self.finish(evaluated, writer)
             }
             Command::Compact { revision } => {
@@ -93,10 +106,18 @@ impl KeyValueStore {
             }
             Command::Status => {
                 let AccountUsage { used_bytes: bytes, quota_bytes: quota, leases, .. } = state.account_usage(writer.account);
-                let (compacted, usage) = (state.history.extent().compacted, Usage { bytes, quota, ..state.usage() });
+                let (compacted, usage) = (state.history.zones().highest_floor().compacted, Usage { bytes, quota, ..state.usage() });
                 Ok(ResponseBody::Status { compacted, keys: state.entries.len(), leases, usage })
             }
-            Command::History { ref key, through } => state.key_history(call, key, through).map(ResponseBody::History),
+            Command::History { ref key, through } => {
+                state.key_history(call, key, through).map(|timed| ResponseBody::History(timed.page))
+            }
+            Command::TimedHistory { ref key, through } => state.key_history(call, key, through).map(ResponseBody::TimedHistory),
+            Command::AppendOnly => call.deliver(&state.access.policy().append_only).cloned().map(ResponseBody::AppendOnly),
+            Command::Zones => {
+                work.pay(Task::List(state.history.zones().iter().count()))?;
+                call.deliver(state.history.zones()).cloned().map(ResponseBody::Zones)
+            }
             Command::Policy => call.deliver(state.policy_report(work)?).map(ResponseBody::Policy),
             Command::Rights => call.deliver(state.rights(writer.client, call.login, work)?).map(ResponseBody::Rights),
             Command::Auth(ref command) => state.run_auth(call, command).map(ResponseBody::Auth),
@@ -110,6 +131,7 @@ impl KeyValueStore {
 
     fn finish(&mut self, evaluated: Evaluated, writer: &Writer) -> Result<ResponseBody, StoreError> {
         let (outcomes, changes) = evaluated?;
+        self.state.check_appends(&changes)?;
         self.state.check_space(writer.account, &changes)?;
         self.check_buckets(&changes)?;
         self.state.commit(changes, Some(writer));

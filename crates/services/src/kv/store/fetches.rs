@@ -32,7 +32,7 @@ impl KeyValueStore {
             return None;
         }
         self.state.authorise((client, login), &Command::from(range.clone()), &Work::new(MAX_PAGE_WORK)).ok()?;
-        self.state.check_readable(range.revision).ok()?;
+        self.state.check_readable(&range).ok()?;
         let job: &mut RangeJob = progress.get_or_insert_with(|| Box::new(RangeJob::new(range, &self.counts))).downcast_mut()?;
         let page = job.step(&self.state, &self.counts, self.budget());
         Some(page.map_or(FetchStep::Unfinished, |page| FetchStep::Page(codec::encode(page))))
@@ -43,8 +43,11 @@ impl KeyValueStore {
         if rights < question.rights || self.state.revision.saturating_add(1) < question.end {
             return Some(FetchStep::Behind);
         }
-        // The events of the compacted revision itself have lost their previous entries, but not yet at every replica.
-        let is_whole = question.from.revision > self.state.history.extent().compacted;
+        // The events of the compacted revision itself have lost their previous entries, but not yet at every replica. All give the
+        // same page only if the question knows of that compaction.
+        let floor = self.state.history.zones().floor_of(&question.keys);
+        let is_whole = question.from.revision > floor.compacted
+            || (question.from.revision >= floor.oldest_event && question.compacted >= floor.compacted);
         if !self.state.rules().has_commands || !is_whole || rights != question.rights {
             return None;
         }

@@ -57,6 +57,9 @@ impl KeyValueStore {
         self.wasted = wasted.saturating_add(draft.used());
         let changes = draft.finish();
         let result = result?;
+        if writer.is_some() {
+            self.state.check_appends(&changes).map_err(KvError::denied)?;
+        }
         if let Some(writer) = &writer
             && let Err(StoreError::NoSpace { quota }) = self.state.check_account_space(writer.account, &changes)
         {

@@ -1,50 +1,62 @@
-//! Lists the kept versions of a key with their authors.
+//! Lists the kept versions of a key with their authors and times.
 
 use super::call::Call;
-use crate::kv::access::Writer;
-use crate::kv::history::Record;
+use crate::kv::access::Stamp;
 use crate::kv::state::State;
-use crate::kv::table::EntryRef;
 use crate::kv::work::Task;
-use crate::kv::{KeyHistory, KeyVersion, StoreError};
+use crate::kv::{Entry, KeyHistory, KeyVersion, StoreError, TimedHistory};
 use pbft_message::codec;
 
 const MAX_PAGE_VERSIONS: usize = 1000;
 
+/// A version of a key, or its deletion.
+struct Found {
+    revision: u64,
+    entry: Option<Entry>,
+    stamp: Stamp,
+}
+
 impl State {
     /// The versions of a key up to the revision `through`.
-    pub(super) fn key_history(&self, call: &Call<'_>, key: &[u8], through: u64) -> Result<KeyHistory, StoreError> {
-        let mut page = KeyHistory { versions: Vec::new(), more: false, compacted: self.history.extent().compacted };
-        let (mut remaining, mut through) = (call.remaining, through);
-        while let Some(version) = self.version_at(call, key, through)? {
-            let left = remaining.checked_sub(codec::encoded_size(&version));
+    pub(super) fn key_history(&self, call: &Call<'_>, key: &[u8], mut through: u64) -> Result<TimedHistory, StoreError> {
+        let mut page =
+            KeyHistory { versions: Vec::new(), more: false, compacted: self.history.zones().floor_of_key(key).compacted };
+        let mut times = Vec::new();
+        let mut remaining = call.remaining;
+        while let Some(Found { revision, entry, stamp }) = self.version_at(call, key, through)? {
+            let version = KeyVersion { revision, entry, author: stamp.writer.map(|writer| writer.author(self.access.policy())) };
+            let time_bytes = if self.rules().has_audit_trail { codec::encoded_size(&stamp.time) } else { 0 };
+            let left = remaining.checked_sub(codec::encoded_size(&version).saturating_add(time_bytes));
             let Some(left) = left.filter(|_| page.versions.len() < MAX_PAGE_VERSIONS) else {
-                return if page.versions.is_empty() {
-                    Err(StoreError::ResultTooLarge)
-                } else {
-                    Ok(KeyHistory { more: true, ..page })
-                };
+                page.more = true;
+                break;
             };
-            (remaining, through) = (left, version.revision.saturating_sub(1));
+            remaining = left;
+            through = revision.saturating_sub(1);
             page.versions.push(call.deliver(version)?);
+            times.push(stamp.time);
         }
-        Ok(page)
+        if page.more && page.versions.is_empty() { Err(StoreError::ResultTooLarge) } else { Ok(TimedHistory { page, times }) }
     }
 
-    /// The last change of a key up to `revision`, if that is kept.
-    fn version_at(&self, call: &Call<'_>, key: &[u8], revision: u64) -> Result<Option<KeyVersion>, StoreError> {
+    /// The last change of a key up to `through`, if that is kept.
+    fn version_at(&self, call: &Call<'_>, key: &[u8], through: u64) -> Result<Option<Found>, StoreError> {
         call.work.pay(Task::Find(key.len()))?;
-        let author = |writer: Option<&Writer>| writer.map(|writer| writer.author(self.access.policy()));
-        let [last, next] = self.history.records_around(key, revision);
-        let Some(entry) = self.entry_at(key, revision).filter(|entry: &EntryRef<'_>| entry.metadata().mod_revision <= revision)
-        else {
-            let deletion =
-                |record: &Record| KeyVersion { revision: record.revision, entry: None, author: author(record.deleter.as_deref()) };
-            return Ok(last.map(deletion));
+        // The queue of a zone that was split may still have records below the floor, with gaps after them.
+        let floor = self.history.zones().floor_of_key(key);
+        let readable = through.max(floor.compacted);
+        let [last, next] = self.history.records_around(key, readable);
+        let Some(entry) = self.entry_at(key, readable).filter(|entry| entry.metadata().mod_revision <= through) else {
+            let deletion = last.filter(|last| (floor.oldest_event..=through).contains(&last.at.revision));
+            return Ok(deletion.map(|record| Found {
+                revision: record.at.revision,
+                entry: None,
+                stamp: Stamp::decode(record.stamps.deletion()),
+            }));
         };
         call.work.pay(entry.loading())?;
-        let (entry, writer) = entry.load_with_writer();
-        let writer = next.map_or(writer.as_ref(), |next| next.previous_writer.as_deref());
-        Ok(Some(KeyVersion { revision: entry.metadata().mod_revision, entry: Some(entry.to_entry()), author: author(writer) }))
+        let (entry, stamp) = entry.load_with_stamp();
+        let stamp = Stamp::decode(next.map_or(&stamp, |next| next.stamps.previous()));
+        Ok(Some(Found { revision: entry.metadata().mod_revision, entry: Some(entry.to_entry()), stamp }))
     }
 }

@@ -1,11 +1,12 @@
 //! The result of a lookup, whose value may still be on disk.
 
-use super::map_table::MapEntry;
+use super::map_table::{MapEntry, OwnChunk};
 use crate::kv::Entry;
-use crate::kv::access::{AccountId, DEFAULT_ID, Writer};
+use crate::kv::access::{AccountId, DEFAULT_ID};
 use crate::kv::entries::{ENTRY_FIXED_BYTES, Metadata, StoredEntry};
 use crate::kv::history::ChunkEntry;
 use crate::kv::work::Task;
+use pbft_chunkmap::Bytes;
 use pbft_message::Blob;
 use std::borrow::Cow;
 
@@ -77,11 +78,16 @@ impl<'a> EntryRef<'a> {
         Entry { key: entry.key().into(), value: Blob(entry.value()), create_revision, mod_revision, version, lease }
     }
 
-    /// Like [`load`](Self::load), with the writer of a current entry.
-    pub fn load_with_writer(&self) -> (StoredEntry, Option<Writer>) {
-        let Self::InMap(entry) = self else { return (self.load(), None) };
-        let (value, writer) = entry.read();
-        (StoredEntry::from_parts(entry.key(), &value, entry.encoded_metadata()), Writer::decode(&writer))
+    /// Like [`load`](Self::load), with the encoded stamp of a current entry.
+    pub fn load_with_stamp(&self) -> (StoredEntry, Bytes) {
+        let Self::InMap(entry) = self else { return (self.load(), Bytes::new()) };
+        let (value, stamp) = entry.read();
+        (StoredEntry::from_parts(entry.key(), &value, entry.encoded_metadata()), stamp)
+    }
+
+    /// The chunk of a current entry, if it holds nothing else.
+    pub fn own_chunk(&self) -> Option<OwnChunk> {
+        if let Self::InMap(entry) = self { entry.own_chunk() } else { None }
     }
 
     /// The account whose quota a current entry counts against.

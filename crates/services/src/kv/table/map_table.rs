@@ -2,7 +2,7 @@
 //!
 //! | the map's key | its metadata | its value |
 //! |---|---|---|
-//! | 0, a key | the entry's revisions, version and lease, the writer's account, and the writer's length | the entry's value, and its writer if that is known |
+//! | 0, a key | the entry's revisions, version and lease, the writer's account, and the stamp's length | the entry's value and its stamp |
 //! | 1, a lease | the number of the lease's keys, and their total length | |
 //! | 1, a lease, a key | | |
 //!
@@ -11,20 +11,20 @@
 
 use super::lease_size::LeaseSize;
 use crate::kv::LeaseId;
-use crate::kv::access::{AccountId, DEFAULT_ID, Writer};
+use crate::kv::access::{AccountId, DEFAULT_ID, EncodedStamp};
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::{METADATA_BYTES, StoredEntry};
 use crate::kv::work::{Task, Work};
 use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
 use pbft_invariant::{Checked, deduct};
 use pbft_message::codec;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 const ENTRY_PREFIX: u8 = 0;
 const LEASE_PREFIX: u8 = 1;
-/// Enough space for most keys, and for most writers.
+/// Enough space for most keys.
 const USUAL_KEY_BYTES: usize = 128;
-const USUAL_WRITER_BYTES: usize = 64;
 
 /// The sizes of a map's chunks, and the place where they are kept.
 #[derive(Clone, Debug)]
@@ -48,7 +48,24 @@ pub(in crate::kv) struct MapEntry<'a> {
     entry: Entry<'a>,
 }
 
+/// A chunk that holds only one entry, and the places of the entry's parts in it.
+pub(in crate::kv) struct OwnChunk {
+    pub chunk: Chunk,
+    pub value: Range<usize>,
+    pub stamp: Range<usize>,
+}
+
 impl MapEntry<'_> {
+    pub fn own_chunk(&self) -> Option<OwnChunk> {
+        let (chunk, start) = self.entry.own_chunk()?;
+        let value_end = start.saturating_add(self.value_len());
+        Some(OwnChunk {
+            chunk: chunk.clone(),
+            value: start..value_end,
+            stamp: value_end..start.saturating_add(self.entry.value_len()),
+        })
+    }
+
     pub fn key(&self) -> &[u8] {
         self.entry.key().get(1..).unwrap_or_default()
     }
@@ -67,7 +84,7 @@ impl MapEntry<'_> {
         self.entry.value_len().saturating_sub(writer_len.into())
     }
 
-    /// Reads the value and the encoded writer.
+    /// Reads the value and the encoded stamp.
     pub fn read(&self) -> (Bytes, Bytes) {
         let mut record = self.table.checked(self.entry.value()).unwrap_or_default();
         (record.split_to(self.value_len().min(record.len())), record)
@@ -95,6 +112,10 @@ impl MapTable {
 
     pub fn set_store(&mut self, store: Arc<dyn ChunkStore>) {
         self.map.set_store(store);
+    }
+
+    pub fn start_separating(&mut self) {
+        self.map.start_separating();
     }
 
     /// The first failed read.
@@ -139,10 +160,17 @@ impl MapTable {
         keys.map(move |entry| entry.key().get(prefix_bytes..).unwrap_or_default().into())
     }
 
+    /// The first of a lease's keys from `start` on, which must not be empty.
+    pub fn next_lease_key(&self, lease: LeaseId, start: &[u8], work: &Work) -> Option<Arc<[u8]>> {
+        let end = lease.checked_add(1).map(|next| lease_key(next, &[]));
+        let first = self.scan(&lease_key(lease, start), end, work).next()?;
+        first.key().strip_prefix(&*lease_key(lease, &[])).map(Arc::from)
+    }
+
     /// Puts or removes a key. `old_lease` is that of the key's entry in this table, or `None` if it has none.
-    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<&Writer>) {
+    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, stamp: &EncodedStamp) {
         let written = match entry {
-            Some(entry) => self.put(entry, writer),
+            Some(entry) => self.put(entry, stamp),
             None => self.map.remove(&entry_key(key)),
         };
         let (from, to) = (old_lease.unwrap_or(0), entry.map_or(0, |entry| entry.metadata().lease));
@@ -179,12 +207,10 @@ impl MapTable {
         self.map.check_invariants()
     }
 
-    fn put(&mut self, entry: &StoredEntry, writer: Option<&Writer>) -> Result<(), Error> {
-        let mut record = Vec::with_capacity(entry.value().len().saturating_add(USUAL_WRITER_BYTES));
-        record.extend_from_slice(entry.value());
-        writer.iter().for_each(|writer| writer.encode_into(&mut record));
-        let [low, high, ..] = record.len().saturating_sub(entry.value().len()).to_le_bytes();
-        let metadata = [entry.encoded_metadata(), &[writer.map_or(DEFAULT_ID, |writer| writer.account), low, high]].concat();
+    fn put(&mut self, entry: &StoredEntry, stamp: &EncodedStamp) -> Result<(), Error> {
+        let record = [entry.value(), &stamp.bytes].concat();
+        let [low, high, ..] = stamp.bytes.len().to_le_bytes();
+        let metadata = [entry.encoded_metadata(), &[stamp.account, low, high]].concat();
         self.map.put(&entry_key(entry.key()), &metadata, &record)
     }
 

@@ -18,7 +18,7 @@ pub(super) use lease_size::LeaseSize;
 pub(super) use map_table::{MapTable, Storage};
 
 use super::LeaseId;
-use super::access::Writer;
+use super::access::EncodedStamp;
 use super::bounds::Bounds;
 use super::entries::StoredEntry;
 use super::work::Work;
@@ -59,12 +59,26 @@ impl Table {
         keys
     }
 
+    /// The first of a lease's keys from `start` on.
+    pub fn next_lease_key(&self, lease: LeaseId, start: &[u8], work: &Work) -> Option<Arc<[u8]>> {
+        let in_buckets = self.buckets.lease_keys(lease).find(|key| ***key >= *start).cloned();
+        let in_map = self.map.as_ref().and_then(|map| map.next_lease_key(lease, start, work));
+        in_buckets.into_iter().chain(in_map).min()
+    }
+
+    /// Makes the map separate large values and dense marks of removals from its other data.
+    pub fn start_separating(&mut self) {
+        if let Some(map) = &mut self.map {
+            map.start_separating();
+        }
+    }
+
     /// Puts or removes a key. `old_lease` is that of the key's present entry, or `None` if there is no entry.
-    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, writer: Option<&Writer>) {
+    pub fn set(&mut self, key: &[u8], entry: Option<&StoredEntry>, old_lease: Option<LeaseId>, stamp: &EncodedStamp) {
         match (&mut self.map, entry) {
             (Some(map), _) => {
                 let was_in_map = self.buckets.remove(key).is_none();
-                map.set(key, entry, old_lease.filter(|_| was_in_map), writer);
+                map.set(key, entry, old_lease.filter(|_| was_in_map), stamp);
             }
             (None, Some(entry)) => self.buckets.put(entry),
             (None, None) => _ = self.buckets.remove(key),
@@ -80,7 +94,7 @@ impl Table {
     pub fn migrate(&mut self) {
         let Some(map) = self.map.as_mut().filter(|_| self.buckets.len() > 0) else { return };
         for entry in self.buckets.take_first(map.segment_bytes()) {
-            map.set(entry.key(), Some(&entry), None, None);
+            map.set(entry.key(), Some(&entry), None, &EncodedStamp::default());
         }
     }
 

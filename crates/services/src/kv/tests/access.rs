@@ -1,6 +1,8 @@
 //! Tests the limits and formats of access control. The simulator compares its decisions with a model.
 
+mod trail;
 mod transitions;
+mod zones;
 
 use super::chunks;
 use super::import::{entry, page};
@@ -323,8 +325,13 @@ fn r34_pins_and_fetches_need_the_right_to_read_the_whole_range() {
     {
         let keys = KeyRange { end: RangeEnd::before(end), ..KeyRange::key(start) };
         let range = Range { revision, ..Range::new(keys.clone()) };
-        let events =
-            EventsQuestion { keys, from: Cursor { revision, index: 0 }, end: 3, rights: RightsVersion { policy, users: 0 } };
+        let events = EventsQuestion {
+            keys,
+            from: Cursor { revision, index: 0 },
+            end: 3,
+            compacted: 0,
+            rights: RightsVersion { policy, users: 0 },
+        };
         let is_pinned = fixture.run(range.pin()).is_ok();
         let has_page =
             |question: PageQuestion| matches!(fixture.store.fetch(client(1), &question.encode(), &mut None), FetchStep::Page(_));

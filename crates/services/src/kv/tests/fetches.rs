@@ -95,7 +95,13 @@ fn r34_the_events_of_a_range_are_those_of_the_feed() {
         expected.retain(|revision| wanted.contains(&revision.revision) && !revision.events.is_empty());
         let mut all = RangeEvents { events: Vec::new(), next: Cursor { revision: wanted.start, index: 0 } };
         while all.next.revision < wanted.end {
-            let question = EventsQuestion { keys: keys.clone(), from: all.next, end: wanted.end, rights: RightsVersion::default() };
+            let question = EventsQuestion {
+                keys: keys.clone(),
+                from: all.next,
+                end: wanted.end,
+                compacted: 0,
+                rights: RightsVersion::default(),
+            };
             all.append(codec::decode(&page(&mut fixture, &mut rng, &PageQuestion::Events(question))).unwrap());
             assert!(expected.starts_with(&all.revisions()));
         }

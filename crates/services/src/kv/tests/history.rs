@@ -39,12 +39,16 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 24, rng_seed: RngSeed::Fixed(1), max_shrink_iters: 100, ..ProptestConfig::default() })]
 
     #[test]
-    fn history_events_and_chunks_agree_with_a_copy_of_every_revision(commands in vec(command(), 1..90), restore_at in 0..60_usize) {
-        let mut fixture = Fixture::new();
-        fixture.store.set_quota(64 << 20);
+    fn history_events_and_chunks_agree_with_a_copy_of_every_revision(commands in vec(command(), 1..90), restore_at in 0..60_usize, switch_at in 0..30_usize) {
+        let mut fixture = Fixture::of_version(if switch_at % 2 == 0 { 2 } else { 3 });
+        fixture.store.set_quota(4 << 20);
         let (mut copy, mut states) = (fixture.restored(), BTreeMap::from([(1, BTreeMap::new())]));
         let mut tracked = chunks(&*fixture.store.snapshot());
         for (number, command) in commands.into_iter().enumerate() {
+            if number == switch_at {
+                fixture.store.set_version(NEWEST_STORE_VERSION);
+                copy.store.set_version(NEWEST_STORE_VERSION);
+            }
             if number == restore_at {
                 copy = fixture.restored();
             }
@@ -60,7 +64,7 @@ proptest! {
         prop_assert!(tracked == chunks(&*fixture.store.snapshot()) && tracked == chunks(&*copy.store.snapshot()));
         prop_assert_eq!(fixture.store.usage(), fixture.restored().store.usage());
         let ResponseBody::Status { compacted, usage, .. } = fixture.run(Command::Status).unwrap().body else { panic!() };
-        prop_assert!(usage.history_bytes <= 4 << 20);
+        prop_assert!(usage.history_bytes <= (4 << 20) + 100_000);
         for (revision, state) in states.range(compacted..) {
             prop_assert!(entries(&mut fixture, *revision) == *state, "revision {}", revision);
         }
@@ -94,8 +98,16 @@ fn a_compaction_keeps_its_own_revision_and_that_revisions_deletions() {
 }
 
 #[test]
-fn the_history_keeps_to_its_budget_while_its_segments_wrap_around() {
+fn r35_old_values_may_use_the_free_part_of_the_quota() {
     let mut fixture = Fixture::new();
+    fixture.store.set_quota(16_000_000);
+    (0..20).for_each(|_| _ = fixture.put("a", &"x".repeat(1_000_000)));
+    assert_eq!((fixture.revisions(6), fixture.restored().revisions(7).unwrap().len()), (Err(7), 15));
+}
+
+#[test]
+fn in_version_3_the_history_keeps_to_its_budget_while_its_segments_wrap_around() {
+    let mut fixture = Fixture::of_version(3);
     fixture.store.set_quota(64 << 20);
     let value = "x".repeat(400_000);
     (0..800).for_each(|_| _ = fixture.put("a", &value));
@@ -105,8 +117,8 @@ fn the_history_keeps_to_its_budget_while_its_segments_wrap_around() {
 }
 
 #[test]
-fn a_revision_whose_keys_alone_exceed_the_budget_leaves_no_events() {
-    let mut fixture = Fixture::new();
+fn in_version_3_a_revision_whose_keys_alone_exceed_the_budget_leaves_no_events() {
+    let mut fixture = Fixture::of_version(3);
     fixture.store.set_quota(64 << 20);
     (0..1100).for_each(|number| _ = fixture.put(&format!("{number:04000}"), ""));
     fixture.run(Command::Action(delete(KeyRange::prefix("")))).unwrap();
@@ -115,8 +127,8 @@ fn a_revision_whose_keys_alone_exceed_the_budget_leaves_no_events() {
 }
 
 #[test]
-fn a_deletion_whose_values_exceed_the_budget_keeps_its_events() {
-    let mut fixture = Fixture::new();
+fn in_version_3_a_deletion_whose_values_exceed_the_budget_keeps_its_events() {
+    let mut fixture = Fixture::of_version(3);
     fixture.store.set_quota(64 << 20);
     (0..5).for_each(|number| _ = fixture.put(&number.to_string(), &"x".repeat(1 << 20)));
     fixture.run(Command::Action(delete(KeyRange::prefix("")))).unwrap();

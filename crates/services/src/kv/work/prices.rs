@@ -5,6 +5,8 @@
 
 /// The most work of one command.
 pub(in crate::kv) const MAX_WORK: u64 = 10_000_000;
+/// The most work of a command's deletions from store version 4 on, if its sender may compact. That is over a million short keys.
+pub(in crate::kv) const MAX_DELETION_WORK: u64 = 250_000_000;
 
 /// Replaced values are priced up to the default budget of the history. A large deletion thus keeps most of the limit for its keys.
 const MAX_REPLACED_BYTES: usize = 128 << 20;

@@ -44,11 +44,16 @@ fn between(start: u64, end: u64) -> Interval {
     Interval { start: key(start), end: Some(key(end)) }
 }
 
-fn draw_guard(rng: &mut Rng, keys: Interval) -> PolicyEdit {
+fn draw_guard(rng: &mut Rng, keys: Interval) -> Guard {
     let mut accounts: Vec<String> = ACCOUNTS.map(str::to_owned).into();
     rng.shuffle(&mut accounts);
     accounts.truncate(rng.pick(&[2, 3]));
-    PolicyEdit::Guard(Guard { keys, threshold: rng.pick(&[1, 2, 2, 2, accounts.len() as u32]), accounts })
+    Guard { keys, threshold: rng.pick(&[1, 2, 2, 2, accounts.len() as u32]), accounts }
+}
+
+fn draw_guard_edit(rng: &mut Rng, keys: Interval) -> PolicyEdit {
+    let guard = draw_guard(rng, keys);
+    if rng.percent(50) { PolicyEdit::AppendOnly(guard) } else { PolicyEdit::Guard(guard) }
 }
 
 /// Gives each account a client and most of the keys, so that many commands succeed and interfere.
@@ -65,7 +70,7 @@ fn first_edits(rng: &mut Rng) -> Vec<PolicyEdit> {
     }
     let reads_all = AccountEdit::Grant(Right::Read, Interval::prefix(""));
     edits.extend(of_account("auditor", [AccountEdit::Create, key(AUDITOR), reads_all, AccountEdit::Compaction(true)]));
-    edits.extend([draw_guard(rng, between(4, 5)), draw_guard(rng, between(5, 6))]);
+    edits.extend([draw_guard(rng, between(4, 5)), draw_guard(rng, between(5, 6))].map(PolicyEdit::Guard));
     edits
 }
 
@@ -74,9 +79,9 @@ fn draw_edits(rng: &mut Rng, access: &Access, clients: u32) -> Vec<PolicyEdit> {
         (&access.accounts[1 + rng.index(ACCOUNTS.len())], rng.pick(&[Right::Read, Right::Write]), rng.below(8));
     let (keys, mut held) = (between(start, start + 1), account.keys);
     let edit = match rng.below(12) {
-        0..2 if access.guarded() & interval_bits(&keys) == 0 => return vec![draw_guard(rng, keys)],
+        0..2 if access.guarded() & interval_bits(&keys) == 0 => return vec![draw_guard_edit(rng, keys)],
         0 => return vec![PolicyEdit::Unguard(keys)],
-        1 => return vec![PolicyEdit::Unguard(keys.clone()), draw_guard(rng, keys)],
+        1 => return vec![PolicyEdit::Unguard(keys.clone()), draw_guard_edit(rng, keys)],
         2..6 if *held.with(right) & interval_bits(&keys) == 0 => AccountEdit::Grant(right, keys),
         2..6 => AccountEdit::Revoke(right, keys),
         6 => AccountEdit::Quota(rng.pick(&[200, 500, 9000])),

@@ -18,6 +18,8 @@ use pbft_services::kv::{Action, Command, ImportPage, KeyRange, NEWEST_STORE_VERS
 const BATCHES: u64 = 150;
 const CLIENTS: u32 = 5;
 const LEASES: u64 = 8;
+/// A quota under which the history soon exceeds its budget.
+const TIGHT_QUOTA: u64 = 128 << 10;
 /// All times are multiples of this, so that they often meet a limit exactly.
 const TIME_UNIT: u64 = SECOND / 2;
 
@@ -75,12 +77,14 @@ impl Exercise<'_> {
         let keys = self.rng.pick(&[40, 100, 300]);
         for batch in 0..BATCHES {
             if batch == upgrade_at {
-                self.oracle.configure(ServiceSettings { version: NEWEST_STORE_VERSION, ..settings });
+                let quota_bytes = self.rng.pick(&[settings.quota_bytes, TIGHT_QUOTA]);
+                self.oracle.configure(ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes });
             }
             self.begin_batch();
             self.use_lease();
             let model = &self.oracle.model;
-            let latest = Latest { revision: model.revision(), compacted: model.compacted, last_lease: LEASES, clock: self.clock };
+            let latest =
+                Latest { revision: model.revision(), compacted: model.floor().compacted, last_lease: LEASES, clock: self.clock };
             let command = draw_gateway_command(&mut self.rng, &latest);
             self.execute(&command);
             self.report_clocks();
@@ -97,6 +101,7 @@ impl Exercise<'_> {
             self.execute(&Command::Action(Action::Delete { keys: KeyRange::prefix(""), previous: false }));
             self.execute(&Command::Compact { revision: self.oracle.model.revision() });
         }
+        self.oracle.configure(ServiceSettings { version: self.oracle.model.version(), quota_bytes: TIGHT_QUOTA });
         for _ in 0..BATCHES {
             self.begin_batch();
             if !self.has_policy() || self.rng.percent(40) {
@@ -106,11 +111,18 @@ impl Exercise<'_> {
             for _ in 0..12 {
                 self.try_rights();
             }
+            self.rewrite_hot_key();
             // With few reports, joint writes live long enough to meet a change of the policy.
             if self.rng.percent(25) {
                 self.report_clocks();
             }
         }
+    }
+
+    /// Lets the last client try to push the others out of the history.
+    fn rewrite_hot_key(&mut self) {
+        let put = Put::new(self.rng.pick(&["k2", "k3"]), "h".repeat(self.rng.pick(&[50, 300, 1500])));
+        (0..4).for_each(|_| self.execute(&put.clone().into()));
     }
 
     fn execute(&mut self, command: &Command) {

@@ -1,9 +1,12 @@
-//! Finds accounts that may do too much, and those whose clients are refused (R28).
+//! Finds accounts that may do too much, whose clients are refused (R28), or that shorten the history (R35).
 
 use super::finding::{Finding, Severity};
 use super::observation::Observation;
 use super::quota::{CRITICAL_PERCENT, WARNING_PERCENT};
-use pbft_services::kv::{ACCESS_STORE_VERSION, AccountId, AccountStatus, DEFAULT_ACCOUNT, Exposure, STRICT_POLICY_STORE_VERSION};
+use pbft_services::kv::{
+    ACCESS_STORE_VERSION, AccountId, AccountStatus, DEFAULT_ACCOUNT, Exposure, RECENT_HISTORY_MICROS, STRICT_POLICY_STORE_VERSION,
+    ZONES_STORE_VERSION,
+};
 
 /// Reports what follows from the answers of f + 1 replicas, so that no liar can invent a finding or put words into one.
 pub fn find(observed: &Observation) -> Vec<Finding> {
@@ -29,6 +32,8 @@ fn of_accounts(observed: &Observation, accounts: &[AccountStatus]) -> Vec<Findin
     for account @ AccountStatus { name, exposure, .. } in accounts {
         findings.extend(exposure.and_then(|exposure| exposed(observed, &format!("the account {name}"), exposure, name)));
         findings.extend(filling(account));
+        findings.extend(discarding(observed, account));
+        findings.extend(without_zones(account));
     }
     findings
 }
@@ -73,6 +78,26 @@ fn filling(AccountStatus { name, used_percent, .. }: &AccountStatus) -> Option<F
         "run pbft account quota"
     };
     Some(Finding::warning(code, None, message, format!("See pbft account list. Delete keys, or {remedy}")))
+}
+
+fn discarding(observed: &Observation, AccountStatus { name, last_discard, .. }: &AccountStatus) -> Option<Finding> {
+    if observed.own_clock.saturating_sub(*last_discard) >= RECENT_HISTORY_MICROS {
+        return None;
+    }
+    let message = format!("the writes of the account {name} make the store discard history that is less than 10 minutes old");
+    let action = if observed.store_version < ZONES_STORE_VERSION {
+        "Run pbft change version --service 4, which keeps more history, and keeps it by range"
+    } else {
+        "Lists and watches of the ranges that it writes may end early. Write less there, or raise the budget with pbft change quota"
+    };
+    Some(Finding::warning("HistoryDiscarded", None, message, action))
+}
+
+fn without_zones(AccountStatus { name, lacks_zones, .. }: &AccountStatus) -> Option<Finding> {
+    let message =
+        format!("the store has no room for more zones, so a range of the account {name} shares its history with other keys");
+    let action = "Let new ranges begin and end where earlier ones do";
+    lacks_zones.then(|| Finding::warning("HistoryShared", None, message, action))
 }
 
 #[cfg(test)]

@@ -75,7 +75,7 @@ impl Fixture {
     }
 
     fn next_batch(&mut self, max: usize) -> Vec<(usize, u64)> {
-        let batch = self.requests.next_batch(ms(0), limits(max, 1 << 20));
+        let batch = self.requests.next_batch(ms(0), limits(max, 1 << 20), |_| true);
         self.names(&batch)
     }
 
@@ -107,9 +107,9 @@ fn r04_a_request_that_does_not_fit_starts_the_next_batch() {
     fixture.add_all(&[(2, 1), (0, 2)]);
     let small = fixture.request(0, 1, &[0; 10]).size();
     // The batch itself takes 64 bytes.
-    let batch = fixture.requests.next_batch(ms(0), limits(10, small + large.size() + 63));
+    let batch = fixture.requests.next_batch(ms(0), limits(10, small + large.size() + 63), |_| true);
     assert_eq!(fixture.names(&batch), [(0, 1), (2, 1)], "client 2 overtakes, but client 0 gets no second turn");
-    let batch = fixture.requests.next_batch(ms(0), limits(10, small + large.size() + 64));
+    let batch = fixture.requests.next_batch(ms(0), limits(10, small + large.size() + 64), |_| true);
     assert_eq!(fixture.names(&batch), [(1, 1), (0, 2)]);
 }
 
@@ -306,8 +306,14 @@ fn r19_a_batch_with_many_operations_gives_every_client_one_turn_and_no_second() 
         let verified = fixture.authenticator.verify_requests(vec![signed]).remove(0).unwrap();
         fixture.add(&verified, 0, false).unwrap();
     }
-    let mut next =
-        || fixture.requests.next_batch(ms(0), limits(100, 1 << 20)).iter().map(|request| request.timestamp.0).collect::<Vec<_>>();
+    let mut next = || {
+        fixture
+            .requests
+            .next_batch(ms(0), limits(100, 1 << 20), |_| true)
+            .iter()
+            .map(|request| request.timestamp.0)
+            .collect::<Vec<_>>()
+    };
     assert_eq!([next(), next(), next()], [vec![1, 1, 1], vec![2, 2, 2], vec![3, 3, 3]]);
 }
 
@@ -317,7 +323,7 @@ fn r19_a_batch_with_many_bytes_gives_every_client_one_turn_and_no_second() {
     let requests = [(0, 1), (0, 2), (0, 3), (1, 1), (1, 2)].map(|(client, timestamp)| fixture.request(client, timestamp, b""));
     requests.iter().for_each(|request| _ = fixture.add(request, 0, false).unwrap());
     let mut next = |full_bytes| {
-        let batch = fixture.requests.next_batch(ms(0), BatchLimits { full_bytes, ..limits(100, 1 << 20) });
+        let batch = fixture.requests.next_batch(ms(0), BatchLimits { full_bytes, ..limits(100, 1 << 20) }, |_| true);
         fixture.names(&batch)
     };
     assert_eq!([next(1), next(2 * requests[0].size())], [[(0, 1), (1, 1)], [(0, 2), (1, 2)]]);

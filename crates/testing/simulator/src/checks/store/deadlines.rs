@@ -21,6 +21,8 @@ pub struct Deadlines {
     terms: BTreeMap<LeaseId, Term>,
     /// The time of the current batch: the proposed one, or in version 2 the agreed one.
     pub batch_time: u64,
+    /// Whether a short time between two reports is no outage, as from version 4 on.
+    pub ignores_short_gaps: bool,
     /// The current batch, from version 3 on.
     batch: Option<SequenceNumber>,
     certified: u64,
@@ -117,13 +119,15 @@ impl Deadlines {
 
     /// Sets the certified clock, and returns the leases that expire, by deadline.
     pub fn advance(&mut self, certified: u64) -> Vec<LeaseId> {
-        self.certified = certified;
+        let last = std::mem::replace(&mut self.certified, certified);
         self.doubted.take_if(|doubted| doubted.abs_diff(certified) > SECOND);
         self.consider_survey(certified);
         let now = self.now();
         let mut expired = Vec::new();
         for (id, term) in self.terms.iter_mut().filter(|(_, term)| term.deadline <= certified) {
-            if term.had_grace || now - term.deadline <= SECOND {
+            let could_renew =
+                self.ignores_short_gaps && last < term.deadline && (now - last) * 3 <= term.ttl.min(MAX_GRACE) * SECOND;
+            if term.had_grace || could_renew || now - term.deadline <= SECOND {
                 expired.push(*id);
             } else {
                 self.situations.reach(Situation::LeaseGrace);

@@ -62,13 +62,14 @@ impl World {
     fn draw_question(&mut self) -> PageQuestion {
         let model = &self.history.reference.store.model;
         let recent = model.revision().saturating_sub(self.rng.below(12));
-        let revision = self.rng.pick(&[model.revision(), recent, model.compacted]).max(1);
+        let revision = self.rng.pick(&[model.revision(), recent, model.floor().compacted]).max(1);
         let keys = if self.rng.percent(50) { KeyRange::prefix(self.rng.pick(&["", "data/"])) } else { draw_range(&mut self.rng) };
         if self.rng.percent(70) {
             return PageQuestion::Range(None, Range { revision, limit: self.rng.pick(&[0, 2, 5]), ..Range::new(keys) });
         }
         let from = Cursor { revision: revision.max(FIRST_CHANGE), index: 0 };
-        PageQuestion::Events(EventsQuestion { keys, from, end: model.revision() + 1, rights: RightsVersion::default() })
+        let compacted = model.floor_of(&keys).compacted;
+        PageQuestion::Events(EventsQuestion { keys, from, end: model.revision() + 1, compacted, rights: RightsVersion::default() })
     }
 
     fn start_fetch(&mut self, id: u32, question: PageQuestion) {
@@ -127,10 +128,10 @@ impl World {
 
     /// No liar can force a read onto the ordered path.
     fn check_decline(&self, question: &PageQuestion) {
-        let compacted = self.history.reference.store.model.compacted;
+        let model = &self.history.reference.store.model;
         let is_compacted = match question {
-            PageQuestion::Range(_, range) => range.revision < compacted,
-            PageQuestion::Events(asked) => asked.from.revision <= compacted,
+            PageQuestion::Range(_, range) => range.revision < model.floor_of(&range.keys).compacted,
+            PageQuestion::Events(asked) => asked.from.revision <= model.floor_of(&asked.keys).compacted,
         };
         // A lagging replica may still run version 1.
         let may_lack_history = self.plan.activities.store.version < 2;
@@ -163,7 +164,8 @@ fn are_true_events(model: &Model, asked: &EventsQuestion, page: &RangeEvents) ->
     for revision in asked.from.revision..asked.end {
         for (index, event) in (0..).zip(model.events(revision)) {
             if (asked.from..page.next).contains(&Cursor { revision, index }) && asked.keys.contains(&event.key) {
-                expected.push(Event { ends_revision: false, ..event.clone() });
+                let previous = event.previous.clone().filter(|_| revision > asked.compacted);
+                expected.push(Event { ends_revision: false, previous, ..event.clone() });
             }
         }
     }

@@ -112,7 +112,7 @@ impl World {
     fn send_random_command(&mut self, id: u32) {
         let gateway = &self.gateways.gateways[id as usize];
         if gateway.in_flight.len() < MAX_IN_FLIGHT && self.rng.percent(20) {
-            let (compacted, last_lease) = (self.history.reference.store.model.compacted, self.gateways.last_lease);
+            let (compacted, last_lease) = (self.history.reference.store.model.floor().compacted, self.gateways.last_lease);
             let latest = Latest { revision: gateway.revision, compacted, last_lease, clock: self.client_clock() };
             let command = commands::draw(&mut self.rng, &latest);
             self.send_command(id, &command, SentCommand { at: self.now, contender: None, is_renewal: false });

@@ -72,8 +72,12 @@ impl Watch {
             }
             EventPage::Compacted { oldest } => {
                 situations.reach(Situation::WatchCompacted);
-                verdict.expect(self.next < oldest && oldest <= model.oldest_event, Invariant::WatchesAreExact, || {
-                    format!("a watch at {} was told that the history starts at {oldest}, not {}", self.next, model.oldest_event)
+                verdict.expect(self.next < oldest && oldest <= model.floor().oldest_event, Invariant::WatchesAreExact, || {
+                    format!(
+                        "a watch at {} was told that the history starts at {oldest}, not {}",
+                        self.next,
+                        model.floor().oldest_event
+                    )
                 });
                 *self = Self::new(oldest, Duration::ZERO);
                 Vec::new()
@@ -93,7 +97,7 @@ impl Watch {
 
 /// Whether `found` is the `expected` event. A compaction at its revision may have removed the replaced entry.
 fn is_same(found: &Event, expected: &Event, model: &Model) -> bool {
-    found == expected || (found.revision <= model.compacted && *found == Event { previous: None, ..expected.clone() })
+    found == expected || (found.revision <= model.floor().compacted && *found == Event { previous: None, ..expected.clone() })
 }
 
 fn is_invented(event: &Event, model: &Model) -> bool {

@@ -32,23 +32,35 @@ pub fn key_bit(key: &[u8]) -> u32 {
 pub struct Keys {
     pub read: u32,
     pub write: u32,
+    /// The written keys of a command that it may do more to than to put them without a lease.
+    pub beyond_appends: u32,
 }
 
 impl Keys {
-    const ALL: Self = Self { read: u32::MAX, write: u32::MAX };
+    const ALL: Self = Self { read: u32::MAX, write: u32::MAX, beyond_appends: 0 };
 
     fn of(keys: &KeyRange, reads: bool, writes: bool) -> Self {
         let keys = bits(|key| keys.contains(key));
-        Self { read: if reads { keys } else { 0 }, write: if writes { keys } else { 0 } }
+        let write = if writes { keys } else { 0 };
+        Self { read: if reads { keys } else { 0 }, write, beyond_appends: write }
+    }
+
+    fn of_plain_put(key: &[u8], reads: bool) -> Self {
+        Self { beyond_appends: 0, ..Self::of(&KeyRange::key(key), reads, true) }
     }
 
     fn union(all: impl IntoIterator<Item = Self>) -> Self {
-        all.into_iter().fold(Self::default(), |sum, keys| Self { read: sum.read | keys.read, write: sum.write | keys.write })
+        all.into_iter().fold(Self::default(), |sum, keys| Self {
+            read: sum.read | keys.read,
+            write: sum.write | keys.write,
+            beyond_appends: sum.beyond_appends | keys.beyond_appends,
+        })
     }
 
     pub fn of_action(action: &Action) -> Self {
         match action {
             Action::Range(range) => Self::of(&range.keys, true, false),
+            Action::Put(put) if put.lease == Some(0) => Self::of_plain_put(&put.key, put.previous),
             Action::Put(put) => Self::of(&KeyRange::key(&put.key), put.previous, true),
             Action::Delete { keys, previous } => Self::of(keys, *previous, true),
             _ => Self::default(),
@@ -63,12 +75,13 @@ impl Keys {
     pub fn of_operation(operation: &Operation) -> Self {
         let of_step = |step: &Step| match step.clone() {
             Step::Get { key } => Self::of(&KeyRange::key(key), true, false),
-            Step::Put { key, .. } | Step::Delete { key } => Self::of(&KeyRange::key(key), false, true),
+            Step::Put { key, .. } => Self::of_plain_put(&key, false),
+            Step::Delete { key } => Self::of(&KeyRange::key(key), false, true),
             Step::Range { start, end, .. } => Self::of(&KeyRange { start, end }, true, false),
         };
         match operation {
             Operation::Step(step) => of_step(step),
-            Operation::CompareAndSwap { key, .. } => Self::of(&KeyRange::key(key), true, true),
+            Operation::CompareAndSwap { key, .. } => Self::of_plain_put(key, true),
             Operation::Transaction { compare, success, failure } => {
                 let compared = compare.iter().map(|compare| Self::of(&KeyRange::key(&compare.key), true, false));
                 Self::union(success.iter().chain(failure).map(of_step).chain(compared))
@@ -99,6 +112,8 @@ pub struct Access {
     /// The account of each listed client, and the user to which it is bound.
     members: BTreeMap<ClientId, (usize, Option<String>)>,
     pub guards: Vec<Guard>,
+    /// The guarded keys that may be created without approvals.
+    pub append_only: u32,
 }
 
 #[derive(Clone, Default)]
@@ -133,7 +148,7 @@ pub struct Sender {
 impl Access {
     pub fn new() -> Self {
         let default = Account { name: "default".to_owned(), keys: Keys::ALL, may_compact: true, ..Account::default() };
-        Self { revision: 0, accounts: vec![default], members: BTreeMap::new(), guards: Vec::new() }
+        Self { revision: 0, accounts: vec![default], members: BTreeMap::new(), guards: Vec::new(), append_only: 0 }
     }
 
     /// A client's account, and the user to which it is bound.
@@ -160,7 +175,8 @@ impl Access {
             (sender.author.user, sender.is_root) = (Some(name), roles.contains("root"));
             let of_roles = Keys::union(roles.iter().filter_map(|role| account.roles.get(role)).flat_map(BTreeMap::values).copied());
             if !sender.is_root {
-                sender.keys = Keys { read: account.keys.read & of_roles.read, write: account.keys.write & of_roles.write };
+                sender.keys.read &= of_roles.read;
+                sender.keys.write &= of_roles.write;
             }
         }
         Some(sender)
@@ -168,7 +184,7 @@ impl Access {
 
     /// Whether the sender may read and write these keys without any approval.
     pub fn allows(&self, sender: &Sender, keys: Keys) -> bool {
-        sender.keys.includes(keys) && keys.write & self.guarded() == 0
+        sender.keys.includes(keys) && (keys.beyond_appends | (keys.write & !self.append_only)) & self.guarded() == 0
     }
 
     /// The rights after valid edits, or `None` if the store must refuse them because a client would no longer need a login.
@@ -176,7 +192,7 @@ impl Access {
         let mut next = Self { revision: self.revision + 1, ..self.clone() };
         edits.iter().for_each(|edit| next.edit(edit.clone()));
         if version < 4 {
-            return Some(next);
+            return Some(next).filter(|next| next.append_only == 0);
         }
         for (old, new) in self.accounts.iter().zip(&next.accounts) {
             for guard in &mut next.guards {
@@ -228,7 +244,14 @@ impl Access {
                 }
             }
             PolicyEdit::Guard(guard) => self.guards.push(guard),
-            PolicyEdit::Unguard(keys) => self.guards.retain(|guard| guard.keys != keys),
+            PolicyEdit::AppendOnly(guard) => {
+                self.append_only |= interval_bits(&guard.keys);
+                self.guards.push(guard);
+            }
+            PolicyEdit::Unguard(keys) => {
+                self.append_only &= !interval_bits(&keys);
+                self.guards.retain(|guard| guard.keys != keys);
+            }
             other => unreachable!("no operator signs {other:?}"),
         }
     }
@@ -256,7 +279,7 @@ impl Access {
             }
             AuthCommand::Role(name, RoleCommand::Grant(Permission { key, range_end, read, write })) => {
                 let keys = interval_bits(&Interval { start: key.clone(), end: Some(range_end.clone()) });
-                let keys = Keys { read: keys * u32::from(read), write: keys * u32::from(write) };
+                let keys = Keys { read: keys * u32::from(read), write: keys * u32::from(write), beyond_appends: 0 };
                 roles.get_mut(&name).unwrap().insert([key, range_end], keys);
             }
             other => unreachable!("no client sends {other:?}"),

@@ -60,7 +60,10 @@ impl Model {
         }
         self.may_propose(&proposal).then_some(())?;
         self.sender.insert(proposal.proposer).author.approvers.clone_from(&approvers);
-        let ResponseBody::Actions(results) = self.apply(&Command::Transaction(proposal.transaction)).ok()?.body else {
+        self.is_approved = true;
+        let response = self.apply(&Command::Transaction(proposal.transaction));
+        self.is_approved = false;
+        let ResponseBody::Actions(results) = response.ok()?.body else {
             return None;
         };
         self.proposals.remove(&id);

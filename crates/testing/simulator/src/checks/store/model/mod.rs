@@ -4,16 +4,18 @@
 //! clock: the oracle tells it when a lease has expired.
 
 pub mod access;
+mod floors;
 mod joint;
 mod operations;
 mod permissions;
 
 use access::{Access, Sender, key_bit};
+use floors::Zone;
 use joint::Proposal;
 use pbft_message::{Blob, ServiceSettings};
 use pbft_services::kv::{
-    Action, ActionResult, Author, Command, Condition, Entry, Event, KeyRange, LeaseId, LeaseInfo, Operand, Put, Range, RangeEnd,
-    RangeResult, Relation, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
+    Action, ActionResult, Author, Command, Condition, Denial, Entry, Event, Floor, KeyRange, LeaseId, LeaseInfo, Operand, Put,
+    Range, RangeEnd, RangeResult, Relation, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
 };
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -31,6 +33,7 @@ struct Version {
     keys: Keys,
     events: Vec<Event>,
     author: Option<Author>,
+    time: Option<u64>,
 }
 
 struct Lease {
@@ -46,10 +49,11 @@ pub struct Model {
     pub access: Rc<Access>,
     /// The sender of the command that is being applied. The expiry of a lease has none.
     pub sender: Option<Sender>,
-    /// The revision of the last compaction, or 0.
-    pub compacted: u64,
-    /// The oldest revision whose events are kept, or 0.
-    pub oldest_event: u64,
+    /// The agreed time of the changes that are being made.
+    pub time: u64,
+    /// Whether the command that is being applied is an approved joint write.
+    is_approved: bool,
+    zones: Vec<Zone>,
     settings: ServiceSettings,
 }
 
@@ -62,8 +66,9 @@ impl Model {
             proposals: BTreeMap::new(),
             access: Rc::new(Access::new()),
             sender: None,
-            compacted: 0,
-            oldest_event: 0,
+            time: 0,
+            is_approved: false,
+            zones: vec![Zone::of_all_keys()],
             settings: ServiceSettings::default(),
         }
     }
@@ -71,7 +76,7 @@ impl Model {
     /// Sets the version and the quota. The history starts at the switch from version 1.
     pub fn configure(&mut self, settings: ServiceSettings) {
         if self.settings.version == 1 && settings.version > 1 && self.revision() > 1 {
-            (self.compacted, self.oldest_event) = (self.revision(), self.revision() + 1);
+            self.raise_floors(Floor::after(self.revision()));
         }
         self.settings = settings;
     }
@@ -105,8 +110,12 @@ impl Model {
                 ResponseBody::Actions(results)
             }
             Command::Compact { revision } => {
-                self.check_revision(revision, self.compacted + 1)?;
-                (self.compacted, self.oldest_event) = (revision, revision);
+                let oldest = self.lowest_floor().compacted;
+                self.check_revision(revision, oldest)?;
+                if revision == oldest {
+                    return Err(StoreError::Compacted { oldest });
+                }
+                self.raise_floors(Floor::at(revision));
                 ResponseBody::Done
             }
             Command::Grant { id, .. } if self.leases.contains_key(&id) || !self.attached(id).is_empty() => {
@@ -131,14 +140,19 @@ impl Model {
             Command::JointWrites => ResponseBody::JointWrites(self.visible_proposals()),
             Command::Leases | Command::LeasesByExpiry => ResponseBody::Leases(self.leases_of(account).collect()),
             Command::History { ref key, .. } => ResponseBody::History(self.history(key)),
+            Command::TimedHistory { ref key, .. } => ResponseBody::TimedHistory(self.timed_history(key)),
             _ => unreachable!("no gateway sends {command:?}"),
         };
         self.commit(draft)?;
         Ok(Response { revision: self.revision(), body })
     }
 
-    /// Makes a draft with events the next revision, if the quota allows it.
+    /// Makes a draft with events the next revision, if the guards and the quota allow it.
     fn commit(&mut self, mut draft: Version) -> Result<(), StoreError> {
+        let replaces_appended = |event: &Event| event.previous.is_some() && key_bit(&event.key) & self.access.append_only != 0;
+        if !self.is_approved && draft.events.iter().any(replaces_appended) {
+            return Err(Denial::Guarded.into());
+        }
         self.check_account(&draft, 0)?;
         self.check_quota(self.usage(&draft.keys))?;
         if let Some(last) = draft.events.last_mut() {
@@ -170,6 +184,7 @@ impl Model {
             keys: self.current().clone(),
             events: Vec::new(),
             author: self.sender.as_ref().map(|sender| sender.author.clone()),
+            time: (self.version() >= 4).then_some(self.time),
         }
     }
 
@@ -177,11 +192,11 @@ impl Model {
         self.revision() + u64::from(!draft.events.is_empty())
     }
 
-    fn check_revision(&self, revision: u64, lowest: u64) -> Result<(), StoreError> {
+    fn check_revision(&self, revision: u64, oldest: u64) -> Result<(), StoreError> {
         if revision > self.revision() {
             return Err(StoreError::FutureRevision { current: self.revision() });
         }
-        if revision < lowest { Err(StoreError::Compacted { oldest: self.compacted }) } else { Ok(()) }
+        if revision < oldest { Err(StoreError::Compacted { oldest }) } else { Ok(()) }
     }
 
     fn attached(&self, id: LeaseId) -> Vec<Blob> {
@@ -270,7 +285,7 @@ impl Model {
     fn read(&self, draft: &Version, range: &Range) -> Result<RangeResult, StoreError> {
         let mut entries = match range.revision {
             0 => select(&draft.keys, &range.keys),
-            past => self.check_revision(past, self.compacted).map(|()| self.entries(&range.keys, past))?,
+            past => self.check_revision(past, self.floor_of(&range.keys).compacted).map(|()| self.entries(&range.keys, past))?,
         };
         let count = entries.len() as u64;
         entries.retain(|entry| (range.create_revisions.0..=range.create_revisions.1).contains(&entry.create_revision));

@@ -37,7 +37,10 @@ impl Model {
         match self.commit(draft) {
             Ok(()) => result,
             Err(StoreError::NoSpace { quota }) => KvResult::Error(KvError::TooLarge { limit: String::new(), maximum: quota }),
-            Err(error) => unreachable!("only a quota refuses a commit, not {error}"),
+            Err(error @ StoreError::Denied(_)) => {
+                KvResult::Error(KvError::TooLarge { limit: format!("{error}. The number of such requests"), maximum: 0 })
+            }
+            Err(error) => unreachable!("only a guard or a quota refuses a commit, not {error}"),
         }
     }
 

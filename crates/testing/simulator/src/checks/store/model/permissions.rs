@@ -3,7 +3,10 @@
 use super::access::{Keys, Sender, actions, key_bit};
 use super::{Model, OVERHEAD_BYTES, Version};
 use pbft_message::Blob;
-use pbft_services::kv::{Action, AuthCommand, Author, Command, KeyHistory, KeyVersion, LeaseId, Put, StoreError, UserCommand};
+use pbft_services::kv::{
+    Action, AuthCommand, Author, Command, Floor, KeyHistory, KeyRange, KeyVersion, LeaseId, Put, StoreError, TimedHistory,
+    UserCommand,
+};
 
 impl Model {
     pub fn allows(&self, sender: &Sender, command: &Command) -> bool {
@@ -21,7 +24,7 @@ impl Model {
             Command::Compact { .. } => account.may_compact && sender.is_root,
             Command::Import(page) => {
                 let write = page.removed.iter().fold(0, |bits, key| bits | key_bit(key));
-                account.may_compact && sender.is_root && self.access.allows(sender, Keys { read: 0, write })
+                account.may_compact && sender.is_root && self.access.allows(sender, Keys { read: 0, write, beyond_appends: write })
             }
             Command::Grant { .. } => account.keys.write != 0,
             Command::Renew { id, .. } if self.version() >= 4 && self.leases.contains_key(id) => {
@@ -36,7 +39,7 @@ impl Model {
             Command::Leases | Command::LeasesByExpiry => {
                 sender.is_root || self.leases_of(sender.account).all(|id| has_keys(id, sender.keys.read))
             }
-            Command::History { key, .. } => key_bit(key) & sender.keys.read != 0,
+            Command::History { key, .. } | Command::TimedHistory { key, .. } => key_bit(key) & sender.keys.read != 0,
             Command::Auth(AuthCommand::User(name, UserCommand::Get)) if sender.author.user.as_ref() == Some(name) => true,
             Command::Auth(_) | Command::Approve { .. } => sender.is_root,
             _ => true,
@@ -69,12 +72,19 @@ impl Model {
 
     /// The changes of a key since the last compaction, and the version that the key had then.
     pub(super) fn history(&self, key: &Blob) -> KeyHistory {
-        let oldest = self.versions[self.compacted as usize].keys.get(key).map_or(self.compacted, |entry| entry.mod_revision);
+        let Floor { compacted, oldest_event } = self.floor_of(&KeyRange::key(key));
+        let oldest = self.versions[compacted as usize].keys.get(key).map_or(oldest_event, |entry| entry.mod_revision);
         let change = |version: &Version| {
             let event = version.events.iter().find(|event| event.key == *key)?;
             Some(KeyVersion { revision: event.revision, entry: event.entry.clone(), author: version.author.clone() })
         };
         let versions = self.versions[oldest as usize..].iter().rev().filter_map(change).collect();
-        KeyHistory { versions, more: false, compacted: self.compacted }
+        KeyHistory { versions, more: false, compacted }
+    }
+
+    pub(super) fn timed_history(&self, key: &Blob) -> TimedHistory {
+        let mut timed = TimedHistory::from(self.history(key));
+        timed.times = timed.page.versions.iter().map(|version| self.versions[version.revision as usize].time).collect();
+        timed
     }
 }

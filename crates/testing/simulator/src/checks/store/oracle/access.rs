@@ -28,6 +28,10 @@ impl Oracle {
         if let Some(access) = expected {
             self.model.access = Rc::new(access);
         }
+        self.follow_floors();
+        self.verdict.expect(self.model.version() < 4 || self.model.zones_follow_policy(), Invariant::RightsHold, || {
+            format!("after {edits:?}, keys with different writers share their history")
+        });
         result
     }
 

@@ -4,6 +4,7 @@
 //! expiry against the promise of R25, in the time of the correct replicas.
 
 mod access;
+mod floors;
 
 use super::deadlines::{Deadlines, SECOND};
 use super::model::Model;
@@ -64,6 +65,7 @@ impl Oracle {
         self.stores.call(|store| store.set_version(settings.version));
         self.stores.call(|store| store.set_quota(settings.quota_bytes));
         self.model.configure(settings);
+        self.deadlines.ignores_short_gaps = settings.version >= 4;
     }
 
     pub fn has_leases(&self) -> bool {
@@ -75,8 +77,10 @@ impl Oracle {
         self.check_next_report();
         if sequence.0.is_multiple_of(REOPEN_INTERVAL) {
             self.stores.reopen();
-            let events =
-                Query::Events(Cursor { revision: self.model.revision().saturating_sub(20).max(self.model.oldest_event), index: 0 });
+            let events = Query::Events(Cursor {
+                revision: self.model.revision().saturating_sub(20).max(self.model.floor().oldest_event),
+                index: 0,
+            });
             self.stores.call(|store| store.query_as(self.observer, &events.encode()));
         }
         self.stores.call(|store| store.observe_clock(ClockReading::Proposal { sequence, clock: proposed, agreed }));
@@ -87,6 +91,8 @@ impl Oracle {
         } else {
             self.deadlines.batch_time = agreed;
         }
+        // A switch of the version may have made zones.
+        self.follow_floors();
     }
 
     fn check_next_report(&mut self) {
@@ -125,12 +131,14 @@ impl Oracle {
             }
         }
         self.model.sender = None;
+        self.model.time = time;
         for id in expired {
             self.situations.reach(Situation::LeaseExpired);
             self.model.apply(&Command::Revoke { id }).expect("the model has every promised lease");
             let early = self.promised.remove(&id).unwrap_or(0).saturating_sub(self.clock);
             self.verdict.expect(early == 0, Invariant::LeasesLast, || format!("lease {id} expires {early} µs early"));
         }
+        self.follow_floors();
     }
 
     const fn observer_context(&self, time: u64) -> Context {
@@ -145,6 +153,7 @@ impl Oracle {
     /// Runs a client's operation, and returns the result that every correct replica must give.
     pub fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let result = self.stores.call(|store| store.execute(context, operation));
+        self.model.time = context.time;
         match Command::decode_as(operation).filter(|_| self.model.version() >= 2) {
             Some(_) if self.may_be_busy && Response::decode(&result) == Err(StoreError::Busy) => {}
             None if self.may_be_busy && matches!(KvResult::decode(&result), Ok(KvResult::Error(error)) if error.is_busy()) => {}
@@ -152,13 +161,14 @@ impl Oracle {
             None if !self.is_operation_allowed(context.client, operation, &result) => {}
             None => self.follow_operation(operation, &result),
         }
+        self.follow_floors();
         result
     }
 
     /// Compacts the history in steps, and checks that the store reports every chunk that a step changes. In a run, other writes
     /// change the same chunks and would hide an omission. The store then differs from the replicas', so this must come last.
     pub fn check_compactions(&mut self) {
-        let (first, last) = (self.model.compacted + 1, self.model.revision());
+        let (first, last) = (self.model.floor().compacted + 1, self.model.revision());
         if self.model.version() < 2 || first > last {
             return;
         }

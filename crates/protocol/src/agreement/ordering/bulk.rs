@@ -1,0 +1,115 @@
+//! Keeps a bulk load from queueing ahead of other clients' small requests (R19).
+//!
+//! A request waits for every byte that was proposed before it. While some client sends only small requests, the primary therefore
+//! keeps one short batch of large requests unexecuted, and the others wait in the pool. A bulk load that runs alone is not slowed.
+
+use crate::agreement::context::Context;
+use crate::agreement::timers::fraction;
+use pbft_message::{ClientId, Request, SequenceNumber, Signed, Verified};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// The *weight* of a request is its size, plus this for each operation.
+pub(super) const OPERATION_WEIGHT: usize = 256;
+const MAX_SMALL_WEIGHT: usize = 16 << 10;
+/// The weight of the large requests in a short batch.
+const SHARE: usize = 256 << 10;
+/// The weight per microsecond that a bulk load gets even if batches are slow, as on distant links. Backups expect progress (R18).
+const MIN_RATE: usize = 4;
+/// The time for which a client's requests are remembered.
+const MEMORY: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Default)]
+pub(super) struct BulkPacer {
+    /// The time of each client's last large request.
+    bulk_clients: BTreeMap<ClientId, Duration>,
+    /// The time of the last request of each client that has lately sent no large one.
+    small_clients: BTreeMap<ClientId, Duration>,
+    last_bulk: Option<BulkBatch>,
+}
+
+/// A batch with a full share of large requests, which was proposed beside small ones.
+#[derive(Clone)]
+struct BulkBatch {
+    sequence: SequenceNumber,
+    proposed_at: Duration,
+    /// The time at which the next may follow, even if this one is not executed.
+    due: Duration,
+    /// The clients that have had a request since. A second one would be unfair to those that wait (R18).
+    served: BTreeSet<ClientId>,
+}
+
+fn weight(request: &Signed<Request>) -> usize {
+    request.operations.len().saturating_mul(OPERATION_WEIGHT).saturating_add(request.size())
+}
+
+fn is_recent(time: Duration, now: Duration) -> bool {
+    now.saturating_sub(time) < MEMORY
+}
+
+impl BulkPacer {
+    fn unexecuted(&self, executed: SequenceNumber) -> Option<&BulkBatch> {
+        self.last_bulk.as_ref().filter(|batch| batch.sequence > executed)
+    }
+
+    /// The batch for which large requests must wait.
+    fn awaited(&self, now: Duration, executed: SequenceNumber) -> Option<&BulkBatch> {
+        self.unexecuted(executed).filter(|batch| now < batch.due)
+    }
+
+    pub fn admits(&self, request: &Signed<Request>, now: Duration, executed: SequenceNumber) -> bool {
+        self.awaited(now, executed)
+            .is_none_or(|batch| weight(request) <= MAX_SMALL_WEIGHT && !batch.served.contains(&request.client))
+    }
+
+    /// The weight at which the next batch gives no client a second turn.
+    pub fn full_weight(&self, now: Duration, executed: SequenceNumber) -> usize {
+        if self.last_bulk.as_ref().is_none_or(|batch| !is_recent(batch.proposed_at, now)) {
+            return usize::MAX;
+        }
+        match self.unexecuted(executed) {
+            None => SHARE,
+            Some(batch) if now < batch.due => 0,
+            Some(batch) => (now.saturating_sub(batch.proposed_at).as_micros() as usize).saturating_mul(MIN_RATE).max(SHARE),
+        }
+    }
+
+    /// Follows a proposal.
+    pub fn record(
+        &mut self,
+        context: &Context,
+        sequence: SequenceNumber,
+        executed: SequenceNumber,
+        requests: &[Verified<Signed<Request>>],
+    ) {
+        let now = context.now.monotonic;
+        let large_weight: usize = requests.iter().map(|request| self.classify(context, request)).sum();
+        if large_weight >= SHARE {
+            self.bulk_clients.retain(|_, last| is_recent(*last, now));
+            self.small_clients.retain(|_, last| is_recent(*last, now));
+            let at_min_rate = Duration::from_micros((large_weight / MIN_RATE) as u64);
+            let pause =
+                at_min_rate.min(context.transmission_time(large_weight)).min(fraction(context.config.timing.base_timeout, 2));
+            let batch = BulkBatch { sequence, proposed_at: now, due: now.saturating_add(pause), served: BTreeSet::new() };
+            self.last_bulk = (!self.small_clients.is_empty()).then_some(batch);
+        } else if let Some(batch) = self.last_bulk.as_mut().filter(|batch| batch.sequence > executed) {
+            batch.served.extend(requests.iter().map(|request| request.client));
+        }
+    }
+
+    /// Notes the kind of a request's client, and returns the request's weight if it is large.
+    fn classify(&mut self, context: &Context, request: &Signed<Request>) -> usize {
+        let now = context.now.monotonic;
+        let weight = weight(request);
+        if weight > MAX_SMALL_WEIGHT {
+            self.bulk_clients.insert(request.client, now);
+            self.small_clients.remove(&request.client);
+            return weight;
+        }
+        let is_report = context.genesis().replicas.iter().any(|replica| replica.signing_key == request.client.0);
+        if !is_report && self.bulk_clients.get(&request.client).is_none_or(|last| !is_recent(*last, now)) {
+            self.small_clients.insert(request.client, now);
+        }
+        0
+    }
+}

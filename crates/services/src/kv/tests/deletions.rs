@@ -1,0 +1,105 @@
+//! Tests large deletions and the ends of large leases, and that the documented limits can be reached.
+
+use super::version_2::{Fixture, SECOND, delete, transaction};
+use crate::kv::*;
+use pbft_message::codec;
+use pbft_protocol::service::Service;
+
+fn fill(fixture: &mut Fixture, lease: LeaseId, keys: u32) {
+    for start in (0..keys).step_by(5000) {
+        let put = |number| Action::Put(Put { lease: Some(lease), ..Put::new(format!("{lease}/{number:058}"), "") });
+        fixture.actions(transaction((start..keys.min(start + 5000)).map(put).collect()));
+        repay_debts(fixture);
+    }
+}
+
+/// Batches repay debts while no time passes.
+fn repay_debts(fixture: &mut Fixture) {
+    fixture.context.sequence.0 += 1000;
+}
+
+fn grant(fixture: &mut Fixture, id: LeaseId, ttl: u64) {
+    fixture.run(Command::Grant { id, ttl, sent: SECOND }).unwrap();
+}
+
+fn set_trust(fixture: &mut Fixture, is_trusted: bool) {
+    let edits = vec![PolicyEdit::Account(DEFAULT_ACCOUNT.to_owned(), AccountEdit::Compaction(is_trusted))];
+    fixture.store.change_policy(&fixture.context, &codec::encode(&edits), &mut |_| Ok(())).unwrap();
+}
+
+fn report(fixture: &mut Fixture, milliseconds: u64) {
+    fixture.store.advance_clock(milliseconds * 1000, milliseconds * 1000);
+}
+
+#[test]
+fn r25_only_an_account_that_may_compact_deletes_a_large_range_and_the_pause_ends_no_lease() {
+    let mut fixture = Fixture::new();
+    fill(&mut fixture, 0, 70_000);
+    grant(&mut fixture, 1, 2);
+    let all = Command::Action(delete(KeyRange::prefix("0/")));
+    set_trust(&mut fixture, false);
+    assert_eq!(fixture.run(all.clone()).unwrap_err().refusal(), Some(Refusal::Work));
+    set_trust(&mut fixture, true);
+    assert_eq!(fixture.run(all.clone()), Err(StoreError::Busy));
+    repay_debts(&mut fixture);
+    assert_eq!(fixture.actions(all), [ActionResult::Delete { revision: 16, deleted: 70_000, previous: Vec::new() }]);
+
+    report(&mut fixture, 3000);
+    assert!(fixture.run(Command::Renew { id: 1, sent: 3 * SECOND }).is_ok());
+}
+
+#[test]
+fn r25_a_backlog_of_expiring_leases_is_not_taken_for_an_outage() {
+    for (version, first_report, left) in [(3, 11_000, 2), (4, 11_000, 0), (4, 13_000, 3)] {
+        let mut fixture = Fixture::of_version(version);
+        for (id, ttl, keys) in [(1, 10, 8000), (2, 10, 0), (3, 11, 0)] {
+            grant(&mut fixture, id, ttl);
+            fill(&mut fixture, id, keys);
+        }
+        report(&mut fixture, first_report + 100);
+        let mut fixture = fixture.restored();
+        report(&mut fixture, 14_000);
+        let ResponseBody::Leases(ids) = fixture.run(Command::Leases).unwrap().body else { panic!("not leases") };
+        assert_eq!(ids.len(), left, "version {version}, from {first_report} ms");
+    }
+}
+
+#[test]
+fn r25_a_users_renewals_are_cheap_however_many_keys_the_lease_has() {
+    let mut fixture = Fixture::new();
+    grant(&mut fixture, 1, 10);
+    fill(&mut fixture, 1, 5000);
+    let permission = Permission { key: b"1"[..].into(), range_end: b"2"[..].into(), read: true, write: true };
+    let mut commands =
+        Vec::from([RoleCommand::Add, RoleCommand::Grant(permission)].map(|command| AuthCommand::Role("app".into(), command)));
+    for name in ["app", ROOT] {
+        commands.extend(
+            [UserCommand::Add(Default::default()), UserCommand::Grant(name.into())].map(|one| AuthCommand::User(name.into(), one)),
+        );
+    }
+    commands.into_iter().chain([AuthCommand::Enable]).for_each(|command| _ = fixture.run(Command::Auth(command)).unwrap());
+    let mut run_as = |user: &str, command: Command| {
+        let login = Login { user: user.into(), generation: None };
+        Response::decode(&fixture.store.execute(&fixture.context, &command.encode_as(Some(&login)))).map(drop)
+    };
+    // Costly commands would be refused long before the last.
+    (0..3000).for_each(|_| assert_eq!(run_as("app", Command::Renew { id: 1, sent: 0 }), Ok(())));
+    run_as(ROOT, Put { lease: Some(1), ..Put::new("2", "") }.into()).unwrap();
+    assert_eq!(run_as("app", Command::Renew { id: 1, sent: 0 }), Err(Denial::User.into()));
+}
+
+#[test]
+fn the_limits_on_leases_and_transactions_can_be_reached() {
+    let mut fixture = Fixture::new();
+    grant(&mut fixture, 1, 10);
+    fill(&mut fixture, 1, 100_000);
+    assert_eq!(fixture.run(Put { lease: Some(1), ..Put::new("more", "") }).unwrap_err().refusal(), Some(Refusal::LeaseKeys));
+    (2..=250_000).for_each(|id| grant(&mut fixture, id, 100));
+    assert_eq!(fixture.run(Command::Grant { id: 0, ttl: 9, sent: 0 }).unwrap_err().refusal(), Some(Refusal::Leases));
+    assert_eq!(fixture.run(Command::Revoke { id: 1 }).unwrap().revision, 22);
+    repay_debts(&mut fixture);
+    let is_absent = Condition { keys: KeyRange::key("absent"), relation: Relation::Equal, operand: Operand::Version(0) };
+    let largest = Command::Transaction(vec![Transaction { conditions: vec![is_absent; 32_768], ..Transaction::default() }]);
+    assert!(largest.encode().len() < 2_000_000);
+    assert_eq!(fixture.actions(largest), [ActionResult::Transaction { succeeded: true, actions: 0 }]);
+}
