@@ -16,6 +16,8 @@ const CLEANING_RATE: usize = 4;
 const COMPACTION_RATE: usize = 16;
 /// Upkeep ends the tail early once it has this many times the marks that count as dense.
 const TAIL_MARKS_FACTOR: usize = 4;
+/// A larger log gives no value a segment of its own, because a state may have only about four million chunks.
+const MAX_SEPARATING_BYTES: u64 = 32 << 30;
 
 /// An ordered map from keys to values. Each key also has a few bytes of metadata, which can be read without reading the value.
 ///
@@ -200,7 +202,7 @@ impl ChunkMap {
         let steps_allowed = |index: &Index| index.tail_weight().saturating_mul(COMPACTION_RATE).checked_div(sizes.table_bytes);
         let steps_before = steps_allowed(index);
         let mut segment_bytes = sizes.segment_bytes;
-        if record.size() >= sizes.min_lone_bytes {
+        if record.size() >= sizes.min_lone_bytes && log.size() < MAX_SEPARATING_BYTES {
             log.seal(sizes, &**store);
             segment_bytes = 0;
         }

@@ -4,7 +4,8 @@ use crate::retry::execute_until_answered;
 use crate::{Error, Store};
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, codec};
-use pbft_services::kv::{Command, EventsQuestion, PageQuestion, RangeEvents, ResponseBody, StoreError, Zones};
+use pbft_services::kv::{Command, EventsQuestion, PageQuestion, RETRY_PAUSE, RangeEvents, ResponseBody, StoreError, Zones};
+use tokio::time::sleep;
 
 /// The number of fetches after which a gap counts as final. A compaction or a change of epoch can spoil one.
 const GAP_ATTEMPTS: usize = 3;
@@ -41,6 +42,7 @@ impl Store {
             if matches!(response.body, ResponseBody::Rights(rights) if rights.version != question.rights) {
                 return Ok(None);
             }
+            sleep(RETRY_PAUSE).await;
         }
         Err(StoreError::Compacted { oldest }.into())
     }

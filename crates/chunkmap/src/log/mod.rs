@@ -82,6 +82,10 @@ impl Log {
         self.segments.take_changed().into_iter()
     }
 
+    pub const fn size(&self) -> u64 {
+        self.size
+    }
+
     pub fn head_bytes(&self) -> usize {
         self.header.head.len()
     }

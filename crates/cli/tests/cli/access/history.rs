@@ -20,7 +20,7 @@ fn r35_watchers_cross_the_revisions_that_only_a_neighbour_has_lost() {
     network.refuse("watch alpha/key --rev 5", "Compacted");
     network.succeed(&format!("put beta/key 4 {AS_BETA}"));
 
-    let mut watch = Background::start(&network, &format!("watch beta/key --rev 3 -o json {AS_BETA}"));
+    let watch = Background::start(&network, &format!("watch beta/key --rev 3 -o json {AS_BETA}"));
     assert_eq!(Vec::from_iter(watch.documents(3).iter().map(|revision| &revision["events"][0]["value"])), ["2", "3", "4"]);
     let quiet = Gateway::start(&network, "net/client-1", &[]);
     let watch = |key: &str, start: u64| quiet.watch(json!({ "key": base64(key), "start_revision": start, "prev_kv": true }));

@@ -16,14 +16,16 @@ const MAX_SMALL_WEIGHT: usize = 16 << 10;
 const SHARE: usize = 256 << 10;
 /// The weight per microsecond that a bulk load gets even if batches are slow, as on distant links. Backups expect progress (R18).
 const MIN_RATE: usize = 4;
-/// The time for which a client's requests are remembered.
+/// The time for which a client's small requests are expected to go on.
 const MEMORY: Duration = Duration::from_secs(60);
+/// A client whose last large turn is more recent than this is part of the load, also if it sends a small request.
+const BULK_MEMORY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Default)]
 pub(super) struct BulkPacer {
-    /// The time of each client's last large request.
+    /// The time of each client's last batch in which its requests together were not small.
     bulk_clients: BTreeMap<ClientId, Duration>,
-    /// The time of the last request of each client that has lately sent no large one.
+    /// The time of the last request of each client that is not part of the load.
     small_clients: BTreeMap<ClientId, Duration>,
     last_bulk: Option<BulkBatch>,
 }
@@ -35,7 +37,7 @@ struct BulkBatch {
     proposed_at: Duration,
     /// The time at which the next may follow, even if this one is not executed.
     due: Duration,
-    /// The clients that have had a request since. A second one would be unfair to those that wait (R18).
+    /// The clients that have had a request in it or since. Another would be unfair to those that wait (R18).
     served: BTreeSet<ClientId>,
 }
 
@@ -83,32 +85,37 @@ impl BulkPacer {
         requests: &[Verified<Signed<Request>>],
     ) {
         let now = context.now.monotonic;
-        let large_weight: usize = requests.iter().map(|request| self.classify(context, request)).sum();
+        let mut weights: BTreeMap<ClientId, usize> = BTreeMap::new();
+        for request in requests {
+            let total = weights.entry(request.client).or_default();
+            *total = total.saturating_add(weight(request));
+        }
+        let large_weight: usize = weights.iter().map(|(client, weight)| self.classify(context, *client, *weight)).sum();
         if large_weight >= SHARE {
             self.bulk_clients.retain(|_, last| is_recent(*last, now));
             self.small_clients.retain(|_, last| is_recent(*last, now));
             let at_min_rate = Duration::from_micros((large_weight / MIN_RATE) as u64);
             let pause =
                 at_min_rate.min(context.transmission_time(large_weight)).min(fraction(context.config.timing.base_timeout, 2));
-            let batch = BulkBatch { sequence, proposed_at: now, due: now.saturating_add(pause), served: BTreeSet::new() };
+            let batch =
+                BulkBatch { sequence, proposed_at: now, due: now.saturating_add(pause), served: weights.into_keys().collect() };
             self.last_bulk = (!self.small_clients.is_empty()).then_some(batch);
         } else if let Some(batch) = self.last_bulk.as_mut().filter(|batch| batch.sequence > executed) {
-            batch.served.extend(requests.iter().map(|request| request.client));
+            batch.served.extend(weights.into_keys());
         }
     }
 
-    /// Notes the kind of a request's client, and returns the request's weight if it is large.
-    fn classify(&mut self, context: &Context, request: &Signed<Request>) -> usize {
+    /// Notes the weight of a client's requests in a batch, and returns it unless it is small.
+    fn classify(&mut self, context: &Context, client: ClientId, weight: usize) -> usize {
         let now = context.now.monotonic;
-        let weight = weight(request);
         if weight > MAX_SMALL_WEIGHT {
-            self.bulk_clients.insert(request.client, now);
-            self.small_clients.remove(&request.client);
+            self.bulk_clients.insert(client, now);
+            self.small_clients.remove(&client);
             return weight;
         }
-        let is_report = context.genesis().replicas.iter().any(|replica| replica.signing_key == request.client.0);
-        if !is_report && self.bulk_clients.get(&request.client).is_none_or(|last| !is_recent(*last, now)) {
-            self.small_clients.insert(request.client, now);
+        let is_report = context.genesis().replicas.iter().any(|replica| replica.signing_key == client.0);
+        if !is_report && self.bulk_clients.get(&client).is_none_or(|last| now.saturating_sub(*last) >= BULK_MEMORY) {
+            self.small_clients.insert(client, now);
         }
         0
     }

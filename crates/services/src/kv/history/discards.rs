@@ -6,6 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 /// A change counts as recent for this many microseconds. Kubernetes expects its history to last as long.
 pub const RECENT_HISTORY_MICROS: u64 = 600_000_000;
 const SAMPLE_INTERVAL: u64 = RECENT_HISTORY_MICROS / 60;
+/// An account's lead in bytes is limited to the history's size divided by this, so that its older writes are forgotten.
+const LEAD_DIVISOR: u64 = 16;
 
 /// The recent changes that were discarded because of one account.
 #[derive(Clone, Copy, Debug, Default)]
@@ -20,6 +22,9 @@ pub(in crate::kv) struct Discards {
     /// Some of the recent revisions, oldest first.
     samples: VecDeque<Sample>,
     time: u64,
+    /// The account that has lately added most bytes to the history, by Boyer and Moore's majority vote, and its lead.
+    main_writer: AccountId,
+    lead: u64,
     by_account: BTreeMap<AccountId, Discarded>,
 }
 
@@ -47,30 +52,24 @@ impl Discards {
         self.samples.front().map_or(u64::MAX, |sample| sample.revision)
     }
 
-    pub(super) fn count(&mut self, account: AccountId, changes: u64) {
+    pub(super) const fn main_writer(&self) -> AccountId {
+        self.main_writer
+    }
+
+    pub(super) fn blame(&mut self, account: AccountId, changes: u64) {
         if changes > 0 {
             let changes = changes.saturating_add(self.of(account).changes);
             self.by_account.insert(account, Discarded { changes, last_time: self.time });
         }
     }
-}
 
-/// The account that has lately written most of a queue's bytes, if one has. It is found by Boyer and Moore's majority vote.
-#[derive(Debug, Default)]
-pub(super) struct MainWriter {
-    pub account: AccountId,
-    lead: u64,
-}
-
-impl MainWriter {
-    /// Counts a record. The lead never exceeds the queue's size, so that discarded writes are forgotten.
-    pub fn count(&mut self, account: AccountId, bytes: u64, queue_bytes: u64) {
-        if account == self.account {
-            self.lead = self.lead.saturating_add(bytes).min(queue_bytes);
+    pub(super) fn count_record(&mut self, account: AccountId, bytes: u64, history_bytes: u64) {
+        if account == self.main_writer {
+            self.lead = self.lead.saturating_add(bytes).min(history_bytes / LEAD_DIVISOR);
             return;
         }
         if bytes > self.lead {
-            self.account = account;
+            self.main_writer = account;
         }
         self.lead = self.lead.abs_diff(bytes);
     }

@@ -1,6 +1,5 @@
 //! The records of one zone, oldest first.
 
-use super::discards::MainWriter;
 use super::format::Format;
 use super::record::{Record, Size};
 use super::segment::Segment;
@@ -25,13 +24,12 @@ pub(super) struct Queue {
     pub size: Size,
     /// The position after the last record.
     pub end: u64,
-    pub main_writer: MainWriter,
 }
 
 impl Queue {
     pub fn new(number: usize) -> Self {
         let end = (number as u64) << POSITION_BITS;
-        Self { segments: VecDeque::new(), size: Size::default(), end, main_writer: MainWriter::default() }
+        Self { segments: VecDeque::new(), size: Size::default(), end }
     }
 
     pub fn oldest(&self) -> Option<&Record> {

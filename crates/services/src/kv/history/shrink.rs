@@ -45,7 +45,7 @@ impl History {
     pub fn omit(&mut self, key: &[u8], revision: u64, account: AccountId) {
         self.drop_below(self.zones.queue_of(key), revision);
         self.zones.raise(key, Floor::after(revision));
-        self.discards.count(account, 1);
+        self.discards.blame(account, 1);
     }
 
     /// Discards the oldest revisions of the largest queues until the history fits. The `current` one first gives up only the entries
@@ -79,7 +79,7 @@ impl History {
     fn evict_below(&mut self, number: usize, revision: u64) {
         let Some(queue) = self.queues.get(number) else { return };
         let first_recent = queue.positions_below(self.discards.oldest_recent_revision()).end;
-        self.discards.count(queue.main_writer.account, queue.positions_below(revision).end.saturating_sub(first_recent));
+        self.discards.blame(self.discards.main_writer(), queue.positions_below(revision).end.saturating_sub(first_recent));
         self.drop_below(number, revision);
     }
 

@@ -122,7 +122,7 @@ impl History {
         let size = record.size();
         self.size = self.size.plus(size);
         self.index.insert(&record, queue.end);
-        queue.main_writer.count(account, size.total, queue.size.total);
+        self.discards.count_record(account, size.total, self.size.total);
 
         let limit = segment_limit(queue, format, map);
         if queue.segments.back().is_some_and(|open| open.format == format && open.size.copied() < limit) {

@@ -56,7 +56,10 @@ impl State {
     /// Excuses the leases that fall due while a large deletion of this much work may be running.
     pub(in crate::kv) fn excuse_pause(&mut self, work: u64, time: u64) {
         if work > MAX_WORK {
-            self.paused_until = time.max(self.clock.certified).saturating_add(work / SLOWEST_WORK_RATE);
+            // An earlier deletion may still be running. The bound forgets a time that a wrong clock has set.
+            let now = time.max(self.clock.certified);
+            let start = self.paused_until.clamp(now, now.saturating_add(MAX_GRACE * SECOND));
+            self.paused_until = start.saturating_add(work / SLOWEST_WORK_RATE);
         }
     }
 

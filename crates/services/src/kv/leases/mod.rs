@@ -27,6 +27,8 @@ const MIN_TTL: u64 = 2;
 const MAX_TTL: u64 = 9_000_000_000;
 /// The most keys of one lease, which bounds the work of its expiry.
 const MAX_LEASE_KEYS: usize = 100_000;
+/// The most bytes in those keys, if the lease's account may compact. Other leases are bounded by the work of one command.
+const MAX_LEASE_KEY_BYTES: usize = 32 << 20;
 
 impl State {
     pub(super) fn grant(
@@ -113,7 +115,7 @@ impl State {
         Refusal::LeaseKeys.check(size.keys, MAX_LEASE_KEYS)?;
         let is_trusted =
             || self.rules().has_large_deletions && self.leases.get(id).is_some_and(|lease| self.access.may_compact(lease.account));
-        if self.rules().has_debts && price(size.ending()) >= MAX_WORK && !is_trusted() {
+        if self.rules().has_debts && price(size.ending()) >= MAX_WORK && (size.key_bytes > MAX_LEASE_KEY_BYTES || !is_trusted()) {
             return Err(Refusal::LeaseWork.above(MAX_WORK).into());
         }
         Ok(())

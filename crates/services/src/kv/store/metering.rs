@@ -2,7 +2,7 @@
 
 use super::KeyValueStore;
 use crate::kv::access::DEFAULT_ID;
-use crate::kv::work::{Debtor, Work};
+use crate::kv::work::{ALLOWANCE, Debtor, MAX_WORK, Work};
 use pbft_message::{ClientId, SequenceNumber};
 use pbft_protocol::service::Context;
 
@@ -31,6 +31,15 @@ impl KeyValueStore {
             self.state.debts.charge(debtor, work);
         } else {
             self.batch_budget.charge(client, work);
+        }
+    }
+
+    /// Charges the deletions of a caller that may compact. Writing the keys has paid for most of a large one, but a refused one can
+    /// be repeated, and so is charged in full.
+    pub(super) fn charge_deletions(&mut self, debtor: Debtor, work: &Work, has_succeeded: bool) {
+        self.last_work = self.last_work.saturating_add(work.paid());
+        if work.paid() > ALLOWANCE {
+            self.state.debts.add(debtor, if has_succeeded { work.paid().min(MAX_WORK) } else { work.paid() });
         }
     }
 

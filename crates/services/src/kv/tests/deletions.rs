@@ -35,17 +35,23 @@ fn report(fixture: &mut Fixture, milliseconds: u64) {
 fn r25_only_an_account_that_may_compact_deletes_a_large_range_and_the_pause_ends_no_lease() {
     let mut fixture = Fixture::new();
     fill(&mut fixture, 0, 70_000);
-    grant(&mut fixture, 1, 2);
+    grant(&mut fixture, 1, 5);
     let all = Command::Action(delete(KeyRange::prefix("0/")));
     set_trust(&mut fixture, false);
     assert_eq!(fixture.run(all.clone()).unwrap_err().refusal(), Some(Refusal::Work));
     set_trust(&mut fixture, true);
+    repay_debts(&mut fixture);
+    let refused = Action::Delete { keys: KeyRange::prefix("0/"), previous: true };
+    assert_eq!(fixture.run(Command::Action(refused)), Err(StoreError::ResultTooLarge));
+    // These batches would repay any other command.
+    fixture.context.sequence.0 += 700;
     assert_eq!(fixture.run(all.clone()), Err(StoreError::Busy));
     repay_debts(&mut fixture);
     assert_eq!(fixture.actions(all), [ActionResult::Delete { revision: 16, deleted: 70_000, previous: Vec::new() }]);
 
-    report(&mut fixture, 3000);
-    assert!(fixture.run(Command::Renew { id: 1, sent: 3 * SECOND }).is_ok());
+    // The lease falls due after the pause of one deletion, but within that of both.
+    report(&mut fixture, 6000);
+    assert!(fixture.run(Command::Renew { id: 1, sent: 6 * SECOND }).is_ok());
 }
 
 #[test]

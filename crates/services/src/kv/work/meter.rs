@@ -48,11 +48,6 @@ impl Work {
         verdict
     }
 
-    /// Adds the work that another meter has counted for the same command, once that has run.
-    pub fn include(&self, other: &Self) {
-        self.done.set(self.done().saturating_add(other.paid()));
-    }
-
     pub const fn done(&self) -> u64 {
         self.done.get()
     }

@@ -117,7 +117,16 @@ fn r35_a_revision_beyond_the_budget_loses_its_entries_and_then_its_events_in_its
 }
 
 #[test]
-fn r35_the_main_writer_of_a_zone_is_blamed_for_the_recent_changes_that_it_loses() {
+fn r35_an_idle_account_is_not_blamed_when_its_zone_falls_back_to_its_share() {
+    let mut fixture = neighbours(4);
+    (0..100).for_each(|_| _ = fixture.by(2).put("b", ""));
+    fixture.flood("a", 1);
+    assert!((1..50).contains(&fixture.floor("b").compacted));
+    assert!(fixture.statuses().iter().map(|account| account.discarded_changes > 0).eq([false, true, false]));
+}
+
+#[test]
+fn r35_the_main_writer_is_blamed_for_the_recent_changes_that_are_lost() {
     for (pause, is_recent) in [(SECOND, true), (60 * SECOND, false)] {
         let mut fixture = neighbours(4);
         for _ in 0..100 {
