@@ -6,7 +6,7 @@ use crate::store::Store;
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, codec};
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Command, Cursor, Event, EventPage, EventsQuestion, KeyRange, Query, ResponseBody, Revision,
+    ACCESS_STORE_VERSION, Command, Cursor, Event, EventPage, EventsQuestion, KeyRange, Query, RangeEvents, ResponseBody, Revision,
     RevisionAssembler, Rights, RightsVersion, StoreError, agreed_page,
 };
 use std::time::Duration;
@@ -101,21 +101,33 @@ impl Feed {
         }
     }
 
-    /// Like [`advance`](Self::advance), for a caller that needs only the events of `keys`. It passes revisions that only other keys
-    /// have lost (R35).
-    pub(crate) async fn advance_within(&mut self, keys: &KeyRange) -> Result<Update, Error> {
+    /// Like [`advance`](Self::advance), for a caller that needs only the events of some `ranges`. It passes revisions that only other
+    /// keys have lost (R35).
+    #[doc(hidden)]
+    pub async fn advance_within(&mut self, ranges: &[KeyRange]) -> Result<Update, Error> {
         loop {
             let oldest = match self.advance().await {
                 Err(Error::Store(StoreError::Compacted { oldest })) => oldest,
                 update => return update,
             };
-            let from = Cursor { revision: self.position(), index: 0 };
-            let question = EventsQuestion { keys: keys.clone(), from, end: oldest, compacted: 0, rights: self.rights };
-            if let Some(found) = Box::pin(self.store.events_in_gap(question, oldest)).await? {
+            if let Some(found) = Box::pin(self.fetch_gap(ranges, oldest)).await? {
                 self.assembler = RevisionAssembler::new(found.next.revision);
                 return Ok(Update::Revisions(found.revisions()));
             }
         }
+    }
+
+    /// The first events before `oldest`, or `None` if the rights have changed. Within a revision they are in the order of `ranges`.
+    async fn fetch_gap(&self, ranges: &[KeyRange], oldest: u64) -> Result<Option<RangeEvents>, Error> {
+        let from = Cursor { revision: self.position(), index: 0 };
+        let mut all = RangeEvents { events: Vec::new(), next: Cursor { revision: oldest, index: 0 } };
+        for keys in ranges {
+            let question = EventsQuestion { keys: keys.clone(), from, end: all.next.revision, compacted: 0, rights: self.rights };
+            let Some(found) = self.store.events_in_gap(question, oldest).await? else { return Ok(None) };
+            all.append(found);
+        }
+        all.events.sort_by_key(|event| event.revision);
+        Ok(Some(all))
     }
 
     /// Asks all replicas once. Returns `None` if no agreement is in sight, as when a compaction has reached only some of them.

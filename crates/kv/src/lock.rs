@@ -141,7 +141,7 @@ impl Lock {
     async fn may_have_existed(&self, before: u64, last: u64) -> Result<bool, Error> {
         let mut feed = self.store().feed(before.saturating_add(1));
         while feed.position() <= last {
-            match feed.advance_within(&KeyRange::key(&self.ticket.key)).await {
+            match feed.advance_within(&[KeyRange::key(&self.ticket.key)]).await {
                 Ok(Update::Rights(rights)) => rights.check_read(&KeyRange::key(&self.ticket.key)).map_err(StoreError::Denied)?,
                 Ok(Update::Revisions(next))
                     if next.iter().flat_map(|next| &next.events).any(|event| *event.key == *self.ticket.key) =>

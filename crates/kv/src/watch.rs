@@ -38,7 +38,7 @@ impl Watch {
             if let Some(denial) = self.denial {
                 return Err(StoreError::Denied(denial).into());
             }
-            match self.feed.advance_within(&self.keys).await? {
+            match self.feed.advance_within(std::slice::from_ref(&self.keys)).await? {
                 Update::Rights(rights) => self.denial = rights.check_read(&self.keys).err(),
                 Update::Revisions(mut revisions) => {
                     revisions.iter_mut().for_each(|revision| revision.retain(|event| self.keys.contains(&event.key)));

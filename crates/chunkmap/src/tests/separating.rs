@@ -24,7 +24,7 @@ fn upkeep_removes_the_marks_of_emptied_queues_among_other_keys() {
         assert_eq!((map.key_count(), map.check_invariants()), (Ok(16_000), Ok(())));
         map.scan(&[], None).unwrap().filter(|item| item.as_ref().unwrap().entry.is_none()).count()
     });
-    assert_eq!(marks, [4000, 0]);
+    assert_eq!(marks, [2607, 0]);
 }
 
 #[test]

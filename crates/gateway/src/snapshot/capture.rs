@@ -11,7 +11,7 @@ use crate::lock;
 use crate::proto::KeyValue;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_kv::{Error, Store, Update};
-use pbft_services::kv::{Denial, Entry, Event, KeySet, LeaseId, StoreError};
+use pbft_services::kv::{Denial, Entry, Event, Interval, KeyRange, KeySet, LeaseId, StoreError};
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -74,12 +74,13 @@ impl Capture<'_> {
     /// Records the changes from `start` until at least the revision that `end` comes to hold. Returns the last revision.
     async fn follow(&self, start: u64, mut end: watch::Receiver<Option<u64>>) -> Result<u64, Status> {
         let mut feed = self.store.feed(start);
+        let ranges: Vec<KeyRange> = self.readable.intervals().iter().cloned().map(Interval::into_range).collect();
         loop {
             let next = feed.position();
             let update = tokio::select! {
                 biased;
                 () = async { drop(end.wait_for(|end| end.is_some_and(|end| end < next)).await) } => return Ok(next.saturating_sub(1)),
-                update = feed.advance() => update,
+                update = feed.advance_within(&ranges) => update,
             };
             match update {
                 Ok(Update::Revisions(revisions)) => {

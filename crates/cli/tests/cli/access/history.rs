@@ -4,6 +4,9 @@ use super::{AS_BETA, AS_OPERATOR, with_accounts};
 use crate::background::Background;
 use crate::gateway::http::{Gateway, base64};
 use crate::harness::{Network, assert_contains, eventually};
+use pbft_client::Client;
+use pbft_kv::{Store, Update};
+use pbft_services::kv::KeyRange;
 use serde_json::{Value, json};
 
 #[test]
@@ -28,6 +31,14 @@ fn r35_watchers_cross_the_revisions_that_only_a_neighbour_has_lost() {
     assert_eq!(replaced, [Value::Null, json!("3"), json!("4")]);
     assert_eq!(watch("beta/key", 2).next()["compact_revision"], "3");
     assert_eq!(watch("alpha/key", 3).next()["compact_revision"], "7");
+
+    // A gateway's snapshot follows several ranges.
+    let update = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let store = Store::new(Client::open(network.folder().join("net/client-1")).unwrap());
+        let mut feed = store.feed_under(3, store.rights().await.unwrap().version);
+        feed.advance_within(&["beta/", "shared/"].map(KeyRange::prefix)).await.unwrap()
+    });
+    assert!(matches!(update, Update::Revisions(found) if found.iter().map(|one| one.revision).eq([3, 4])));
 
     eventually("the finding", || network.line("doctor").text().find("HistoryDiscarded: the writes of the account alpha"));
     eventually("the metric", || {

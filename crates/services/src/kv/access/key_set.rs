@@ -35,6 +35,12 @@ impl Interval {
         Self { start: start.max(FIRST_KEY).into(), end: Bounds::new(start, end).half_open().1.as_deref().map(Blob::from) }
     }
 
+    /// The same keys as a range.
+    #[doc(hidden)]
+    pub fn into_range(self) -> KeyRange {
+        KeyRange { start: self.start, end: self.end.map_or(RangeEnd::Last, RangeEnd::Before) }
+    }
+
     /// Whether it holds no key.
     pub fn is_empty(&self) -> bool {
         self.ends_by(FIRST_KEY.max(&self.start))

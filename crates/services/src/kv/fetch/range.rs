@@ -62,7 +62,8 @@ impl RangeJob {
     fn read(&mut self, state: &State, budget: Budget) -> bool {
         let mut read = 0_usize;
         // A step looks ahead in the history by this many keys, which is wasted on those that it cannot reach.
-        let max_keys = if self.page.range.keys_only { budget.step_keys } else { budget.step_bytes / Budget::MIN_READ_BYTES };
+        let reachable = (budget.step_bytes / Budget::MIN_READ_BYTES).saturating_add(1);
+        let max_keys = if self.page.range.keys_only { budget.step_keys } else { reachable };
         let has_ended = self.reading.step(state, max_keys, |entry| {
             if read >= budget.step_bytes {
                 return false;

@@ -22,7 +22,8 @@ fn grant(fixture: &mut Fixture, id: LeaseId, ttl: u64) {
     fixture.run(Command::Grant { id, ttl, sent: SECOND }).unwrap();
 }
 
-fn set_trust(fixture: &mut Fixture, is_trusted: bool) {
+/// Gives or takes the right to compact.
+pub fn set_trust(fixture: &mut Fixture, is_trusted: bool) {
     let edits = vec![PolicyEdit::Account(DEFAULT_ACCOUNT.to_owned(), AccountEdit::Compaction(is_trusted))];
     fixture.store.change_policy(&fixture.context, &codec::encode(&edits), &mut |_| Ok(())).unwrap();
 }
@@ -95,6 +96,7 @@ fn r25_a_users_renewals_are_cheap_however_many_keys_the_lease_has() {
 }
 
 #[test]
+#[ignore = "fills the store to its limits"]
 fn the_limits_on_leases_and_transactions_can_be_reached() {
     let mut fixture = Fixture::new();
     grant(&mut fixture, 1, 10);

@@ -1,5 +1,6 @@
 //! Tests of the prices and limits of work from version 3 on (R19).
 
+use super::deletions::set_trust;
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
@@ -126,6 +127,7 @@ fn r19_the_operations_of_version_1_are_priced_too() {
 #[test]
 fn r19_a_deletion_beyond_the_limit_is_refused_whole() {
     let mut fixture = Fixture::new();
+    set_trust(&mut fixture, false);
     (0..18_000).for_each(|number| drop(fixture.store.apply(&Operation::put(long_key(number), ""), MIB)));
     assert!(is_too_much_work(&fixture.run(Command::Action(delete(KeyRange::prefix("k"))))));
     assert_eq!(fixture.store.revision(), 18_001);
@@ -133,13 +135,23 @@ fn r19_a_deletion_beyond_the_limit_is_refused_whole() {
 
 #[test]
 fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
+    fill_lease(false, 7953);
+}
+
+#[test]
+fn r19_the_lease_of_an_account_that_may_compact_takes_32_mib_of_keys() {
+    fill_lease(true, 32 * MIB / long_key(0).len());
+}
+
+fn fill_lease(is_trusted: bool, expected_keys: usize) {
     let mut fixture = Fixture::new();
+    set_trust(&mut fixture, is_trusted);
     fixture.run(Command::Grant { id: 1, ttl: 100_000, sent: 0 }).unwrap();
     let mut attach = |number| {
         fixture.context.time += 2000;
         fixture.run(Put { lease: Some(1), ..Put::new(long_key(number), "") })
     };
-    assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(7953));
+    assert_eq!((0..10_000).position(|number| is_too_much_work(&attach(number))), Some(expected_keys));
     assert!(fixture.run(Command::Revoke { id: 1 }).is_ok());
     fixture.context.time += SECOND;
     assert_eq!(fixture.at(0), [""; 0]);
