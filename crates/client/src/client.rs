@@ -129,6 +129,13 @@ impl Client {
         self.timeout
     }
 
+    /// A handle to the same connections with another timeout.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_timeout(&self, timeout: Duration) -> Self {
+        Self { timeout, ..self.clone() }
+    }
+
     /// The client's ID: its public signing key.
     pub const fn id(&self) -> ClientId {
         self.id

@@ -16,6 +16,8 @@ use tokio::sync::Semaphore;
 const MIN_BUSY_TIME: Duration = Duration::from_secs(5);
 /// The commands of a patient store that are repeated at once. The others wait in line, and send nothing.
 const MAX_REPEATING: usize = 8;
+/// A patient store waits this many timeouts for the deletion of a range, which may have a million keys.
+const DELETION_TIMEOUTS: u32 = 6;
 
 /// A client of the key-value store. Clones share the connections.
 #[derive(Clone)]
@@ -82,6 +84,10 @@ impl Store {
     /// unknown outcome. Ranges and read-only transactions are ordered only if they must be (R21). Read large ranges
     /// with [`pages`](Self::pages).
     pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
+        if self.turns.is_some() && deletes_range(command) {
+            let client = self.client.with_timeout(self.client.timeout().saturating_mul(DELETION_TIMEOUTS));
+            return Self { client, ..self.clone() }.order(command).await;
+        }
         match self.read_unordered(command).await {
             Some(result) => result,
             None => self.order(command).await,
@@ -213,6 +219,15 @@ impl Store {
 /// Whether the command reads a range that may fill a result. It gets a request of its own, so that it displaces no other result.
 fn is_range_read(command: &Command) -> bool {
     matches!(command, Command::Action(Action::Range(range)) if range.keys.end != RangeEnd::Start && !range.count_only)
+}
+
+fn deletes_range(command: &Command) -> bool {
+    let is_range_deletion = |action: &Action| matches!(action, Action::Delete { keys, .. } if keys.end != RangeEnd::Start);
+    match command {
+        Command::Action(action) => is_range_deletion(action),
+        Command::Transaction(all) => all.iter().flat_map(|one| one.success.iter().chain(&one.failure)).any(is_range_deletion),
+        _ => false,
+    }
 }
 
 pub(crate) fn wall_clock() -> u64 {

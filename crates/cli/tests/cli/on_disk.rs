@@ -11,21 +11,21 @@ use std::path::{Path, PathBuf};
 
 const VALUE_BYTES: usize = 400_000;
 
-/// The value of the key with this number. Each differs from all others, so no two chunks are equal.
-fn value(number: u8) -> Vec<u8> {
-    vec![b'0' + number; VALUE_BYTES]
+/// A value is split between two keys, so that it shares its segment with others. Each differs from all others, so no two chunks are equal.
+fn halves(number: u8) -> [(String, Vec<u8>); 2] {
+    ["large", "large-rest"].map(|prefix| (format!("{prefix}/{number}"), vec![b'0' + number; VALUE_BYTES / 2]))
 }
 
 fn write(network: &Network, numbers: Range<u8>) {
-    for number in numbers {
-        assert_eq!(network.json_with_input(&["put", &format!("large/{number}"), "-", "--timeout", "60s"], &value(number)).0, 0);
+    for (key, half) in numbers.flat_map(halves) {
+        assert_eq!(network.json_with_input(&["put", &key, "-", "--timeout", "60s"], &half).0, 0);
     }
 }
 
 fn assert_values(network: &Network, numbers: Range<u8>) {
-    for number in numbers {
-        let read = network.line(&format!("get large/{number}"));
-        assert!(read.stdout.trim_ascii_end() == value(number), "key {number}: {}", read.stderr);
+    for (key, half) in numbers.flat_map(halves) {
+        let read = network.line(&format!("get {key}"));
+        assert!(read.stdout.trim_ascii_end() == half, "{key}: {}", read.stderr);
     }
 }
 
@@ -237,7 +237,7 @@ fn r22_a_successor_is_recovered_from_both_kinds_of_backup_and_a_damaged_home() {
 
     network.succeed("del large/4");
     let loaded = network.succeed("snapshot load directory --genesis net/genesis.toml");
-    assert_eq!(loaded, json!({ "ok": true, "loaded": 1, "already_there": 8 }));
+    assert_eq!(loaded, json!({ "ok": true, "loaded": 1, "already_there": 17 }));
 
     // Once it has a snapshot, a replica no longer reads the initial state.
     eventually("a snapshot", || metric(&network, 7, "pbft_snapshot_bytes").filter(|bytes| *bytes > 0));
@@ -267,12 +267,12 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
     (0..4).for_each(|replica| network.restart(replica));
     revisions.push(network.succeed(&format!("lease revoke {lease}"))["revision"].clone());
 
-    assert_eq!(revisions, (32..38).map(|revision| json!(revision)).collect::<Vec<_>>());
+    assert_eq!(revisions, (62..68).map(|revision| json!(revision)).collect::<Vec<_>>());
     let events = watch.documents(6);
     assert_eq!(events.iter().map(|event| event["revision"].clone()).collect::<Vec<_>>(), revisions);
     assert_eq!(events[5]["events"], json!([{ "type": "delete", "key": "w/held" }]));
     assert_values(&network, 0..30);
-    assert_eq!(network.line("get large/0 --rev 2").stdout.trim_ascii_end(), value(0));
+    assert_eq!(network.line("get large/0 --rev 2").stdout.trim_ascii_end(), halves(0)[0].1);
     network.succeed("status --wait-stable");
     eventually("the entries to be in chunk files", || (segments(&network.home(0).join("data")).len() >= 9).then_some(()));
     eventually("the migration to end", || metric(&network, 0, "pbft_unmigrated_entries").filter(|entries| *entries == 0));

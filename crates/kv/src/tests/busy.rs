@@ -1,8 +1,10 @@
 //! Tests that the commands of a patient store wait in line while the store is busy.
 
 use super::script::{LONG, start};
-use pbft_message::{Blobs, ClientMessage, Epoch, Outcome, ReplicaMessage, Reply, SequenceNumber, View, codec};
-use pbft_services::kv::{Command, Response, ResponseBody, StoreError};
+use pbft_message::{
+    Blobs, ClientMessage, Domain, Epoch, Outcome, ReplicaMessage, Reply, Request, SequenceNumber, Signed, View, codec,
+};
+use pbft_services::kv::{Action, Command, KeyRange, Response, ResponseBody, StoreError};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -32,6 +34,32 @@ impl BusyStore {
     }
 }
 
+fn reply(request: &Signed<Request>, domain: Domain, results: &[Vec<u8>]) -> ReplicaMessage {
+    ReplicaMessage::Replies(vec![Reply {
+        epoch: Epoch(0),
+        view: View(0),
+        client: request.client,
+        timestamp: request.timestamp,
+        request: request.digest(&domain),
+        sequence: SequenceNumber(1),
+        outcome: Outcome::Executed(Blobs::new(results)),
+    }])
+}
+
+#[tokio::test]
+async fn only_the_deletion_of_a_range_outlasts_the_timeout() {
+    let store = start(Duration::from_secs(2), |_, domain, message| {
+        let ClientMessage::Request(request) = message else { return None };
+        let done = codec::encode(&Ok::<_, StoreError>(Response { revision: 1, body: ResponseBody::Done }));
+        Some((Duration::from_secs(3), reply(&request, domain, &vec![done; request.operations.len()])))
+    });
+    let store = store.await.patient();
+    let [range, key] =
+        [KeyRange::prefix("a"), KeyRange::key("a")].map(|keys| Command::Action(Action::Delete { keys, previous: false }));
+    let (range, key) = tokio::join!(store.execute(&range), store.execute(&key));
+    assert!(range.is_ok() && key.is_err(), "{range:?} {key:?}");
+}
+
 #[tokio::test]
 async fn only_a_few_commands_are_repeated_at_once_and_a_renewal_passes_the_others() {
     let busy = Arc::new(Mutex::new(BusyStore::default()));
@@ -41,16 +69,7 @@ async fn only_a_few_commands_are_repeated_at_once_and_a_renewal_passes_the_other
         let ClientMessage::Request(request) = message else { return None };
         let run = || Vec::from_iter(request.operations.each().map(|operation| shared.lock().unwrap().run(operation)));
         let results = outcomes.lock().unwrap().entry(request.timestamp).or_insert_with(run).clone();
-        let reply = Reply {
-            epoch: Epoch(0),
-            view: View(0),
-            client: request.client,
-            timestamp: request.timestamp,
-            request: request.digest(&domain),
-            sequence: SequenceNumber(1),
-            outcome: Outcome::Executed(Blobs::new(&results)),
-        };
-        Some((Duration::ZERO, ReplicaMessage::Replies(vec![reply])))
+        Some((Duration::ZERO, reply(&request, domain, &results)))
     });
     let store = store.await.patient();
     let mut waiting = JoinSet::new();

@@ -75,7 +75,9 @@ impl Oracle {
     /// Starts a batch with its proposed and its agreed time. `clock` is the latest reading of any correct replica's clock.
     pub fn begin_batch(&mut self, sequence: SequenceNumber, proposed: u64, agreed: u64, clock: u64) {
         self.check_next_report();
-        if sequence.0.is_multiple_of(REOPEN_INTERVAL) {
+        // Most migrations would end between two of the usual reopenings.
+        let is_migrating = self.stores.call(|store| store.unmigrated_entries() > 0);
+        if is_migrating || sequence.0.is_multiple_of(REOPEN_INTERVAL) {
             self.stores.reopen();
             let events = Query::Events(Cursor {
                 revision: self.model.revision().saturating_sub(20).max(self.model.floor().oldest_event),
