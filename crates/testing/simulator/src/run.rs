@@ -173,7 +173,7 @@ mod tests {
 
     #[test]
     fn r22_a_retired_replica_restarts_with_new_keys() {
-        expect_reached(Workload::Membership, &[860], &[Situation::KeysRotated]);
+        expect_reached(Workload::Membership, &[3, 14], &[Situation::KeysRotated]);
     }
 
     #[test]
@@ -199,7 +199,7 @@ mod tests {
     #[test]
     #[ignore = "simulates several runs"]
     fn a_learner_may_skip_the_epoch_in_which_it_halted_as_a_voter() {
-        expect_reached(Workload::Membership, &[490, 685, 724], &[Situation::LearnerSkipsEpoch]);
+        expect_reached(Workload::Accounts, &[8], &[Situation::LearnerSkipsEpoch]);
     }
 
     #[test]
