@@ -191,8 +191,9 @@ impl World {
     pub(super) fn delayed_proposals(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
         let backups = self.backups_of(primary);
-        // The strategy's delay is significant only while timeouts are short.
-        if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 {
+        // The strategy's delay of half a timeout is significant only while timeouts are short. From ten replicas on, R18 allows it
+        // with the small batches of a simulation: the tolerance and one request's payment can each be a quarter of the timeout.
+        if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 || self.replica_count() >= 10 {
             return;
         }
         let node = &self.processes[primary as usize];
