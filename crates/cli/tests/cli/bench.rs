@@ -12,7 +12,6 @@ fn bench(arguments: &[&str]) -> Outcome {
 }
 
 fn figures(arguments: &[&str]) -> Value {
-    // The long timeout keeps replica 0 primary on a busy machine.
     measure(|duration| bench(&[arguments, &["--duration", duration]].concat()))
 }
 
@@ -51,7 +50,9 @@ fn a_short_run_yields_the_documented_figures() {
     }
     assert_eq!((&found["floor"]["keys"], &found["unanswered"]), (&Value::from(2), &Value::Null));
     let roles: Vec<&str> = found["by_replica"].as_array().unwrap().iter().map(|of| of["role"].as_str().unwrap()).collect();
-    assert_eq!(roles, ["primary", "backup", "backup", "backup"]);
+    // A busy machine may change the view before the timeouts have adapted.
+    let primary = found["view"].as_u64().unwrap() % 4;
+    assert_eq!(roles, [0, 1, 2, 3].map(|replica| if replica == primary { "primary" } else { "backup" }));
 }
 
 #[test]
