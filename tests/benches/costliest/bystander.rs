@@ -12,6 +12,19 @@ use tokio::time::sleep;
 
 const PAUSE: Duration = Duration::from_millis(5);
 
+/// The times of the puts during a flood.
+#[derive(Clone, Copy, Default)]
+pub struct Waits {
+    pub median: Duration,
+    pub slowest: Duration,
+}
+
+impl Waits {
+    pub fn worst(self, other: Self) -> Self {
+        Self { median: self.median.max(other.median), slowest: self.slowest.max(other.slowest) }
+    }
+}
+
 /// A client with its own thread. On the flooding client's runtime, it would also wait for that client's signing and hashing.
 pub struct Bystander {
     pub client: Client,
@@ -27,20 +40,21 @@ impl Bystander {
         Self { client: network.client(1), runtime: handle.clone() }
     }
 
-    /// The slowest of the puts that it makes, one at a time, until the flood has ended.
-    pub async fn slowest_put(&self, flood: impl Future<Output = ()>) -> Duration {
+    /// Times the puts that it makes, one at a time, until the flood has ended.
+    pub async fn time_puts(&self, flood: impl Future<Output = ()>) -> Waits {
         let (stop, mut stopped) = oneshot::channel::<()>();
         let client = self.client.clone();
         let puts = self.runtime.spawn(async move {
-            let mut slowest = Duration::ZERO;
-            while stopped.try_recv().is_err() {
+            let mut times = Vec::new();
+            while times.is_empty() || stopped.try_recv().is_err() {
                 let began = Instant::now();
                 let executed = client.operation(Command::from(Put::new("bystander", "")).encode()).await.unwrap();
                 Response::decode(&executed.result).unwrap();
-                slowest = slowest.max(began.elapsed());
+                times.push(began.elapsed());
                 sleep(PAUSE).await;
             }
-            slowest
+            times.sort_unstable();
+            Waits { median: times[times.len() / 2], slowest: times[times.len() - 1] }
         });
         flood.await;
         stop.send(()).unwrap();

@@ -76,6 +76,10 @@ impl Kind {
         matches!(self.build, Build::Repeatable(..))
     }
 
+    pub const fn is_compaction(&self) -> bool {
+        matches!(self.build, Build::Compact)
+    }
+
     /// Whether a read-only client may send the command.
     pub fn is_read(&self, data: Data) -> bool {
         let Build::Repeatable(_, build) = self.build else { return false };
