@@ -1,12 +1,15 @@
 //! Decides when a coalesced request may follow others that are still in flight.
 //!
 //! On a local network, waiting for the answer makes requests larger and saves signatures. On a slow link it would nearly double the
-//! latency, so requests leave at regular intervals instead.
+//! latency, so requests leave at regular intervals instead. Slow disks alone are no reason for that, because an earlier request would
+//! only wait at the replicas for the sync that is under way.
 
 use std::time::Duration;
 
 /// A shorter round trip counts as local.
-const SLOW_ROUND_TRIP: Duration = Duration::from_millis(10);
+const SLOW_ROUND_TRIP: Duration = Duration::from_micros(1500);
+/// Requests in quicker succession would cost more in signatures and batches than they save in waiting.
+const MIN_INTERVAL: Duration = Duration::from_millis(2);
 /// An answer takes at least two round trips, so this keeps about eight requests in flight.
 const REQUESTS_PER_ROUND_TRIP: u32 = 4;
 /// More requests in flight mean that the cluster is the bottleneck, which larger requests relieve.
@@ -21,7 +24,7 @@ impl Pace {
     pub fn after_request(now: Duration, mut round_trips: Vec<Duration>) -> Self {
         round_trips.sort_unstable();
         let median = round_trips.get(round_trips.len() / 2).filter(|median| **median >= SLOW_ROUND_TRIP);
-        Self(median.and_then(|median| now.checked_add(median.checked_div(REQUESTS_PER_ROUND_TRIP)?)))
+        Self(median.and_then(|median| now.checked_add(median.checked_div(REQUESTS_PER_ROUND_TRIP)?.max(MIN_INTERVAL))))
     }
 
     /// Whether operations should keep accumulating behind the requests in flight.
@@ -45,6 +48,11 @@ mod tests {
     fn on_a_local_network_one_request_is_in_flight() {
         let pace = Pace::after_request(MS(0), [1, 1, 200, 1].map(MS).into());
         assert_eq!((pace.should_wait(MS(0), 0), pace.should_wait(MS(1000), 1), pace.deadline(MS(0))), (false, true, None));
+    }
+
+    #[test]
+    fn within_a_region_a_request_leaves_every_two_milliseconds() {
+        assert_eq!(Pace::after_request(MS(10), [2, 0, 2, 3].map(MS).into()).deadline(MS(10)), Some(MS(12)));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::pipeline::channels::DurablePosition;
 use crate::pipeline::core_runner::CoreRunner;
+use crate::pipeline::journal_pauses::Pauses;
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::shared::meters::Stage;
@@ -16,10 +17,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// The journal is sealed after this long without a record.
-const SEAL_AFTER: Duration = Duration::from_secs(1);
-/// Records that no action waits for are delayed this long, to share an fsync with later ones.
-const GROUP_DELAY: Duration = Duration::from_millis(20);
 /// Interval between removals of obsolete segments while writes are too few to remove them, but too many for a seal.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(1);
 /// The CPU time of smaller groups is sampled.
@@ -37,11 +34,12 @@ pub fn run(
 ) -> Result<(), JournalError> {
     let mut writer = JournalWriter::new(journal);
     let mut reported = writer.disk().work();
+    let mut pauses = Pauses::default();
     let mut last_removal = Instant::now();
     shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
     loop {
         if writer.is_idle() {
-            match inbox.recv_timeout(SEAL_AFTER) {
+            match inbox.recv_timeout(pauses.seal_delay()) {
                 Ok(first) => writer.push(first),
                 Err(RecvTimeoutError::Timeout) => {
                     let _watch = shared.watchdog.watch(Worker::Journal);
@@ -51,7 +49,7 @@ pub fn run(
                 Err(RecvTimeoutError::Disconnected) => return writer.seal(),
             }
         }
-        let group_deadline = Instant::now().checked_add(GROUP_DELAY);
+        let group_deadline = Instant::now().checked_add(pauses.group_delay());
         let mut awaited = writer.is_awaited();
         while !writer.is_full()
             && let Some(later) = next(inbox, group_deadline.filter(|_| !awaited))
@@ -65,6 +63,7 @@ pub fn run(
         let watch = shared.watchdog.watch(Worker::Journal);
         let written = writer.write(group);
         drop(watch);
+        pauses.record_write(started.elapsed());
         let (actions, position) = match written {
             Err(JournalError::Full(error)) => {
                 if !shared.journal_full.swap(true, Ordering::Relaxed) {

@@ -9,6 +9,7 @@ pub mod executor;
 pub mod fetches;
 pub mod inbox;
 pub mod journal;
+mod journal_pauses;
 pub mod reads;
 pub mod ready;
 pub mod sender;

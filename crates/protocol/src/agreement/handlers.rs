@@ -211,7 +211,8 @@ impl Replica {
         if self.retirement().is_some() {
             return None;
         }
-        self.timers.next().into_iter().chain(self.switch_deadline()).chain(self.fast_path.next_deadline()).min()
+        let deadlines = [self.timers.next(), self.switch_deadline(), self.fast_path.next_deadline(), self.proposer.next_batch_at];
+        deadlines.into_iter().flatten().min()
     }
 
     /// Handles all expired timers.
@@ -222,6 +223,7 @@ impl Replica {
         }
         self.watch_primary();
         self.send_delayed_commits();
+        self.proposer.next_batch_at.take_if(|due| *due <= now.monotonic);
         let mut expired = Vec::new();
         while let Some(timer) = self.timers.pop_expired(now.monotonic) {
             expired.push(timer);

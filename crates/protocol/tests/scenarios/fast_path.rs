@@ -52,6 +52,41 @@ fn r31_unanimous_prepares_commit_after_two_delays_and_one_sync() {
     assert_eq!(order(&mut warm(4).without_fast_path()), (3400, 9, 12));
 }
 
+/// A cluster whose replicas have got used to syncs of these milliseconds.
+fn with_slow_disks(syncs: [u32; 4]) -> Cluster {
+    let mut cluster = warm(4);
+    for (node, sync) in cluster.nodes.iter_mut().zip(syncs) {
+        node.sync = sync * MS;
+    }
+    cluster.submit_spaced(30, 100, "slow");
+    cluster
+}
+
+#[test]
+fn r31_slow_disks_of_unequal_speed_sync_no_commit() {
+    assert_eq!(order(&mut with_slow_disks([20, 20, 20, 30])), (32_000, 12, 0));
+}
+
+#[test]
+fn r31_a_withheld_prepare_costs_at_most_a_twentieth_of_the_base_timeout() {
+    let mut cluster = with_slow_disks([35; 4]);
+    cluster.drop_messages(|from, _, _| from == 3);
+    assert_eq!(order(&mut cluster), (3000 + 2 * 35_000 + 25_000, 9, 9));
+}
+
+#[test]
+fn r19_on_slow_disks_the_rest_of_a_burst_follows_in_one_batch_before_the_first_commits() {
+    let mut cluster = with_slow_disks([40; 4]);
+    let before = cluster.requests_executed(1);
+    cluster.sent.clear();
+    cluster.submit_spaced(16, 0, "burst");
+    let proposals = |cluster: &Cluster| cluster.count_sent(|_, to, message| to == 1 && message.name() == "pre-prepare");
+    cluster.run(9);
+    assert_eq!(proposals(&cluster), 2);
+    cluster.run(44);
+    assert_eq!((proposals(&cluster), cluster.requests_executed(1) - before), (3, 16));
+}
+
 #[test]
 fn r31_nobody_proposes_or_votes_under_an_unknown_protocol_version() {
     let votes_under = |version| {

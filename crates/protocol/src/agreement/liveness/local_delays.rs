@@ -7,6 +7,8 @@ use std::time::Duration;
 
 /// A peak is remembered for one or two windows of this many base timeouts.
 const WINDOW_TIMEOUTS: u32 = 16;
+/// The most by which one sample raises a floor.
+const FLOOR_STEP: Duration = Duration::from_micros(100);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LocalDelays {
@@ -27,10 +29,12 @@ struct TimedSync {
     began: Duration,
 }
 
-/// The moving average and the recent peak of one delay.
+/// The moving average, the floor and the recent peak of one delay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Estimate {
     average: Duration,
+    /// Falls to any shorter sample at once, and rises slowly. Queues and a busy processor therefore hardly affect it.
+    floor: Duration,
     peak: Duration,
     previous_peak: Duration,
 }
@@ -38,6 +42,7 @@ pub(crate) struct Estimate {
 impl Estimate {
     pub fn record(&mut self, delay: Duration, timing: &Timing) {
         self.peak = self.peak.max(delay);
+        self.floor = delay.min(self.floor.saturating_add(FLOOR_STEP));
         self.average = moving_average(self.average, delay.min(timing.max_timeout));
     }
 
@@ -77,6 +82,16 @@ impl LocalDelays {
     /// The usual time for one round of votes.
     pub const fn usual(&self) -> Duration {
         self.round_trip.saturating_add(self.sync.average).saturating_add(self.stall.average)
+    }
+
+    /// The part of a round of votes in which the processor has nothing to do for it.
+    pub const fn idle_per_round(&self) -> Duration {
+        self.round_trip.saturating_add(self.sync.floor)
+    }
+
+    /// The time by which correct replicas' votes may differ: another disk may be a whole sync behind, and links have jitter.
+    pub fn vote_spread(&self) -> Duration {
+        self.sync.average.saturating_add(fraction(self.round_trip, 4))
     }
 
     pub fn peak(&self) -> Duration {

@@ -7,19 +7,27 @@ use super::log::Slot;
 use crate::agreement::context::Context;
 use crate::agreement::effects::Output;
 use crate::agreement::record::Record;
+use crate::agreement::timers::fraction;
 use pbft_message::{CommitCertificate, FastPathReport, NULL_DIGEST, ReplicaId, SequenceNumber};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// The longest time for which a replica that could send COMMIT waits for the remaining prepares.
-const MAX_WAIT: Duration = Duration::from_millis(2);
+/// A prepare that is at most this late always counts as timely.
+const MIN_SPREAD: Duration = Duration::from_millis(2);
+/// The longest wait is the base timeout divided by this. A liar that causes waits must not use up the primary's tolerance (R18).
+const MAX_WAIT_DIVISOR: u32 = 20;
+
+/// The time for which the remaining prepares are expected, once a replica could send COMMIT.
+fn spread(context: &Context) -> Duration {
+    context.local_delays.vote_spread().max(MIN_SPREAD)
+}
 
 /// The outcomes of recent batches, and the COMMITs that are being delayed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FastPath {
     fast: History,
     ordinary: History,
-    /// The fast commits that came within [`MAX_WAIT`].
+    /// The fast commits that came within the [`spread`].
     timely: History,
     /// The batches that were committed before the prepares of all backups had arrived.
     incomplete: History,
@@ -65,9 +73,10 @@ impl FastPath {
     }
 
     /// Starts or continues the wait for the last prepares, which begins at `since`. Returns false if it is over or unlikely to help.
-    pub fn wait(&mut self, sequence: SequenceNumber, since: Duration, now: Duration) -> bool {
-        let deadline = since.saturating_add(MAX_WAIT);
-        let waits = self.timely.is_usual() && now < deadline;
+    pub fn wait(&mut self, context: &Context, sequence: SequenceNumber, since: Duration) -> bool {
+        let longest = fraction(context.config.timing.base_timeout, MAX_WAIT_DIVISOR);
+        let deadline = since.saturating_add(spread(context).min(longest));
+        let waits = self.timely.is_usual() && context.now.monotonic < deadline;
         if waits {
             self.deadlines.insert(sequence, deadline);
         }
@@ -96,7 +105,7 @@ impl FastPath {
         let waited = slot.preparable_at.map_or(Duration::ZERO, |since| context.now.monotonic.saturating_sub(since));
         self.fast.push(is_fast);
         self.ordinary.push(!is_fast);
-        self.timely.push(is_fast && waited <= MAX_WAIT);
+        self.timely.push(is_fast && waited <= spread(context));
         // A primary that saves its vote because a backup's is missing is not the cause.
         let is_primary_excused = is_incomplete || !self.is_within_reach();
         self.incomplete.push(is_incomplete);

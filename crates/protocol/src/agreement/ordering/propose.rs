@@ -12,7 +12,7 @@ use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::record::Record;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::status::peer::Peers;
-use crate::agreement::timers::{Timer, Timers};
+use crate::agreement::timers::{Timer, Timers, fraction};
 use crate::agreement::transfer::send::Sender;
 use crate::agreement::view_change::state::ViewChanges;
 use pbft_message::{Batch, Message, NULL_DIGEST, PrePrepare, SequenceNumber, Verified};
@@ -22,6 +22,8 @@ use std::time::Duration;
 const BATCH_DELAY_DIVISOR: u32 = 5;
 /// With four replicas, there is no batching delay behind a batch of at most the maximum size divided by this.
 const SMALL_BATCH_DIVISOR: usize = 16;
+/// If a round of votes waits this long for disks and links, small batches use the whole pipeline.
+const SLOW_ROUND: Duration = Duration::from_millis(2);
 /// The most null requests that are proposed at once. A request that arrives meanwhile waits for all of them.
 const PADDING_BURST: u64 = 64;
 /// The longest idle time before padding while a client waits for a checkpoint.
@@ -59,7 +61,7 @@ impl Primary<'_> {
     }
 
     /// Proposes waiting requests. A lone request is proposed immediately. Under load, requests accumulate into a larger batch
-    /// while earlier ones are in flight: at most two, or `pipeline` if the batches are large.
+    /// while earlier ones are in flight: at most two, or `pipeline` if the batches are large or the rounds are slow.
     pub fn propose(&mut self) {
         if !self.may_propose() {
             return;
@@ -77,6 +79,8 @@ impl Primary<'_> {
             // The time may be lower than an earlier batch's: the executor keeps it monotonic (R3).
             self.propose_body(Some(Batch::of_verified(self.context.now.wall, requests)));
         }
+        let now = self.context.now.monotonic;
+        self.proposer.next_batch_at = self.further_batch_due().filter(|due| *due > now && self.requests.has_unproposed());
         // Large batches have filled the memory, and only a checkpoint frees it: reach the next one with null requests.
         if self.requests.has_unproposed() && self.proposer.next_sequence.minus(1) <= self.ordering.frontier && self.is_memory_full()
         {
@@ -94,9 +98,25 @@ impl Primary<'_> {
         let in_flight = self.proposer.next_sequence.minus(1).above(self.ordering.frontier.max(self.log.low()));
         self.may_propose_next()
             && in_flight < self.context.config.limits.pipeline
-            && (in_flight < 2 || self.is_large_batch_waiting())
+            && (in_flight < 2 || self.is_large_batch_waiting() || self.is_further_batch_due())
             && !self.is_execution_lagging()
             && !self.is_memory_full()
+    }
+
+    /// The time for a further small batch, if rounds are slow. Even spacing keeps a burst of requests from filling the pipeline
+    /// with batches of one, behind which the rest would wait for a whole round.
+    fn further_batch_due(&self) -> Option<Duration> {
+        let delays = &self.context.local_delays;
+        if delays.idle_per_round() < SLOW_ROUND {
+            return None;
+        }
+        let last = self.log.slot(self.proposer.next_sequence.minus(1))?;
+        let pipeline = u32::try_from(self.context.config.limits.pipeline).ok()?;
+        Some(last.accepted_at.saturating_add(fraction(delays.usual(), pipeline)))
+    }
+
+    fn is_further_batch_due(&self) -> bool {
+        self.further_batch_due().is_some_and(|due| due <= self.context.now.monotonic)
     }
 
     /// Whether the next sequence number is at most H, in this epoch, and not yet committed, as it may be by a later view (R6).

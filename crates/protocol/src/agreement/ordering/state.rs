@@ -22,6 +22,8 @@ pub(crate) struct Proposer {
     pub heartbeat: u64,
     /// The last null request of a burst of padding that did not reach the checkpoint.
     pub padding_paused_at: Option<SequenceNumber>,
+    /// The time at which waiting requests may get a further batch, if they wait for that.
+    pub next_batch_at: Option<Duration>,
     pub(super) idle: IdleDelay,
     pub(super) pace: ExecutionPace,
     pub(super) bulk: NotCompared<BulkPacer>,
@@ -31,7 +33,15 @@ impl Proposer {
     /// The counters at the start of an epoch that follows `start`.
     pub fn after(start: SequenceNumber) -> Self {
         let (idle, pace) = (IdleDelay::default(), ExecutionPace::default());
-        Self { next_sequence: start.next(), heartbeat: 0, padding_paused_at: None, idle, pace, bulk: NotCompared::default() }
+        Self {
+            next_sequence: start.next(),
+            heartbeat: 0,
+            padding_paused_at: None,
+            next_batch_at: None,
+            idle,
+            pace,
+            bulk: NotCompared::default(),
+        }
     }
 }
 

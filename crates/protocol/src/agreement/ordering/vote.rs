@@ -59,7 +59,7 @@ impl Voter<'_> {
         // A COMMIT could not become durable before this replica's own prepare does.
         let others = slot.prepare_senders().filter(|sender| *sender != self.context.id()).count();
         let awaits_only_own_vote = others.saturating_add(1) == genesis.replica_count();
-        slot.has_voted_in(header.view) && (awaits_only_own_vote || self.fast_path.wait(sequence, since, now))
+        slot.has_voted_in(header.view) && (awaits_only_own_vote || self.fast_path.wait(self.context, sequence, since))
     }
 
     /// Sends COMMIT (R6) if the slot is prepared: it has the body, the pre-prepare and `quorum - 1` matching prepares (R5).
