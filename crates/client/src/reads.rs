@@ -12,11 +12,21 @@ const MAX_IN_FLIGHT: usize = 4;
 const LENGTH_BYTES: usize = 8;
 /// Once a quorum has answered, the others get as long again, but at least this time.
 const MIN_GRACE: Duration = Duration::from_millis(2);
+/// The timeout grows by this many times the average latency of reads. Ordering a read that is only slow would double its cost.
+const LATENCIES_PER_TIMEOUT: u32 = 4;
+const MAX_EXTRA_TIMEOUT: Duration = Duration::from_secs(1);
+/// Reads that did not fit into an answer are asked again if about this many further answers would hold them.
+const MAX_FURTHER_ANSWERS: usize = 8;
+/// A read is not asked again after this time, so that its wait stays bounded (R18).
+const MAX_REPEAT_TIME: Duration = Duration::from_secs(1);
+/// A shorter answer has ended at an operation that the replicas decline, and that would end the next answer too.
+const FULL_ANSWER_BYTES: usize = 128 << 10;
 
 /// One operation and the channel to its caller. Dropping it tells the caller to order the operation.
 pub(crate) struct PendingRead {
     pub operation: Blob,
     pub needs_revision: bool,
+    pub first_sent_at: Option<Duration>,
     /// Receives the result, and the revision or 0.
     pub done: oneshot::Sender<(Blob, u64)>,
 }
@@ -29,6 +39,9 @@ struct Flight {
     /// The number of replicas that were asked, and of those that make a quorum.
     asked: usize,
     quorum: usize,
+    /// The place after the last accepted result, and the size of all of them.
+    answered_places: usize,
+    accepted_bytes: usize,
     sent_at: Duration,
     deadline: Duration,
 }
@@ -38,6 +51,7 @@ pub(crate) struct Reads {
     queued: VecDeque<PendingRead>,
     in_flight: BTreeMap<u64, Flight>,
     last_nonce: u64,
+    average_latency: Duration,
 }
 
 impl Reads {
@@ -65,14 +79,25 @@ impl Reads {
             return None;
         }
         let (mut reads, mut bytes) = (Vec::new(), LENGTH_BYTES);
-        while let Some(read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES) {
+        while let Some(mut read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES) {
             bytes = bytes.saturating_add(cost(&read));
+            read.first_sent_at.get_or_insert(now);
             reads.push((reads.len(), read));
         }
         let operations = Blobs::new(&reads.iter().map(|(_, read)| &read.operation).collect::<Vec<_>>());
-        let (tally, deadline) = (ReadTally::new(configuration, reads.len()), now.saturating_add(timeout));
+        let extra_timeout = self.average_latency.saturating_mul(LATENCIES_PER_TIMEOUT).min(MAX_EXTRA_TIMEOUT);
+        let flight = Flight {
+            tally: ReadTally::new(configuration, reads.len()),
+            reads,
+            asked,
+            quorum,
+            answered_places: 0,
+            accepted_bytes: 0,
+            sent_at: now,
+            deadline: now.saturating_add(timeout).saturating_add(extra_timeout),
+        };
         self.last_nonce = self.last_nonce.wrapping_add(1);
-        self.in_flight.insert(self.last_nonce, Flight { tally, reads, asked, quorum, sent_at: now, deadline });
+        self.in_flight.insert(self.last_nonce, flight);
         Some(Read { nonce: self.last_nonce, client, operations })
     }
 
@@ -83,9 +108,15 @@ impl Reads {
             return;
         }
         flight.settle();
+        for read in flight.take_overflow(now).into_iter().rev() {
+            self.queued.push_front(read);
+        }
         // Do not wait long for a replica that may be faulty.
         flight.deadline = flight.deadline.min(now.saturating_add(now.saturating_sub(flight.sent_at).max(MIN_GRACE)));
         if flight.reads.is_empty() || flight.tally.answered() >= flight.asked {
+            let latency = now.saturating_sub(flight.sent_at);
+            self.average_latency =
+                self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
             self.in_flight.remove(&answer.nonce);
         }
     }
@@ -105,6 +136,17 @@ impl Reads {
 }
 
 impl Flight {
+    /// Takes the reads that did not fit into the answers, if asking again is better than ordering them.
+    fn take_overflow(&mut self, now: Duration) -> Vec<PendingRead> {
+        let first = self.reads.partition_point(|(place, _)| *place < self.answered_places);
+        let left = self.reads.len().saturating_sub(first);
+        if self.accepted_bytes < FULL_ANSWER_BYTES || left > self.answered_places.saturating_mul(MAX_FURTHER_ANSWERS) {
+            return Vec::new();
+        }
+        let is_recent = |read: &PendingRead| now.saturating_sub(read.first_sent_at.unwrap_or(now)) < MAX_REPEAT_TIME;
+        self.reads.drain(first..).map(|(_, read)| read).filter(is_recent).collect()
+    }
+
     fn settle(&mut self) {
         for (place, read) in std::mem::take(&mut self.reads) {
             let accepted = match read.needs_revision {
@@ -112,7 +154,11 @@ impl Flight {
                 false => self.tally.result(place).map(|result| (result, 0)),
             };
             match accepted {
-                Some((result, revision)) => _ = read.done.send((result.clone(), revision)),
+                Some((result, revision)) => {
+                    self.answered_places = self.answered_places.max(place.saturating_add(1));
+                    self.accepted_bytes = self.accepted_bytes.saturating_add(result.len());
+                    let _ = read.done.send((result.clone(), revision));
+                }
                 None => self.reads.push((place, read)),
             }
         }
@@ -134,7 +180,7 @@ mod tests {
 
     fn push(reads: &mut Reads, bytes: usize) -> oneshot::Receiver<(Blob, u64)> {
         let (done, result) = oneshot::channel();
-        reads.push(PendingRead { operation: vec![0; bytes].into(), needs_revision: false, done });
+        reads.push(PendingRead { operation: vec![0; bytes].into(), needs_revision: false, first_sent_at: None, done });
         result
     }
 
@@ -160,6 +206,37 @@ mod tests {
         assert_eq!(reads.poll_timeout(), Some(Duration::from_millis(10)));
         reads.handle_timeout(Duration::from_millis(10));
         assert_eq!((second.try_recv(), reads.poll_timeout()), (Err(TryRecvError::Closed), None));
+    }
+
+    /// Sends `count` reads, of which a quorum answers only the first, after `millis` and with a result of `bytes`.
+    fn after_one_result(count: usize, bytes: usize, millis: u64) -> Reads {
+        let mut reads = Reads::default();
+        let _results: Vec<_> = (0..count).map(|_| push(&mut reads, 1)).collect();
+        send(&mut reads, 3);
+        let answer = ReadAnswer { nonce: 1, epoch: Epoch(0), revision: 1, results: Blobs::new(&[vec![0; bytes]]) };
+        for from in 0..3 {
+            reads.handle_answer(Duration::from_millis(millis), ReplicaId(from), &answer);
+        }
+        reads
+    }
+
+    #[test]
+    fn r21_reads_that_did_not_fit_into_the_answers_are_asked_again_unless_that_would_take_long() {
+        assert_eq!(after_one_result(9, FULL_ANSWER_BYTES, 999).queued.len(), 8);
+        assert_eq!(after_one_result(9, FULL_ANSWER_BYTES, 1000).queued.len(), 0);
+        assert_eq!(after_one_result(10, FULL_ANSWER_BYTES, 1).queued.len(), 0);
+        assert_eq!(after_one_result(2, FULL_ANSWER_BYTES - 1, 1).queued.len(), 0, "the second read was declined");
+    }
+
+    #[test]
+    fn r21_slow_answers_lengthen_the_timeout_up_to_a_limit() {
+        let timeouts = [0, 80, 4000].map(|millis| {
+            let mut reads = after_one_result(1, 1, millis);
+            let _result = push(&mut reads, 1);
+            send(&mut reads, 4);
+            reads.poll_timeout().unwrap().as_millis()
+        });
+        assert_eq!(timeouts, [100, 140, 1100]);
     }
 
     #[test]

@@ -31,7 +31,7 @@ impl Client {
 
     async fn read_unordered(&self, operation: Blob, needs_revision: bool) -> Option<(Blob, u64)> {
         let (done, result) = oneshot::channel();
-        self.commands.send(Command::Read(PendingRead { operation, needs_revision, done })).await.ok()?;
+        self.commands.send(Command::Read(PendingRead { operation, needs_revision, first_sent_at: None, done })).await.ok()?;
         result.await.ok()
     }
 }
