@@ -128,7 +128,8 @@ impl Store {
 
     async fn send(&self, operation: Vec<u8>, alone: bool) -> Result<Response, Error> {
         let result = if let Some(keep) = &self.receipts {
-            let receipt = self.client.request_with_receipt(vec![operation]).await?;
+            // The box keeps the future of every other command small.
+            let receipt = Box::pin(self.client.request_with_receipt(vec![operation])).await?;
             let result = receipt.results.parts().into_iter().next().unwrap_or_default();
             keep(receipt);
             result

@@ -1,6 +1,7 @@
 //! Accepts connections up to a limit, and serves HTTP/1 and HTTP/2 on each.
 
 use super::call::{Connection, Shared};
+use super::deferred::deferred;
 use super::listener::{Arrival, Listener, Site};
 use super::routes;
 use crate::errors::gateway_error;
@@ -150,12 +151,13 @@ async fn serve_http(
 ) {
     let builder = http_builder();
     let service = service_fn(|request| {
-        let response = routes::respond(request, site.clone(), connection.clone(), shared.clone());
+        // The future has many kilobytes, and would be copied at each step on the way to its task.
+        let response = Box::pin(routes::respond(request, site.clone(), connection.clone(), shared.clone()));
         async { Ok::<_, Infallible>(response.await) }
     });
     let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
     // An error concerns only this client, which sees it too.
-    if shared.stopping.run_until_cancelled(serving.as_mut()).await.is_none() {
+    if shared.stopping.run_until_cancelled(deferred(serving.as_mut())).await.is_none() {
         serving.as_mut().graceful_shutdown();
         let _ = serving.await;
     }

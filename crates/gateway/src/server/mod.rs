@@ -4,6 +4,7 @@ mod browser;
 mod call;
 mod config;
 mod connections;
+mod deferred;
 mod health;
 mod listener;
 mod pages;
