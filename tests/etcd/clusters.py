@@ -2,6 +2,7 @@
 
 import signal
 import statistics
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,15 +33,19 @@ class Endpoint:
 class Cluster:
     """Four replicas, each a process of its own, and their gateways. `liars` maps replica ids to Byzantine strategies.
 
-    The replicas run the `programs` in that folder, or else those on the PATH.
+    The replicas run the `programs` in that folder, or else those on the PATH. The words of `wrapper` precede each server's command.
     """
 
-    def __init__(self, space: Workspace, liars: dict[int, str], quota: int | None = None, programs: Path = Path()) -> None:
+    def __init__(
+        self, space: Workspace, liars: dict[int, str], quota: int | None = None, programs: Path = Path(),
+        wrapper: Sequence[str] = (), profile: str = "lan",
+    ) -> None:
+        self._wrapper = wrapper
         self._space, self._liars, self._port, self._programs = space, liars, free_ports(), programs
         self._net = space.folder / "net"
         self.gateways: list[Endpoint] = []
         options = [f"--replicas={REPLICAS}", f"--clients={MAX_GATEWAYS}", f"--base-port={self._port}", f"--output={self._net}"]
-        output_of(programs / "pbft", "testnet", *options, *([f"--quota-bytes={quota}"] if quota else []))
+        output_of(programs / "pbft", "testnet", *options, f"--profile={profile}", *([f"--quota-bytes={quota}"] if quota else []))
         self.replicas = [self._start_replica(replica) for replica in range(REPLICAS)]
         for replica in range(REPLICAS):
             self.wait_until_ready(replica)
@@ -49,12 +54,12 @@ class Cluster:
     def _start_replica(self, replica: int) -> Process:
         name = f"replica-{replica}"
         program, *command = ["pbft", "byzantine", "--strategy", self._liars[replica]] if replica in self._liars else ["pbftd", "start"]
-        return self._space.spawn(name, self._programs / program, *command, "--home", self._net / name)
+        return self._space.spawn(name, *self._wrapper, self._programs / program, *command, "--home", self._net / name)
 
     def add_gateway(self) -> Endpoint:
         """Starts a gateway with a client identity of its own."""
         number, port = len(self.gateways), free_ports()
-        command = ["pbft", "gateway", "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
+        command = [*self._wrapper, "pbft", "gateway", "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
         # In the environment, because earlier releases have no such option.
         environment = ENVIRONMENT | {"PBFT_SECRET_FILE": str(self._net / "gateway.secret")}
         gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command, env=environment), port)

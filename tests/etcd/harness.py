@@ -102,6 +102,10 @@ class Process:
         with self._out.open("a") as out, self._log.open("a") as log:
             self._child = subprocess.Popen(self._command, stdout=out, stderr=log, **self._options)
 
+    @property
+    def pid(self) -> int:
+        return self._child.pid
+
     def is_running(self) -> bool:
         return self._child.poll() is None
 

@@ -15,5 +15,6 @@ mod workers;
 pub use digest::Digest;
 pub use key_file::{KeyFileError, check_key_permissions, key_path, read_secret_key, write_secret_key};
 pub use keys::{InvalidPublicKey, PublicKey, SecretKey, Signature};
+pub use sha256::hashed_bytes;
 pub use verify::{InvalidSignature, SignedDigest, verify, verify_all};
 pub use workers::{Job, Workers};

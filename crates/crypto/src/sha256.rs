@@ -4,9 +4,19 @@
 
 use ring::digest::{Context, SHA256};
 use sha2::{Digest, Sha256};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+static HASHED_BYTES: AtomicU64 = AtomicU64::new(0);
+
+/// The number of bytes of which this process has computed digests, for monitoring.
+#[doc(hidden)]
+pub fn hashed_bytes() -> u64 {
+    HASHED_BYTES.load(Ordering::Relaxed)
+}
 
 /// Hashes the concatenated parts.
-pub fn hash<'a>(parts: impl Iterator<Item = &'a [u8]>) -> [u8; 32] {
+pub fn hash<'a>(parts: impl Iterator<Item = &'a [u8]> + Clone) -> [u8; 32] {
+    HASHED_BYTES.fetch_add(parts.clone().map(|part| part.len() as u64).sum(), Ordering::Relaxed);
     if is_ring_quicker() { with_ring(parts) } else { with_sha2(parts) }
 }
 

@@ -51,6 +51,7 @@ fn stages(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let spent = inspector.shared.meters.cpu_times();
     let spent = spent.map(|(stage, time)| (vec![("stage", stage.name())], time.as_secs_f64()));
     writer.counters("pbft_stage_cpu_seconds", "CPU time by stage; the rest of the process's time is QUIC.", spent)?;
+    writer.counter("pbft_hashed_bytes", "Bytes hashed with SHA-256.", pbft_crypto::hashed_bytes())?;
     let queues = || inspector.queues().iter();
     let lengths = queues().map(|queue| (vec![("queue", queue.name)], queue.length()));
     writer.gauges("pbft_queue_length", "Items in a queue between threads.", lengths)?;
