@@ -19,6 +19,10 @@ pub trait StoredChunk: Debug + Send + Sync + RefUnwindSafe {
     /// Reads the whole chunk for a single pass, which should not displace anything from a cache.
     fn read_all(&self) -> Result<Bytes, Error>;
 
+    /// Announces a [`read`](Self::read), so that a disk can work on several at once. It does not wait for the disk.
+    #[doc(hidden)]
+    fn prefetch(&self, _range: Range<usize>) {}
+
     /// The [`chunk_digest`] of the bytes. A chunk on disk knows it without a read.
     fn digest(&self) -> Digest;
 }
@@ -35,6 +39,12 @@ pub trait ChunkStore: Debug + Send + Sync + RefUnwindSafe {
     /// Stores a chunk. This cannot fail, because a full disk must not change a result: a store keeps the bytes in memory until it
     /// has written them.
     fn store(&self, bytes: Bytes) -> Chunk;
+
+    /// Whether recent reads had to wait for a disk, so that prefetching is worth its cost. No result may depend on it.
+    #[doc(hidden)]
+    fn has_slow_reads(&self) -> bool {
+        false
+    }
 }
 
 /// Keeps all chunks in memory.

@@ -41,6 +41,12 @@ impl<'a> Entry<'a> {
         self.log.value(self.record)
     }
 
+    /// Announces that the value will be read soon.
+    #[doc(hidden)]
+    pub fn prefetch(&self) {
+        self.log.prefetch(self.record);
+    }
+
     /// The stored chunk and the value's offset in it, if the chunk holds nothing but this entry. A caller can keep the value by
     /// keeping that chunk, without copying or hashing it.
     #[doc(hidden)]

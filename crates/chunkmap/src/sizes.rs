@@ -62,7 +62,8 @@ impl Sizes {
     #[must_use]
     pub fn separating(self) -> Self {
         Self {
-            min_lone_bytes: self.table_bytes,
+            // Each chunk costs a sync, so smaller values share one.
+            min_lone_bytes: (self.segment_bytes / 8).saturating_mul(3).max(self.table_bytes),
             min_segment_bytes: self.table_bytes / 4,
             min_dense_marks: self.min_entries.saturating_mul(4),
             ..self

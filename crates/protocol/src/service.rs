@@ -159,6 +159,10 @@ pub trait Service: Send + 'static {
         false
     }
 
+    /// Announces the operations that are executed next, so that a service on disk can start their reads together.
+    #[doc(hidden)]
+    fn prefetch(&self, _client: ClientId, _operations: &Blobs) {}
+
     /// Evaluates read-only operations against the current state, so that they need not be ordered (R21).
     ///
     /// Return the results of as many of the first operations as are read-only, cheap, and within `max_result_bytes` together.

@@ -21,6 +21,14 @@ pub trait Disk {
     fn size(&mut self, file: &str) -> Result<u64, DiskError>;
     /// Reads up to `length` bytes at `offset`. Returns fewer, or none, if the file ends first.
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError>;
+    /// Starts to load bytes that will be read soon, without waiting. Errors are left for that read to report.
+    #[doc(hidden)]
+    fn prefetch(&mut self, _file: &str, _offset: u64, _length: u64) {}
+    /// Whether a recent read had to wait for the device.
+    #[doc(hidden)]
+    fn has_slow_reads(&self) -> bool {
+        false
+    }
     /// Creates an empty file, replacing any file of that name.
     fn create(&mut self, file: &str) -> Result<(), DiskError>;
     /// Writes `bytes` at `offset`, extending the file if necessary.
@@ -97,6 +105,12 @@ macro_rules! forward_disk {
         }
         fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
             (**self).read_at(file, offset, length)
+        }
+        fn prefetch(&mut self, file: &str, offset: u64, length: u64) {
+            (**self).prefetch(file, offset, length);
+        }
+        fn has_slow_reads(&self) -> bool {
+            (**self).has_slow_reads()
         }
         fn create(&mut self, file: &str) -> Result<(), DiskError> {
             (**self).create(file)

@@ -160,12 +160,17 @@ impl Log {
     }
 
     pub fn value(&self, record: Extent) -> Result<Bytes, Error> {
-        let end = record.position.offset.saturating_add(record.record_bytes);
-        let range = end.saturating_sub(record.value_bytes)..end;
+        let range = record.value_range();
         if self.header.head_slot() != Some(record.position.slot) {
             return self.chunk(record.position.slot)?.read(range);
         }
         self.header.head.get(range).map(Bytes::copy_from_slice).ok_or(Error::Malformed("a value lies outside the head"))
+    }
+
+    pub fn prefetch(&self, record: Extent) {
+        if let Ok(chunk) = self.chunk(record.position.slot) {
+            chunk.prefetch(record.value_range());
+        }
     }
 
     /// The chunk of a sealed segment that has only this record.

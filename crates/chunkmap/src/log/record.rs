@@ -3,6 +3,7 @@
 use crate::Error;
 use crate::encoding::{Reader, put_length};
 use crate::sizes::{MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES};
+use std::ops::Range;
 
 /// The size of the three lengths with which a record starts.
 const HEADER_BYTES: usize = 9;
@@ -28,6 +29,12 @@ pub(crate) struct Extent {
 impl Extent {
     pub const fn new(position: Position, key: &[u8], metadata: &[u8], value_bytes: usize) -> Self {
         Self { position, record_bytes: record_bytes(key, metadata, value_bytes), value_bytes }
+    }
+
+    /// The value's place in its segment.
+    pub const fn value_range(self) -> Range<usize> {
+        let end = self.position.offset.saturating_add(self.record_bytes);
+        end.saturating_sub(self.value_bytes)..end
     }
 }
 

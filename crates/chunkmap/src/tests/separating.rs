@@ -30,12 +30,12 @@ fn upkeep_removes_the_marks_of_emptied_queues_among_other_keys() {
 #[test]
 fn a_large_value_has_a_chunk_of_its_own() {
     let mut map = ChunkMap::new(Sizes::STANDARD.separating(), Arc::new(MemoryChunks));
-    for (key, bytes) in [(b"a", 1), (b"b", 1), (b"c", 256 << 10), (b"d", 1)] {
+    for (key, bytes) in [(b"a", 1), (b"b", 1), (b"c", 384 << 10), (b"d", 1)] {
         map.put(key, b"metadata", &vec![7; bytes]).unwrap();
     }
     let own = |key| map.get(key).unwrap().unwrap().own_chunk();
     let (chunk, offset) = own(b"c").unwrap();
-    assert!(chunk.read_all().unwrap()[offset..] == [7; 256 << 10]);
+    assert!(chunk.read_all().unwrap()[offset..] == [7; 384 << 10]);
     assert!(own(b"b").is_none() && own(b"d").is_none());
 }
 

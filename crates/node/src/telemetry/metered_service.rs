@@ -45,6 +45,10 @@ impl<S: Service> Service for Metered<S> {
         self.service.execute(context, operation)
     }
 
+    fn prefetch(&self, client: ClientId, operations: &Blobs) {
+        self.service.prefetch(client, operations);
+    }
+
     fn is_read(&self, operation: &[u8]) -> bool {
         self.service.is_read(operation)
     }

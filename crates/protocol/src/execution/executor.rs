@@ -259,6 +259,7 @@ impl<S: Service> BatchExecutor<S> {
         if let Some(result) = self.run_cluster_operation(sequence, request, is_operator) {
             return Blobs::new(&[result]);
         }
+        self.service.prefetch(request.client, &request.operations);
         let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {

@@ -10,6 +10,7 @@ mod joint;
 mod legacy;
 mod metering;
 mod operations;
+mod prefetch;
 mod provenance;
 mod queries;
 mod reads;
@@ -141,6 +142,10 @@ impl Service for KeyValueStore {
         if bytes.len() > context.max_result_bytes { Vec::new() } else { bytes }
     }
 
+    fn prefetch(&self, client: ClientId, operations: &Blobs) {
+        self.prefetch_values(client, operations, prefetch::MAX_PREFETCH_BYTES);
+    }
+
     fn is_read(&self, operation: &[u8]) -> bool {
         match self.command(operation) {
             Some((_, command)) => command.is_read(),
@@ -239,6 +244,7 @@ impl Service for KeyValueStore {
     }
 
     fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
+        self.prefetch_values(client, operations, max_result_bytes);
         self.read_all(Some(client), operations, max_result_bytes)
     }
 

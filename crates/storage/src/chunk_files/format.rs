@@ -58,11 +58,21 @@ pub fn write(disk: &mut dyn Disk, digest: &Digest, chunk: &[u8]) -> Result<(), D
     written.and_then(|()| disk.rename(&temporary, &file))
 }
 
+/// The numbers of the pages that hold a part of a chunk.
+const fn pages_of(range: &Range<usize>) -> Range<usize> {
+    range.start / CONTENT_BYTES..range.end.div_ceil(CONTENT_BYTES)
+}
+
+pub fn prefetch(disk: &mut dyn Disk, digest: &Digest, range: &Range<usize>) {
+    let pages = pages_of(range);
+    disk.prefetch(&name(digest), pages.start.saturating_mul(PAGE_BYTES) as u64, pages.len().saturating_mul(PAGE_BYTES) as u64);
+}
+
 /// Reads and checks a part of a chunk.
 pub fn read(disk: &mut dyn Disk, digest: &Digest, range: Range<usize>) -> Result<Vec<u8>, DiskError> {
-    let (first, skipped) = (range.start / CONTENT_BYTES, range.start % CONTENT_BYTES);
-    let pages = range.end.div_ceil(CONTENT_BYTES).saturating_sub(first);
-    let content = read_pages(disk, digest, first, pages.saturating_mul(PAGE_BYTES) as u64)?;
+    let pages = pages_of(&range);
+    let skipped = range.start % CONTENT_BYTES;
+    let content = read_pages(disk, digest, pages.start, pages.len().saturating_mul(PAGE_BYTES) as u64)?;
     content.get(skipped..skipped.saturating_add(range.len())).map(<[u8]>::to_vec).ok_or_else(|| truncated(digest))
 }
 

@@ -34,8 +34,11 @@ pub fn is_chunk_file(file: &str) -> bool {
 pub struct ChunkFiles(Arc<Shared>);
 
 struct Shared {
+    /// No thread holds this lock while it reads or writes the contents of a file.
     state: Mutex<State>,
-    /// The handle for writing and scrubbing, which must not hold up reads. Lock it before `state`.
+    /// The handle for reads. Lock it before `state`.
+    reader: Mutex<Box<dyn Disk + Send>>,
+    /// The handle for writing and scrubbing, which must not hold up reads. Lock it before the others.
     background: Mutex<Box<dyn Disk + Send>>,
 }
 
@@ -70,9 +73,9 @@ impl ChunkFiles {
         let Some((mut disk, background)) = directory.chunk_directory().zip(directory.chunk_directory()) else { return Ok(None) };
         let names = disk.list()?;
         let complete = names.iter().filter_map(|file| format::parse_name(file)).filter(|(_, suffix)| suffix.is_empty());
-        let mut state = State::new(disk, complete.map(|(digest, _)| digest).collect());
+        let mut state = State::new(complete.map(|(digest, _)| digest).collect());
         state.set_memory(DEFAULT_CACHE_BYTES);
-        Ok(Some(Self(Arc::new(Shared { state: Mutex::new(state), background: Mutex::new(background) }))))
+        Ok(Some(Self(Arc::new(Shared { state: Mutex::new(state), reader: Mutex::new(disk), background: Mutex::new(background) }))))
     }
 
     /// Like [`open`](Self::open), but any later change stays in memory, so the files may belong to a running replica.
@@ -114,11 +117,11 @@ impl ChunkFiles {
         let mut disk = lock(&self.0.background);
         let Some(digest) = self.next_written(previous) else { return previous };
         let read = format::read_verified(&mut **disk, &digest);
+        if let Err(error) = read {
+            self.fail(&digest, error);
+        }
         let mut state = self.state();
         state.scrubbed = state.scrubbed.saturating_add(1);
-        if let Err(error) = read {
-            state.fail(&digest, error);
-        }
         digest
     }
 
@@ -233,6 +236,15 @@ impl ChunkFiles {
         lock(&self.0.state)
     }
 
+    fn reader(&self) -> MutexGuard<'_, Box<dyn Disk + Send>> {
+        lock(&self.0.reader)
+    }
+
+    fn fail(&self, digest: &Digest, error: DiskError) -> Error {
+        let mut disk = self.reader();
+        self.state().fail(&mut **disk, digest, error)
+    }
+
     fn excess(&self) -> Option<(Digest, Bytes)> {
         self.state().fresh.excess()
     }
@@ -260,6 +272,10 @@ impl ChunkStore for ChunkFiles {
         state.add(digest, bytes);
         self.handle(state, digest)
     }
+
+    fn has_slow_reads(&self) -> bool {
+        self.0.reader.try_lock().is_ok_and(|disk| disk.has_slow_reads())
+    }
 }
 
 impl fmt::Debug for ChunkFiles {
@@ -270,11 +286,28 @@ impl fmt::Debug for ChunkFiles {
 
 impl StoredChunk for Handle {
     fn read(&self, range: Range<usize>) -> Result<Bytes, Error> {
-        self.files.state().read(self.digest, range)
+        if let Some(found) = self.files.state().read_from_memory(self.digest, range.clone()) {
+            return found;
+        }
+        let read = format::read(&mut **self.files.reader(), &self.digest, range.clone());
+        let bytes = Bytes::from(read.map_err(|error| self.files.fail(&self.digest, error))?);
+        self.files.state().remember(self.digest, range, bytes.clone());
+        Ok(bytes)
     }
 
     fn read_all(&self) -> Result<Bytes, Error> {
-        self.files.state().read_all(&self.digest)
+        if let Some(bytes) = self.files.state().fresh.get(&self.digest) {
+            return Ok(bytes.clone());
+        }
+        let read = format::read_all(&mut **self.files.reader(), &self.digest);
+        read.map(Bytes::from).map_err(|error| self.files.fail(&self.digest, error))
+    }
+
+    fn prefetch(&self, range: Range<usize>) {
+        let is_in_memory = self.files.state().read_from_memory(self.digest, range.clone()).is_some();
+        if !is_in_memory {
+            format::prefetch(&mut **self.files.reader(), &self.digest, &range);
+        }
     }
 
     fn digest(&self) -> Digest {

@@ -11,7 +11,6 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 
 pub struct State {
-    pub disk: Box<dyn Disk + Send>,
     cache: PartCache,
     /// The chunks that have a complete file.
     pub written: BTreeSet<Digest>,
@@ -33,9 +32,8 @@ pub struct State {
 }
 
 impl State {
-    pub fn new(disk: Box<dyn Disk + Send>, written: BTreeSet<Digest>) -> Self {
+    pub fn new(written: BTreeSet<Digest>) -> Self {
         Self {
-            disk,
             cache: cache::with_capacity(0),
             written,
             fresh: FreshChunks::default(),
@@ -108,34 +106,29 @@ impl State {
         self.fresh.mark_written(digest);
     }
 
-    pub fn read(&mut self, digest: Digest, range: Range<usize>) -> Result<Bytes, Error> {
-        if let Some(bytes) = self.fresh.get(&digest) {
-            return bytes.read(range);
+    /// Reads a part, if it is in memory.
+    pub fn read_from_memory(&self, digest: Digest, range: Range<usize>) -> Option<Result<Bytes, Error>> {
+        match self.fresh.get(&digest) {
+            Some(bytes) => Some(bytes.read(range)),
+            None => self.cache.get(&(digest, range)).cloned().map(Ok),
         }
-        let part = (digest, range);
-        if let Some(bytes) = self.cache.get(&part) {
-            return Ok(bytes.clone());
-        }
-        self.cache_misses = self.cache_misses.saturating_add(1);
-        let bytes = Bytes::from(format::read(&mut *self.disk, &digest, part.1.clone()).map_err(|error| self.fail(&digest, error))?);
-        self.cache.insert(part, bytes.clone());
-        Ok(bytes)
     }
 
-    pub fn read_all(&mut self, digest: &Digest) -> Result<Bytes, Error> {
-        let read = |state: &mut Self| format::read_all(&mut *state.disk, digest).map_err(|error| state.fail(digest, error));
-        self.fresh.get(digest).cloned().map_or_else(|| read(self).map(Bytes::from), Ok)
+    /// Caches a part that was read from its file.
+    pub fn remember(&mut self, digest: Digest, range: Range<usize>, bytes: Bytes) {
+        self.cache_misses = self.cache_misses.saturating_add(1);
+        self.cache.insert((digest, range), bytes);
     }
 
     /// Records a failed read. A file that is at fault is set aside, so that the next start fetches the chunk again. It is not removed,
     /// because it may be the last copy.
-    pub fn fail(&mut self, digest: &Digest, error: DiskError) -> Error {
+    pub fn fail(&mut self, disk: &mut dyn Disk, digest: &Digest, error: DiskError) -> Error {
         let unreadable = Error::Unreadable(error.to_string());
         let file = format::name(digest);
         let gone = if error.source.kind() == ErrorKind::NotFound {
             Ok(())
         } else if error.is_damage() {
-            let renamed = self.disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX));
+            let renamed = disk.rename(&file, &format!("{file}{}", format::DAMAGED_SUFFIX));
             // The failed rename, and not the damage, is what keeps the replica from repairing itself.
             renamed.map_err(|cause| DiskError::new("set aside the damaged file", &file, io::Error::other(cause.source)))
         } else {

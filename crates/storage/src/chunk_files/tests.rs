@@ -160,7 +160,7 @@ fn an_unreadable_or_missing_file_is_lost_but_an_error_that_may_pass_leaves_the_f
     // EIO, and EMFILE.
     for (code, is_lost) in [(5, true), (24, false)] {
         let (disk, files, chunk) = written(&bytes);
-        files.state().fail(&chunk.digest(), DiskError::new("read", &name(&bytes), std::io::Error::from_raw_os_error(code)));
+        files.fail(&chunk.digest(), DiskError::new("read", &name(&bytes), std::io::Error::from_raw_os_error(code)));
         assert_eq!((files.check().unwrap_err().is_lost_chunk(), disk.chunk_names().contains(&name(&bytes))), (is_lost, !is_lost));
     }
     let (mut disk, files, chunk) = written(&bytes);
@@ -440,4 +440,22 @@ fn written_chunks_stay_in_memory_until_newer_ones_need_it() {
     chunks.iter().for_each(|chunk| assert!(files.persist(chunk.digest()).unwrap()));
     let misses_after = |chunk: &Chunk| chunk.read(0..9).map(|_| files.counts().cache_misses).unwrap();
     assert_eq!(chunks.each_ref().map(misses_after), [1, 1, 1]);
+}
+
+#[test]
+fn a_read_that_waits_for_the_disk_holds_up_no_use_of_chunks_in_memory() {
+    let bytes = content(0, LARGE);
+    let (disk, files, chunk) = written(&bytes);
+    chunk.read(0..10).unwrap();
+    std::thread::scope(|scope| {
+        let stalled_disk = disk.get();
+        let slow_read = scope.spawn(|| chunk.read_all());
+        while files.0.reader.try_lock().is_ok() {
+            std::thread::yield_now();
+        }
+        assert_eq!(chunk.read(0..10), Ok(bytes.slice(0..10)));
+        assert_eq!(files.store(content(1, 10)).read_all(), Ok(content(1, 10)));
+        drop(stalled_disk);
+        assert_eq!(slow_read.join().unwrap(), Ok(bytes.clone()));
+    });
 }

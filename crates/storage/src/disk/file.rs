@@ -8,6 +8,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 const LOCK: &str = "LOCK";
 /// The subdirectory for chunk files. Listing thousands of them would slow down the work on the other files.
@@ -21,6 +22,10 @@ const MAX_WRITE_BYTES: usize = 64 << 10;
 
 /// A read of up to this size first skips the query for the size of the file, which saves a system call.
 const MAX_OPTIMISTIC_BYTES: u64 = 16 << 10;
+/// A read that takes this long, plus a nanosecond for each byte, has probably missed the page cache.
+const SLOW_READ: Duration = Duration::from_micros(60);
+/// Reads count as slow for this long after one was.
+const SLOW_READ_MEMORY: Duration = Duration::from_millis(50);
 
 /// A real directory. If opened with a lock, it stays locked until this value and all handles from [`share`](Self::share) are
 /// dropped.
@@ -32,6 +37,7 @@ pub struct FileDisk {
     /// Open files. Opening a file closes all those without unsynced writes, because a directory may hold thousands.
     handles: BTreeMap<String, Handle>,
     work: DiskWork,
+    last_slow_read: Option<Instant>,
 }
 
 /// I/O counters of one [`FileDisk`] handle.
@@ -159,6 +165,7 @@ impl FileDisk {
             subdirectory: self.subdirectory.clone(),
             handles: BTreeMap::new(),
             work: DiskWork::default(),
+            last_slow_read: None,
         }
     }
 
@@ -177,7 +184,13 @@ impl FileDisk {
     }
 
     fn new(directory: Directory) -> Self {
-        Self { directory: Arc::new(directory), subdirectory: None, handles: BTreeMap::new(), work: DiskWork::default() }
+        Self {
+            directory: Arc::new(directory),
+            subdirectory: None,
+            handles: BTreeMap::new(),
+            work: DiskWork::default(),
+            last_slow_read: None,
+        }
     }
 
     fn location(&self) -> &Path {
@@ -273,7 +286,25 @@ impl Disk for FileDisk {
     }
 
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
-        self.read_range(file, offset, length).map_err(|source| DiskError::new("read", file, source))
+        let began = Instant::now();
+        let read = self.read_range(file, offset, length);
+        if began.elapsed() >= SLOW_READ.saturating_add(Duration::from_nanos(length)) {
+            self.last_slow_read = Some(Instant::now());
+        }
+        read.map_err(|source| DiskError::new("read", file, source))
+    }
+
+    #[cfg(target_os = "linux")]
+    fn prefetch(&mut self, file: &str, offset: u64, length: u64) {
+        use rustix::fs::{Advice, fadvise};
+        if let Ok(handle) = self.handle(file) {
+            // A length of 0 would stand for the rest of the file.
+            let _ = fadvise(&handle.file, offset, length.max(1).try_into().ok(), Advice::WillNeed);
+        }
+    }
+
+    fn has_slow_reads(&self) -> bool {
+        self.last_slow_read.is_some_and(|time| time.elapsed() < SLOW_READ_MEMORY)
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {

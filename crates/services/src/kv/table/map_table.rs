@@ -84,6 +84,10 @@ impl MapEntry<'_> {
         self.entry.value_len().saturating_sub(writer_len.into())
     }
 
+    pub fn prefetch(&self) {
+        self.entry.prefetch();
+    }
+
     /// Reads the value and the encoded stamp.
     pub fn read(&self) -> (Bytes, Bytes) {
         let mut record = self.table.checked(self.entry.value()).unwrap_or_default();

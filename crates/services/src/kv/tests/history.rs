@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 fn command() -> impl Strategy<Value = Command> {
     let action = || {
         // Large values fill segments and the budget.
-        let size = prop_oneof![0..4_usize, Just(300_000)];
+        let size = prop_oneof![0..4_usize, Just(400_000)];
         let put =
             ("[ab]{1,2}", size, 0..3_u64).prop_map(|(key, size, lease)| Put { lease: Some(lease), ..Put::new(key, vec![7; size]) });
         prop_oneof![6 => put.prop_map(Action::Put), 1 => "[ab]{0,2}".prop_map(|prefix| delete(KeyRange::prefix(prefix)))]

@@ -5,6 +5,7 @@ use super::{chunks, context};
 use crate::kv::*;
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error, Sizes, StoredChunk};
 use pbft_crypto::Digest;
+use pbft_message::Blobs;
 use pbft_protocol::service::{ClockReading, Service};
 use pbft_random::Rng;
 use std::sync::Arc;
@@ -241,4 +242,68 @@ fn every_failed_read_of_a_command_is_reported() {
         let _ = run_batch(&mut fixture, &command);
     }
     assert!(failures > 100, "{failures}");
+}
+
+/// A store that counts the bytes that are prefetched.
+#[derive(Clone, Debug, Default)]
+struct PrefetchCounter {
+    is_slow: bool,
+    prefetched: Arc<AtomicU64>,
+    bytes: Bytes,
+}
+
+impl ChunkStore for PrefetchCounter {
+    fn store(&self, bytes: Bytes) -> Chunk {
+        Arc::new(Self { bytes, ..self.clone() })
+    }
+
+    fn has_slow_reads(&self) -> bool {
+        self.is_slow
+    }
+}
+
+impl StoredChunk for PrefetchCounter {
+    fn read(&self, range: std::ops::Range<usize>) -> Result<Bytes, Error> {
+        self.bytes.read(range)
+    }
+
+    fn read_all(&self) -> Result<Bytes, Error> {
+        self.bytes.read_all()
+    }
+
+    fn prefetch(&self, range: std::ops::Range<usize>) {
+        self.prefetched.fetch_add(range.len() as u64, Relaxed);
+    }
+
+    fn digest(&self) -> Digest {
+        self.bytes.digest()
+    }
+}
+
+#[test]
+fn the_values_of_gets_and_puts_are_prefetched_from_a_slow_disk_up_to_a_limit() {
+    const VALUE_BYTES: usize = 100_000;
+    let values_prefetched = |is_slow: bool| {
+        let counter = PrefetchCounter { is_slow, ..PrefetchCounter::default() };
+        let mut fixture = tiny(NEWEST_STORE_VERSION);
+        fixture.store.attach_storage(Arc::new(counter.clone()));
+        fixture.put("key", &"v".repeat(VALUE_BYTES));
+        let take = || counter.prefetched.swap(0, Relaxed) as usize / VALUE_BYTES;
+        let get = Command::from(Range::new(KeyRange::key("key"))).encode();
+        let put = |key| Command::from(Put::new(key, "")).encode();
+
+        let client = fixture.context.client;
+        fixture.store.prefetch(client, &Blobs::new(&[&get, &put("key"), &put("absent")]));
+        let mixed = take();
+        fixture.store.prefetch(client, &Blobs::new(&[&get; 20]));
+        let ordered = take();
+        fixture.store.read_as(client, &Blobs::new(&[&get; 20]), 3 * VALUE_BYTES);
+        let unordered = take();
+        fixture.store.close_policy();
+        fixture.store.prefetch(client, &Blobs::new(&[&get; 20]));
+        let forbidden = take();
+        [mixed, ordered, unordered, forbidden]
+    };
+    assert_eq!(values_prefetched(true), [2, 10, 3, 0]);
+    assert_eq!(values_prefetched(false), [0; 4]);
 }

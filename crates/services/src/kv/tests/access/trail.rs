@@ -59,7 +59,7 @@ fn r29_times_and_append_only_ranges_begin_with_version_4() {
 
     fixture.store.set_version(4);
     fixture.by(1).run(Command::Grant { id: 1, ttl: 2, sent: 0 }).unwrap();
-    fixture.run(Put { lease: Some(1), ..Put::new("a", vec![0; 300_000]) }).unwrap();
+    fixture.run(Put { lease: Some(1), ..Put::new("a", vec![0; 400_000]) }).unwrap();
     fixture.store.advance_clock(3 * SECOND, 3 * SECOND);
     assert_eq!(
         stamps(&mut fixture.restored(), "a"),
