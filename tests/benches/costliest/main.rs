@@ -26,6 +26,7 @@ use pbft_services::kv::NEWEST_STORE_VERSION;
 use pbft_tests::{Keys, Network, Plan, pbft};
 use search::search;
 use std::fs::write;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -37,6 +38,7 @@ struct Stage {
     writer: Client,
     reader: Client,
     bystander: Bystander,
+    operator: PathBuf,
     has_accounts: bool,
 }
 
@@ -45,13 +47,15 @@ impl Stage {
         let network = Network::started(&Plan { store_version, ..Plan::of(4) }).await;
         let keys = Keys::generate().unwrap();
         let add = MembershipOperation::Add { client: keys.client_entry(), role: ClientRole::Read };
-        Client::open(network.operator_home()).unwrap().request(vec![add.encode()]).await.unwrap();
+        let operator = network.operator_home();
+        Client::open(&operator).unwrap().request(vec![add.encode()]).await.unwrap();
         let (writer, bystander) = (network.client(0), Bystander::connect(&network));
         data.fill(&writer).await;
         // The checkpoint and the snapshot of the new data would count against the first command.
         network.wait_for_agreement(&bystander.client, &network.ids()).await;
         sleep(SNAPSHOT_TIME).await;
-        let stage = Self { reader: network.client_with(keys), network, writer, bystander, has_accounts: store_version >= 3 };
+        let stage =
+            Self { reader: network.client_with(keys), network, writer, bystander, operator, has_accounts: store_version >= 3 };
         stage.separate_accounts();
         stage
     }
@@ -67,7 +71,7 @@ impl Stage {
 
     fn change_policy(&self, words: &[&str]) {
         if self.has_accounts {
-            let output = pbft().arg("account").args(words).arg("--home").arg(self.network.operator_home()).output().unwrap();
+            let output = pbft().arg("account").args(words).arg("--home").arg(&self.operator).output().unwrap();
             assert!(output.status.success(), "{output:?}");
         }
     }
