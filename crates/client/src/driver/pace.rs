@@ -10,10 +10,10 @@ use std::time::Duration;
 const SLOW_ROUND_TRIP: Duration = Duration::from_micros(1500);
 /// Requests in quicker succession would cost more in signatures and batches than they save in waiting.
 const MIN_INTERVAL: Duration = Duration::from_millis(2);
-/// An answer takes at least two round trips, so this keeps about eight requests in flight.
-const REQUESTS_PER_ROUND_TRIP: u32 = 4;
+/// An answer takes at least two round trips, so this keeps about 16 requests in flight.
+const REQUESTS_PER_ROUND_TRIP: u32 = 8;
 /// More requests in flight mean that the cluster is the bottleneck, which larger requests relieve.
-const MAX_IN_FLIGHT: usize = 12;
+const MAX_IN_FLIGHT: usize = 24;
 
 /// The time from which the next request need not wait for an answer, if there is one.
 #[derive(Clone, Copy, Debug, Default)]
@@ -56,8 +56,8 @@ mod tests {
     }
 
     #[test]
-    fn on_slow_links_a_request_leaves_every_quarter_of_a_round_trip() {
-        let pace = Pace::after_request(MS(1000), [100, 0, 100, 300].map(MS).into());
+    fn on_slow_links_a_request_leaves_every_eighth_of_a_round_trip() {
+        let pace = Pace::after_request(MS(1000), [200, 0, 200, 300].map(MS).into());
         assert_eq!((pace.should_wait(MS(1024), 1), pace.deadline(MS(1024))), (true, Some(MS(1025))));
         assert_eq!((pace.should_wait(MS(1025), MAX_IN_FLIGHT - 1), pace.deadline(MS(1025))), (false, None));
         assert!(pace.should_wait(MS(1025), MAX_IN_FLIGHT));
