@@ -28,6 +28,7 @@ use pbft_protocol::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::path::PathBuf;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -190,7 +191,7 @@ impl Client {
     /// Like [`request`](Self::request), with an explicit timeout. On timeout, [`ClientError::OutcomeUnknown`] or
     /// [`ClientError::NoQuorum`] holds the timestamp to [retry](Self::retry) or [query](Self::request_state).
     pub async fn request_with_timeout(&self, operations: Vec<Vec<u8>>, time: Duration) -> Result<Accepted, ClientError> {
-        self.learning_floor(time, self.submit(Submission::New(blobs(operations)), time)).await
+        self.learning_floor(time, pin!(self.submit(Submission::New(blobs(operations)), time))).await
     }
 
     /// Submits one operation and returns its result. The operation is executed at most once.
@@ -202,7 +203,7 @@ impl Client {
     /// The request in a [`ClientError::OutcomeUnknown`] cannot be [retried](Self::retry), because the caller does not know its
     /// other operations. Query it with [`request_state`](Self::request_state), or use [`request`](Self::request) instead.
     pub async fn operation(&self, operation: impl Into<Blob>) -> Result<Executed, ClientError> {
-        self.learning_floor(self.timeout, self.submit_operation(operation.into())).await
+        self.learning_floor(self.timeout, pin!(self.submit_operation(operation.into()))).await
     }
 
     async fn submit_operation(&self, bytes: Blob) -> Result<Executed, ClientError> {
@@ -364,10 +365,12 @@ impl Client {
     }
 
     /// Awaits a new request that has `time` in all. If it is too old, learns the timestamp floor before returning the refusal.
+    ///
+    /// The caller pins the request, because a future that is passed by value takes its space twice.
     async fn learning_floor<T>(
         &self,
         time: Duration,
-        request: impl Future<Output = Result<T, ClientError>>,
+        request: Pin<&mut impl Future<Output = Result<T, ClientError>>>,
     ) -> Result<T, ClientError> {
         let began = Instant::now();
         let result = request.await;
@@ -375,7 +378,7 @@ impl Client {
             let _ = timeout(time.saturating_sub(began.elapsed()), async {
                 let mut queried = self.floor_queried.lock().await;
                 if queried.is_none_or(|queried| queried <= began) {
-                    self.learn_floor().await;
+                    Box::pin(self.learn_floor()).await;
                     *queried = Some(Instant::now());
                 }
             })

@@ -29,9 +29,9 @@ impl Blobs {
         Self(bytes.part(end))
     }
 
-    /// The number of byte strings. Takes linear time.
+    /// The number of byte strings.
     pub fn len(&self) -> usize {
-        codec::ByteStrings::of(&self.0).count()
+        codec::length(&self.0).map_or(0, |(count, _)| count)
     }
 
     /// Whether the list is empty.

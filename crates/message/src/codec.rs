@@ -93,7 +93,7 @@ impl<'a> Iterator for ByteStrings<'a> {
 }
 
 /// Splits off a length prefix.
-fn length(bytes: &[u8]) -> Option<(usize, &[u8])> {
+pub(crate) fn length(bytes: &[u8]) -> Option<(usize, &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     Some((usize::try_from(u64::from_le_bytes(*length)).ok()?, rest))
 }

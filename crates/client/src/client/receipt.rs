@@ -7,6 +7,7 @@ use pbft_message::{
     Blob, Chain, ClientMessage, Epoch, Receipt, ReplicaId, ReplicaMessage, Request, SequenceNumber, Signed, Timestamp,
 };
 use pbft_protocol::session::{PendingReceipt, RETRY_MAX};
+use std::pin::pin;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout};
@@ -56,7 +57,7 @@ impl Client {
         let (began, (query, sender, answers), (signed, request)) = (Instant::now(), self.new_query(), oneshot::channel());
         let (_collecting, finished) = oneshot::channel();
         let order = ReceiptOrder { query, answers: sender, signed, finished };
-        let accepted = self.learning_floor(self.timeout, self.enqueue(submission, Some(order), self.timeout)).await?;
+        let accepted = self.learning_floor(self.timeout, pin!(self.enqueue(submission, Some(order), self.timeout))).await?;
         let (request, chain) = request.await.map_err(|_| ClientError::Closed)?;
         let time = self.timeout.saturating_sub(began.elapsed()).max(FIRST_RETRY);
         let receipt = timeout(time, self.collect_attestations(chain, request, &accepted, answers)).await.ok().flatten();

@@ -13,6 +13,7 @@ use crate::transport::{
 use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
+use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -102,9 +103,11 @@ impl Call {
             } else {
                 (self.shared.api.admit()?, self.inbound.only().await?)
             };
+            // Passed by value, the handler's future would take its space twice in that of every call.
+            let handling = pin!(handler(request, self.encoding));
             tokio::select! {
                 biased;
-                response = self.inbound.discard_during(handler(request, self.encoding)) => response,
+                response = self.inbound.discard_during(handling) => response,
                 () = self.shared.stopping.cancelled(), if is_waiting => Err(EtcdError::Stopped.into()),
             }
         };
