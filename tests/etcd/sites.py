@@ -18,7 +18,7 @@ from collections.abc import Iterator
 
 from harness import output_of
 
-# Four sites for servers and one for clients. Their distances are between 0.7 and 1.4, and 1.0 on average.
+# Four sites for servers and one for clients. Their distances are between 0.8 and 1.4, and 1.0 on average.
 PLACES = [(0.0, 0.0, 0.0), (0.8, 0.0, 0.0), (0.3, 0.95, 0.0), (0.7, 0.7, 0.7), (0.0, -0.1, 0.85)]
 # A packet's delay differs from the mean of its link by up to this share. A link keeps its packets in order.
 JITTER = 0.1
