@@ -1,6 +1,7 @@
 //! The `pbft` command-line tool: creates networks, runs honest and Byzantine replicas, and acts as a client of a cluster.
 
 mod commands;
+mod help;
 mod id_prefix;
 mod json;
 mod membership;
@@ -22,6 +23,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 /// Create, run and use Byzantine fault-tolerant clusters.
 #[derive(Parser)]
 #[command(name = "pbft", version, after_help = "The options --home, -o and --timeout may also precede the command.")]
+#[command(help_template = help::TEMPLATE)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -142,4 +144,22 @@ fn main() -> std::process::ExitCode {
         Command::Version(command) => command.run(),
     };
     output::end(ended).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_help_lists_each_command_once_on_a_short_line() {
+        let mut command = Arguments::command();
+        let help = command.render_long_help().to_string();
+        let (overview, _) = help.split_once("Options:").unwrap();
+        let mut listed: Vec<&str> = overview.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
+        let mut commands: Vec<&str> = command.get_subcommands().map(clap::Command::get_name).collect();
+        listed.sort_unstable();
+        commands.sort_unstable();
+        assert_eq!(listed, commands);
+        assert_eq!(overview.lines().find(|line| line.len() > 80), None);
+    }
 }

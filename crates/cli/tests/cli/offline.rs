@@ -293,3 +293,12 @@ fn every_command_has_help_with_examples() {
     let version = pbft(&["version", "-o", "json"]);
     assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(2)));
 }
+
+#[test]
+fn a_range_with_a_comma_causes_a_warning() {
+    let warnings = |range| {
+        let outcome = pbft(&["account", "create", "shop", "--read-write", range, "--home", "missing"]);
+        outcome.stderr.matches("is one range, with the comma in it").count()
+    };
+    assert_eq!(["a/,b/", "a/"].map(warnings), [1, 0]);
+}

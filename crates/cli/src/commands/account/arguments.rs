@@ -3,6 +3,7 @@
 use crate::commands::client::read_entry;
 use pbft_services::kv::{AccountEdit, Interval, KeyRange, RangeEnd, Right};
 use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_warning;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -54,6 +55,10 @@ impl Rights {
 }
 
 pub fn parse_range(text: &str) -> Result<Interval, &'static str> {
+    // Keys may contain commas, so this is not an error.
+    if text.contains(',') {
+        print_warning(&format!("\"{text}\" is one range, with the comma in it: give each range separately if you meant several"));
+    }
     let keys = match (text.strip_prefix('='), text.split_once("..")) {
         // An unset variable in a script must not grant everything.
         _ if text.is_empty() => return Err("it is empty: write a prefix, or .. for all keys"),
