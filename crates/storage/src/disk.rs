@@ -3,6 +3,7 @@
 mod file;
 mod memory;
 mod overlay;
+mod slow_reads;
 
 pub use file::{CHUNK_DIRECTORY, DiskWork, FileDisk, LockError};
 pub use memory::{MemoryDisk, Unsynced};

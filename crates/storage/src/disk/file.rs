@@ -1,5 +1,6 @@
 //! [`FileDisk`]: the [`Disk`] backed by a real directory, with a lock against other processes.
 
+use super::slow_reads::SlowReads;
 use super::{DIRECTORY, Disk, DiskError};
 use crate::fail_point::{fail_point, injected_error};
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 const LOCK: &str = "LOCK";
 /// The subdirectory for chunk files. Listing thousands of them would slow down the work on the other files.
@@ -22,10 +23,6 @@ const MAX_WRITE_BYTES: usize = 64 << 10;
 
 /// A read of up to this size first skips the query for the size of the file, which saves a system call.
 const MAX_OPTIMISTIC_BYTES: u64 = 16 << 10;
-/// A read that takes this long, plus a nanosecond for each byte, has probably missed the page cache.
-const SLOW_READ: Duration = Duration::from_micros(60);
-/// Reads count as slow for this long after one was.
-const SLOW_READ_MEMORY: Duration = Duration::from_millis(50);
 
 /// A real directory. If opened with a lock, it stays locked until this value and all handles from [`share`](Self::share) are
 /// dropped.
@@ -37,7 +34,7 @@ pub struct FileDisk {
     /// Open files. Opening a file closes all those without unsynced writes, because a directory may hold thousands.
     handles: BTreeMap<String, Handle>,
     work: DiskWork,
-    last_slow_read: Option<Instant>,
+    slow_reads: SlowReads,
 }
 
 /// I/O counters of one [`FileDisk`] handle.
@@ -165,7 +162,7 @@ impl FileDisk {
             subdirectory: self.subdirectory.clone(),
             handles: BTreeMap::new(),
             work: DiskWork::default(),
-            last_slow_read: None,
+            slow_reads: SlowReads::default(),
         }
     }
 
@@ -189,7 +186,7 @@ impl FileDisk {
             subdirectory: None,
             handles: BTreeMap::new(),
             work: DiskWork::default(),
-            last_slow_read: None,
+            slow_reads: SlowReads::default(),
         }
     }
 
@@ -288,9 +285,7 @@ impl Disk for FileDisk {
     fn read_at(&mut self, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, DiskError> {
         let began = Instant::now();
         let read = self.read_range(file, offset, length);
-        if began.elapsed() >= SLOW_READ.saturating_add(Duration::from_nanos(length)) {
-            self.last_slow_read = Some(Instant::now());
-        }
+        self.slow_reads.record(length, began, Instant::now());
         read.map_err(|source| DiskError::new("read", file, source))
     }
 
@@ -304,7 +299,7 @@ impl Disk for FileDisk {
     }
 
     fn has_slow_reads(&self) -> bool {
-        self.last_slow_read.is_some_and(|time| time.elapsed() < SLOW_READ_MEMORY)
+        self.slow_reads.are_recent(Instant::now())
     }
 
     fn create(&mut self, file: &str) -> Result<(), DiskError> {
