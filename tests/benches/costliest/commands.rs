@@ -6,6 +6,7 @@ use pbft_services::kv::{
     Action, Command, Condition, KeyRange, MAX_TRANSACTION_STEPS, Operand, Operation, Put, Range, RangeEnd, Relation, Response,
     Sort, SortField, Step, Transaction,
 };
+use std::iter::once;
 
 /// The most conditions and actions that a transaction may have.
 const MAX_PARTS: u64 = 1 << 15;
@@ -104,7 +105,9 @@ impl Kind {
                 Command::Compact { revision: Response::decode(&status.result).unwrap().revision }
             }
             Build::Revoke => {
-                run_all(client, [Command::Grant { id: HOLDER, ttl: LONG_TTL, sent: 0 }].into_iter()).await;
+                // The first lease was filled while its account could still compact, and so is larger than allowed now.
+                run_all(client, once(Command::Revoke { id: HOLDER })).await;
+                run_all(client, once(Command::Grant { id: HOLDER, ttl: LONG_TTL, sent: 0 })).await;
                 data.write(client, size).await;
                 Command::Revoke { id: HOLDER }
             }

@@ -45,6 +45,8 @@ pub(super) struct Rules {
     pub has_audit_trail: bool,
     /// An account that may compact has a higher limit on deletions, and on the keys of a lease.
     pub has_large_deletions: bool,
+    /// Deleting a range or ending a lease costs more if the keys are long.
+    pub charges_long_keys: bool,
     /// A backlog of expiring leases causes no grace, and checking a lease's keys does not read each of them.
     pub has_prompt_leases: bool,
 }
@@ -72,6 +74,7 @@ impl StoreVersion {
             has_zones: self >= Self::V4,
             has_audit_trail: self >= Self::V4,
             has_large_deletions: self >= Self::V4,
+            charges_long_keys: self >= Self::V4,
             has_prompt_leases: self >= Self::V4,
         }
     }

@@ -14,7 +14,7 @@ use super::changes::Change;
 use super::entries::StoredEntry;
 use super::state::State;
 use super::table::{EntryRef, LeaseSize};
-use super::work::{Task, Work};
+use super::work::{Task, Work, charged_key_bytes};
 use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, Range, StoreError, Transaction};
 use pbft_message::Blob;
 use plan::{Planned, plan};
@@ -192,7 +192,8 @@ impl<'a> Evaluation<'a> {
 
     fn delete(&mut self, keys: &KeyRange, with_previous: bool) -> Result<Outcome, StoreError> {
         let view = View { state: self.state, pending: &self.pending, work: self.deletions };
-        let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(Task::Delete(found.key_length())));
+        let deletion = |key_length| Task::Delete(charged_key_bytes(1, key_length, self.state.rules()));
+        let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(deletion(found.key_length())));
         let found: Vec<EntryRef<'_>> = affordable.filter_map(|found| view.entry(found)).collect();
         self.deletions.check()?;
         self.deletions.pay(Task::Replace(found.iter().map(EntryRef::value_len).sum()))?;

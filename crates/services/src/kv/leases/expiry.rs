@@ -38,7 +38,7 @@ impl State {
             let ends = !self.deserves_grace(lease, gap);
             let deleted = if ends { size } else { LeaseSize::default() };
             if self.rules().has_debts {
-                self.debts.add(Debtor::Expiry(lease.account), price(deleted.ending()));
+                self.debts.add(Debtor::Expiry(lease.account), price(deleted.ending(self.rules())));
             }
             expired = expired.saturating_add(size.keys).saturating_add(1);
             if ends {

@@ -115,7 +115,8 @@ impl State {
         Refusal::LeaseKeys.check(size.keys, MAX_LEASE_KEYS)?;
         let is_trusted =
             || self.rules().has_large_deletions && self.leases.get(id).is_some_and(|lease| self.access.may_compact(lease.account));
-        if self.rules().has_debts && price(size.ending()) >= MAX_WORK && (size.key_bytes > MAX_LEASE_KEY_BYTES || !is_trusted()) {
+        let is_costly = self.rules().has_debts && price(size.ending(self.rules())) >= MAX_WORK;
+        if is_costly && (size.key_bytes > MAX_LEASE_KEY_BYTES || !is_trusted()) {
             return Err(Refusal::LeaseWork.above(MAX_WORK).into());
         }
         Ok(())

@@ -71,7 +71,7 @@ impl KeyValueStore {
             Command::Grant { id, ttl, sent } => state.grant(writer.account, (id, ttl), sent, time).map(ResponseBody::Lease),
             Command::Renew { id, sent } => state.renew(id, sent, time).map(ResponseBody::Lease),
             Command::Revoke { id } => {
-                work.pay(state.entries.lease_size(id).ending())?;
+                work.pay(state.entries.lease_size(id).ending(state.rules()))?;
                 state.revoke(id, Some(writer)).map(|()| ResponseBody::Done)
             }
             Command::TimeToLive { id, keys: false } => state.time_to_live(id, time).map(ResponseBody::Lease),

@@ -1,6 +1,7 @@
 //! The size of a lease, which decides the work of ending it.
 
-use crate::kv::work::Task;
+use crate::kv::version::Rules;
+use crate::kv::work::{Task, charged_key_bytes};
 use pbft_invariant::deduct;
 
 /// The number of a lease's keys, and their total length.
@@ -25,7 +26,7 @@ impl LeaseSize {
     }
 
     /// The work of ending a lease of this size.
-    pub const fn ending(self) -> Task {
-        Task::EndLease { keys: self.keys, key_bytes: self.key_bytes }
+    pub const fn ending(self, rules: Rules) -> Task {
+        Task::EndLease { keys: self.keys, key_bytes: charged_key_bytes(self.keys, self.key_bytes, rules) }
     }
 }

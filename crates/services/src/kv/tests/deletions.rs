@@ -56,6 +56,28 @@ fn r25_only_an_account_that_may_compact_deletes_a_large_range_and_the_pause_ends
 }
 
 #[test]
+fn r19_long_keys_cost_more_to_delete_from_version_4_on() {
+    for (version, on_lease, refusal) in [(3, 2400, None), (4, 1116, Some(Refusal::Work))] {
+        let mut fixture = Fixture::of_version(version);
+        set_trust(&mut fixture, false);
+        grant(&mut fixture, 1, 100);
+        let mut attached = 0;
+        for number in 0..2400 {
+            let put = Put::new(format!("k{number:04}{:4091}", ""), "");
+            if fixture.run(Put { lease: Some(1), ..put.clone() }).is_ok() {
+                attached += 1;
+            } else {
+                fixture.run(put).unwrap();
+            }
+            repay_debts(&mut fixture);
+        }
+        assert_eq!(attached, on_lease);
+        let deleted = fixture.run(Command::Action(delete(KeyRange::prefix("k"))));
+        assert_eq!(deleted.err().map(|error| error.refusal().unwrap()), refusal);
+    }
+}
+
+#[test]
 fn r25_a_backlog_of_expiring_leases_is_not_taken_for_an_outage() {
     for (version, first_report, left) in [(3, 11_000, 2), (4, 11_000, 0), (4, 13_000, 3)] {
         let mut fixture = Fixture::of_version(version);

@@ -13,4 +13,4 @@ pub(super) use debts::{ALLOWANCE, Debtor, Debts};
 pub(super) use legacy::MAX_EXPIRED_PER_REPORT;
 pub(super) use legacy::batch_budget::BatchBudget;
 pub(super) use meter::Work;
-pub(super) use prices::{MAX_DELETION_WORK, MAX_WORK, Task, price};
+pub(super) use prices::{MAX_DELETION_WORK, MAX_WORK, Task, charged_key_bytes, price};

@@ -3,6 +3,8 @@
 //! The prices follow the executor's time for the costliest data, which the `costliest` benchmark measures. Bytes
 //! that a command carries itself are not priced, because the limits on requests and batches already bound them.
 
+use crate::kv::version::Rules;
+
 /// The most work of one command.
 pub(in crate::kv) const MAX_WORK: u64 = 10_000_000;
 /// The most work of a command's deletions from store version 4 on, if its sender may compact. That is over a million short keys.
@@ -10,6 +12,20 @@ pub(in crate::kv) const MAX_DELETION_WORK: u64 = 250_000_000;
 
 /// Replaced values are priced up to the default budget of the history. A large deletion thus keeps most of the limit for its keys.
 const MAX_REPLACED_BYTES: usize = 128 << 20;
+
+/// The fixed price of a deletion covers most of the cost of a key of up to this length.
+const ORDINARY_KEY_BYTES: usize = 256;
+/// Each further byte is charged this many more times, because the log, the index and the history all hash and store it.
+const LONG_KEY_SURCHARGE: usize = 7;
+
+/// The number of bytes for which the deletion of these keys is charged.
+pub(in crate::kv) const fn charged_key_bytes(keys: usize, bytes: usize, rules: Rules) -> usize {
+    if !rules.charges_long_keys {
+        return bytes;
+    }
+    let excess = bytes.saturating_sub(keys.saturating_mul(ORDINARY_KEY_BYTES));
+    bytes.saturating_add(excess.saturating_mul(LONG_KEY_SURCHARGE))
+}
 
 /// A piece of work. Lengths are in bytes.
 #[derive(Clone, Copy, Debug)]
