@@ -16,7 +16,7 @@ use crate::{Accepted, ClientError, ExternalSigner};
 use pace::Pace;
 use pbft_crypto::PublicKey;
 use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Timestamp, codec};
-use pbft_network::{Class, ConnectionId, Endpoint, Inbound, Lane};
+use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
@@ -28,6 +28,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// Maximum number of commands or inbound events received before the driver transmits.
 const MAX_BURST: usize = 256;
+/// The id of the driver's own queries. It is above all those of the handles.
+const OWN_QUERY: u64 = u64::MAX - 1;
 
 /// A request that the session is sending.
 struct InFlight {
@@ -52,6 +54,8 @@ struct Connection {
     wire_version: u16,
     /// The epoch that the replica claims to be in.
     epoch: Epoch,
+    /// The time that the replica claims to need for a sync.
+    sync_time: Duration,
 }
 
 pub(crate) struct Driver {
@@ -70,6 +74,7 @@ pub(crate) struct Driver {
     queued: VecDeque<QueuedRequest>,
     coalescer: Coalescer<Caller>,
     pace: Pace,
+    next_sync_query: Duration,
     /// Whether the last request consisted of coalesced operations.
     last_was_coalesced: bool,
     in_flight: BTreeMap<(ClientId, Timestamp), InFlight>,
@@ -104,6 +109,7 @@ impl Driver {
             queued: VecDeque::new(),
             coalescer: Coalescer::default(),
             pace: Pace::default(),
+            next_sync_query: Duration::ZERO,
             last_was_coalesced: false,
             in_flight: BTreeMap::new(),
             coalesced: BTreeMap::new(),
@@ -160,7 +166,12 @@ impl Driver {
     fn on_command(&mut self, command: Command) -> Option<oneshot::Sender<()>> {
         match command {
             Command::Request(waiting) => self.queued.push_back(waiting),
-            Command::Operation(operation, caller) => self.coalescer.push(operation, caller),
+            Command::Operation(operation, caller) => {
+                self.coalescer.push(operation, caller);
+                if !self.coalesced.is_empty() {
+                    self.ask_for_sync_times();
+                }
+            }
             Command::Read(read) => self.reads.push(read),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
             Command::Fetch { fetch, replicas, answers } => {
@@ -225,9 +236,7 @@ impl Driver {
         }
         let in_flight = self.coalesced.values().filter(|callers| callers.iter().any(|done| !done.is_closed())).count();
         let operations = self.coalescer.next_request(self.pace.should_wait(self.now(), in_flight), self.session.parameters())?;
-        let round_trips =
-            self.endpoint.connected(Class::Replica).iter().filter_map(|key| self.endpoint.min_round_trip(key)).collect();
-        self.pace = Pace::after_request(self.now(), round_trips);
+        self.set_pace();
         Some(operations)
     }
 
@@ -390,7 +399,8 @@ impl Driver {
             Inbound::Up { peer, connection, hello } => {
                 let Some(replica) = self.members.id_of(&peer) else { return };
                 let Ok(Hello { wire_max, .. }) = codec::decode(&hello) else { return };
-                self.on_up(replica, peer, Connection { id: connection, wire_version: wire_max, epoch: Epoch(0) });
+                let connection = Connection { id: connection, wire_version: wire_max, epoch: Epoch(0), sync_time: Duration::ZERO };
+                self.on_up(replica, peer, connection);
             }
             Inbound::Down { peer, connection, reason } => {
                 let Some(replica) = self.members.id_of(&peer) else { return };
@@ -432,6 +442,11 @@ impl Driver {
             }
             ReplicaMessage::Read(answer) => self.reads.handle_answer(self.now(), replica, answer),
             ReplicaMessage::Epoch(epoch) => self.on_epoch(peer, *epoch),
+            ReplicaMessage::Timeout { query: OWN_QUERY, report } => {
+                if let Some(connection) = self.connections.get_mut(&peer) {
+                    connection.sync_time = Duration::from_millis(report.sync_time);
+                }
+            }
             ReplicaMessage::HandOffs { query, hand_offs } => {
                 self.on_hand_offs(hand_offs);
                 self.on_answer(*query, replica, message);

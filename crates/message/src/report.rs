@@ -159,6 +159,8 @@ pub struct TimeoutReport {
     pub max_timeout: u64,
     /// Empty if the timeout is not raised.
     pub causes: Vec<TimeoutCause>,
+    /// The usual time until a vote is durable, or 0 if the disk is quick. Clients pace their requests by it.
+    pub sync_time: u64,
 }
 
 impl TimeoutReport {

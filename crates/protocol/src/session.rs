@@ -357,6 +357,12 @@ impl Session {
         &self.genesis.parameters
     }
 
+    /// The moving average of the time from sending a request to accepting its result.
+    #[doc(hidden)]
+    pub const fn average_latency(&self) -> Duration {
+        self.average_latency
+    }
+
     /// The time after which an unordered read is ordered instead (R21). It may have to wait for a batch in flight.
     pub fn read_timeout(&self) -> Duration {
         MIN_READ_TIMEOUT.saturating_add(self.average_latency.saturating_mul(2))

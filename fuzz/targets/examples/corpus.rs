@@ -166,7 +166,7 @@ fn others() -> Vec<Vec<u8>> {
     };
     let hand_off = chain().hand_offs().first().unwrap();
     let causes = vec![TimeoutCause::SlowDisk(700), TimeoutCause::ViewChanges(1)];
-    let report = TimeoutReport { timeout: 5_600, base_timeout: 500, max_timeout: 4_000, causes };
+    let report = TimeoutReport { timeout: 5_600, base_timeout: 500, max_timeout: 4_000, sync_time: 0, causes };
     let encoded: Vec<Vec<u8>> = vec![
         bytes(&ClientMessage::Request(request)),
         bytes(&ClientMessage::RequestStatus { query: 1, client, timestamp }),

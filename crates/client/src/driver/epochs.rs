@@ -1,11 +1,8 @@
 //! Follows the chain of hand-offs: fetches them when a replica announces a later epoch, and reconnects (R22).
 
-use super::Driver;
+use super::{Driver, OWN_QUERY};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ClientMessage, Epoch, HandOff};
-
-/// The id of the driver's own queries. It is above all those of the handles.
-const OWN_QUERY: u64 = u64::MAX - 1;
 
 impl Driver {
     /// Records a replica's claim to be in `epoch`. Only hand-offs prove it.

@@ -1,9 +1,11 @@
 //! Decides when a coalesced request may follow others that are still in flight.
 //!
-//! On a local network, waiting for the answer makes requests larger and saves signatures. On a slow link it would nearly double the
-//! latency, so requests leave at regular intervals instead. Slow disks alone are no reason for that, because an earlier request would
-//! only wait at the replicas for the sync that is under way.
+//! While processors are the bottleneck, waiting for the answer makes requests larger and saves signatures. With slow links or disks
+//! it would nearly double the latency, so requests leave at regular intervals instead.
 
+use super::{Driver, OWN_QUERY};
+use pbft_message::ClientMessage;
+use pbft_network::Class;
 use std::time::Duration;
 
 /// A shorter round trip counts as local.
@@ -15,16 +17,63 @@ const REQUESTS_PER_ROUND_TRIP: u32 = 8;
 /// More requests in flight mean that the cluster is the bottleneck, which larger requests relieve.
 const MAX_IN_FLIGHT: usize = 24;
 
+/// Requests that arrive during one sync share the next, so a few in each suffice.
+const REQUESTS_PER_SYNC: u32 = 4;
+/// An answer that takes longer than this many syncs has waited for something other than the disks.
+const MAX_SYNCS_PER_ANSWER: u32 = 3;
+/// The interval at which a client with concurrent callers asks the replicas for the time of their syncs.
+const SYNC_QUERY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The delays that a client knows of, with a round trip and a sync time for each replica.
+#[derive(Default)]
+struct Delays {
+    round_trips: Vec<Duration>,
+    syncs: Vec<Duration>,
+    answer: Duration,
+}
+
 /// The time from which the next request need not wait for an answer, if there is one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pace(Option<Duration>);
 
+impl Driver {
+    /// Sets the pace after a request that leaves now.
+    pub(super) fn set_pace(&mut self) {
+        let replicas = self.endpoint.connected(Class::Replica);
+        let delays = Delays {
+            round_trips: replicas.iter().filter_map(|key| self.endpoint.min_round_trip(key)).collect(),
+            syncs: self.connections.values().map(|connection| connection.sync_time).collect(),
+            answer: self.session.average_latency(),
+        };
+        self.pace = Pace::after_request(self.now(), delays);
+    }
+
+    /// A client cannot tell slow disks from busy processors by itself.
+    pub(super) fn ask_for_sync_times(&mut self) {
+        let now = self.now();
+        if now < self.next_sync_query {
+            return;
+        }
+        self.next_sync_query = now.saturating_add(SYNC_QUERY_INTERVAL);
+        for peer in self.connections.keys() {
+            self.send_to_key(peer, &ClientMessage::Timeout { query: OWN_QUERY });
+        }
+    }
+}
+
+/// One replica is often nearby, and up to f may lie.
+fn median(mut times: Vec<Duration>) -> Option<Duration> {
+    times.sort_unstable();
+    times.get(times.len() / 2).copied()
+}
+
 impl Pace {
-    /// The pace after a request that leaves now. It follows the median of the round trips, since one replica is often nearby.
-    pub fn after_request(now: Duration, mut round_trips: Vec<Duration>) -> Self {
-        round_trips.sort_unstable();
-        let median = round_trips.get(round_trips.len() / 2).filter(|median| **median >= SLOW_ROUND_TRIP);
-        Self(median.and_then(|median| now.checked_add(median.checked_div(REQUESTS_PER_ROUND_TRIP)?.max(MIN_INTERVAL))))
+    fn after_request(now: Duration, delays: Delays) -> Self {
+        let round_trip = median(delays.round_trips).filter(|round_trip| *round_trip >= SLOW_ROUND_TRIP);
+        let sync = median(delays.syncs).filter(|sync| delays.answer < sync.saturating_mul(MAX_SYNCS_PER_ANSWER));
+        let for_links = round_trip.and_then(|round_trip| round_trip.checked_div(REQUESTS_PER_ROUND_TRIP));
+        let for_disks = sync.and_then(|sync| sync.checked_div(REQUESTS_PER_SYNC));
+        Self(for_links.max(for_disks).and_then(|interval| now.checked_add(interval.max(MIN_INTERVAL))))
     }
 
     /// Whether operations should keep accumulating behind the requests in flight.
@@ -44,20 +93,35 @@ mod tests {
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
+    fn links(round_trips: [u64; 4]) -> Delays {
+        Delays { round_trips: round_trips.map(MS).into(), ..Delays::default() }
+    }
+
+    #[test]
+    fn slow_disks_set_the_pace_while_they_explain_the_latency() {
+        let interval = |syncs: [u64; 4], answer| {
+            let delays = Delays { syncs: syncs.map(MS).into(), answer: MS(answer), ..links([0; 4]) };
+            Pace::after_request(MS(0), delays).deadline(MS(0))
+        };
+        assert_eq!(interval([100, 0, 100, 100], 200), Some(MS(25)));
+        assert_eq!(interval([100; 4], 400), None);
+        assert_eq!(interval([0, u64::MAX, 0, 0], 200), None);
+    }
+
     #[test]
     fn on_a_local_network_one_request_is_in_flight() {
-        let pace = Pace::after_request(MS(0), [1, 1, 200, 1].map(MS).into());
+        let pace = Pace::after_request(MS(0), links([1, 1, 200, 1]));
         assert_eq!((pace.should_wait(MS(0), 0), pace.should_wait(MS(1000), 1), pace.deadline(MS(0))), (false, true, None));
     }
 
     #[test]
     fn within_a_region_a_request_leaves_every_two_milliseconds() {
-        assert_eq!(Pace::after_request(MS(10), [2, 0, 2, 3].map(MS).into()).deadline(MS(10)), Some(MS(12)));
+        assert_eq!(Pace::after_request(MS(10), links([2, 0, 2, 3])).deadline(MS(10)), Some(MS(12)));
     }
 
     #[test]
     fn on_slow_links_a_request_leaves_every_eighth_of_a_round_trip() {
-        let pace = Pace::after_request(MS(1000), [200, 0, 200, 300].map(MS).into());
+        let pace = Pace::after_request(MS(1000), links([200, 0, 200, 300]));
         assert_eq!((pace.should_wait(MS(1024), 1), pace.deadline(MS(1024))), (true, Some(MS(1025))));
         assert_eq!((pace.should_wait(MS(1025), MAX_IN_FLIGHT - 1), pace.deadline(MS(1025))), (false, None));
         assert!(pace.should_wait(MS(1025), MAX_IN_FLIGHT));

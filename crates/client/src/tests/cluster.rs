@@ -177,11 +177,14 @@ impl Cluster {
         }
     }
 
-    /// The next message, which must be a request.
+    /// The next message apart from queries for the pace. It must be a request.
     pub async fn request(&mut self) -> (u32, Signed<Request>) {
-        match self.message().await {
-            (at, ClientMessage::Request(request)) => (at, request),
-            (at, other) => panic!("replica {at} got {other:?}"),
+        loop {
+            match self.message().await {
+                (at, ClientMessage::Request(request)) => return (at, request),
+                (_, ClientMessage::Timeout { .. }) => {}
+                (at, other) => panic!("replica {at} got {other:?}"),
+            }
         }
     }
 

@@ -2,7 +2,10 @@
 
 use super::cluster::{Cluster, LONG};
 use crate::{Accepted, Client, ClientError, Executed};
-use pbft_message::{Blobs, ClientMessage, Parameters, Request, RequestRefusal, SequenceNumber, Signed, Timestamp, codec};
+use pbft_message::{
+    Blobs, ClientMessage, Parameters, ReplicaMessage, Request, RequestRefusal, SequenceNumber, Signed, TimeoutReport, Timestamp,
+    codec,
+};
 use pbft_network::Inbound;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -67,6 +70,30 @@ async fn operations_are_coalesced_while_a_request_is_in_flight_and_each_gets_its
     assert_eq!(coalesced.operations, Blobs::new(&[b"b", b"c"]));
     answer(&cluster, &coalesced, &[b"B", b"C"]);
     assert_eq!((result(second).await, result(third).await), (b"B".to_vec(), b"C".to_vec()));
+}
+
+#[tokio::test]
+async fn an_operation_does_not_wait_for_the_answer_before_it_if_the_replicas_have_slow_disks() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let _first = submit(&client, b"a");
+    let (_, first) = cluster.request().await;
+    let second = submit(&client, b"b");
+    let query = loop {
+        if let (_, ClientMessage::Timeout { query }) = cluster.message().await {
+            break query;
+        }
+    };
+    // These two also answer, so their reports arrive before the result.
+    for replica in [1, 2] {
+        let report = TimeoutReport { sync_time: 700, ..TimeoutReport::default() };
+        cluster.send(replica, &ReplicaMessage::Timeout { query, report });
+    }
+    answer(&cluster, &first, &[b"A"]);
+    let unanswered = next(&mut cluster, &[&first.operations]).await;
+    let _third = submit(&client, b"c");
+    assert_eq!(next(&mut cluster, &[&first.operations, &unanswered.operations]).await.operations, Blobs::new(&[b"c"]));
+    answer(&cluster, &unanswered, &[b"B"]);
+    assert_eq!(result(second).await, b"B");
 }
 
 #[tokio::test]

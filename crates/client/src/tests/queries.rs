@@ -154,7 +154,13 @@ async fn prompt_reports_wait_for_a_slow_quorum_but_not_for_a_silent_replica() {
 async fn timeout_reports_omit_the_answer_that_stands_in_for_an_older_build() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let pending = tokio::spawn(async move { client.timeout_reports(LONG).await });
-    let raised = TimeoutReport { timeout: 800, base_timeout: 500, max_timeout: 4_000, causes: vec![TimeoutCause::SlowDisk(200)] };
+    let raised = TimeoutReport {
+        timeout: 800,
+        base_timeout: 500,
+        max_timeout: 4_000,
+        sync_time: 0,
+        causes: vec![TimeoutCause::SlowDisk(200)],
+    };
     let mut queries = Vec::new();
     for _ in 0..4 {
         queries.push(cluster.message().await);

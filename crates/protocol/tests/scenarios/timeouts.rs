@@ -61,6 +61,22 @@ fn r10_slow_disks_raise_the_timeout_without_a_view_change() {
 }
 
 #[test]
+fn r2_a_replica_reports_the_time_of_its_syncs_only_if_all_of_them_are_slow() {
+    let mut cluster = Cluster::new(4);
+    let mut report_after = |requests, sync| {
+        cluster.nodes.iter_mut().for_each(|node| node.sync = MS * sync);
+        for _ in 0..requests {
+            cluster.submit_to_all("a");
+            cluster.run(50);
+        }
+        cluster.replica(1).timeout_report().sync_time
+    };
+    assert_eq!(report_after(3, 10), 0);
+    // The average approaches 10 ms from below.
+    assert_eq!(report_after(30, 10), 9);
+}
+
+#[test]
 fn r10_a_replica_does_not_blame_its_own_stall_on_the_primary() {
     let mut cluster = Cluster::new(4);
     cluster.submit_to_all("a");

@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn only_the_step_that_passes_the_maximum_is_logged() {
-        let report = |timeout| TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, causes: Vec::new() };
+        let report = |timeout| TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, sync_time: 0, causes: Vec::new() };
         assert!(has_passed_max(None, &report(8_000)));
         assert!(has_passed_max(Some(&report(4_000)), &report(8_000)));
         for (before, after) in [(2_000, 4_000), (8_000, 8_000), (8_000, 16_000), (8_000, 4_000)] {

@@ -9,6 +9,8 @@ use std::time::Duration;
 const WINDOW_TIMEOUTS: u32 = 16;
 /// The most by which one sample raises a floor.
 const FLOOR_STEP: Duration = Duration::from_micros(100);
+/// A disk is slow if even its quickest recent syncs take this long.
+const SLOW_SYNC: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LocalDelays {
@@ -87,6 +89,11 @@ impl LocalDelays {
     /// The part of a round of votes in which the processor has nothing to do for it.
     pub const fn idle_per_round(&self) -> Duration {
         self.round_trip.saturating_add(self.sync.floor)
+    }
+
+    /// The average time of a sync if the disk is slow, and otherwise zero. A busy processor raises the average too, but not the floor.
+    pub fn slow_sync_time(&self) -> Duration {
+        if self.sync.floor >= SLOW_SYNC { self.sync.average } else { Duration::ZERO }
     }
 
     /// The time by which correct replicas' votes may differ: another disk may be a whole sync behind, and links have jitter.

@@ -103,6 +103,7 @@ impl Replica {
             base_timeout: millis(config.timing.base_timeout),
             max_timeout: millis(config.timing.max_timeout),
             causes: causes.into_iter().flatten().collect(),
+            sync_time: millis(local_delays.slow_sync_time()),
         }
     }
 }

@@ -105,7 +105,7 @@ pub fn unready(replica: u32, name: &str) -> Observation {
 
 /// The raised timeout, if any, of a replica with the default settings.
 pub fn raised_timeout(timeout: u64, causes: &[TimeoutCause]) -> Option<RaisedTimeout> {
-    RaisedTimeout::of(&TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, causes: causes.to_vec() })
+    RaisedTimeout::of(&TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, sync_time: 0, causes: causes.to_vec() })
 }
 
 pub fn codes(findings: &[Finding]) -> Vec<(&'static str, Option<u32>)> {
