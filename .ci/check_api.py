@@ -31,6 +31,7 @@ FROZEN: dict[str, set[str]] = {
 # Not released: the test harness, the fuzz targets and the libraries that are internal to pbft.
 INTERNAL: set[str] = {
     "pbft_tests", "pbft_fuzz_targets", "pbft_invariant", "pbft_toolkit", "pbft_backup", "pbft_bench", "pbft_demo", "pbft_live_view",
+    "pbft_gateway_program",
 }
 
 Shapes = dict[str, list[str]]

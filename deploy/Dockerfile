@@ -9,6 +9,13 @@ HEALTHCHECK --interval=5s --timeout=5s --start-period=60s CMD ["/pbftd", "health
 ENTRYPOINT ["/pbftd"]
 CMD ["start"]
 
+FROM scratch AS pbft-gateway
+COPY bin/pbft-gateway /pbft-gateway
+USER 10001:10001
+# The image has no /tmp, and the gateway sorts a snapshot in a temporary file.
+ENV PBFT_HOME=/home TMPDIR=/home
+ENTRYPOINT ["/pbft-gateway"]
+
 FROM scratch AS pbft
 COPY bin/pbft /pbft
 # For backups to S3.

@@ -60,7 +60,7 @@ services:
   # The etcd API, without authentication, so it listens on the host's own loopback. A published port would be open to the replicas,
   # and before Docker 28 also to other machines on the local network. It needs the home of a second client, `client-1`.
   gateway:
-    image: pbft
+    image: pbft-gateway
     restart: unless-stopped
     read_only: true
     cap_drop: [ALL]
@@ -74,7 +74,7 @@ services:
       - replica-1.clients:127.0.0.1
       - replica-2.clients:127.0.0.1
       - replica-3.clients:127.0.0.1
-    command: ["gateway", "--listen", "127.0.0.1:2379"]
+    command: ["--listen", "127.0.0.1:2379"]
   # For one-off commands: docker compose run --rm client put greeting hello
   client:
     image: pbft

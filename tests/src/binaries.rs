@@ -14,6 +14,11 @@ pub fn pbft() -> Command {
     Command::new(folder().join("pbft"))
 }
 
+/// A command that runs the etcd gateway.
+pub fn pbft_gateway() -> Command {
+    Command::new(folder().join("pbft-gateway"))
+}
+
 /// A command that runs a second build of the daemon. It has fail points (see `fail_point` in `pbft-storage`), and speaks the
 /// next wire version, which has one more message.
 pub fn pbftd_with_fail_points() -> Command {

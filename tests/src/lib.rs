@@ -20,7 +20,7 @@ mod network;
 mod plan;
 mod raw_peer;
 
-pub use binaries::{pbft, pbftd, pbftd_with_fail_points};
+pub use binaries::{pbft, pbft_gateway, pbftd, pbftd_with_fail_points};
 pub use checks::Agreement;
 pub use commands::{get_command, put_command};
 pub use hooked_store::HookedStore;

@@ -54,6 +54,15 @@ fn the_production_daemon_reaches_no_byzantine_code() {
 }
 
 #[test]
+fn the_gateway_program_reaches_no_byzantine_code_and_no_demonstrations() {
+    let gateway = reached("pbft-gateway-program");
+    assert!(gateway.contains("pbft-gateway"), "the check sees the program's dependencies");
+    for banned in ["pbft-byzantine", "pbft-simulator", "pbft-demo", "pbft-bench", "pbft-live-view"] {
+        assert!(!gateway.contains(banned), "pbft-gateway-program must not reach {banned}");
+    }
+}
+
+#[test]
 fn the_pure_crates_reach_no_runtime_and_no_sockets() {
     for pure in ["pbft-protocol", "pbft-services", "pbft-byzantine"] {
         let reached = reached(pure);

@@ -6,14 +6,13 @@ mod id_prefix;
 mod json;
 mod membership;
 mod public_keys;
-mod usage;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use commands::{
     audit, devnet, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, sim, snapshot, status,
     testnet_command, top, version,
 };
-use pbft_toolkit::output;
+use pbft_toolkit::{output, usage};
 
 // jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
 #[cfg(target_os = "linux")]
@@ -50,7 +49,7 @@ enum Command {
     Compact(kv::Compact),
     History(kv::History),
     Joint(kv::JointCommand),
-    Gateway(commands::gateway::Gateway),
+    Gateway(pbft_gateway_program::Gateway),
     Import(commands::import::Import),
     Request(request::RequestCommand),
     Receipt(commands::receipt::ReceiptCommand),

@@ -6,6 +6,8 @@ images:
   # deploy/build makes the images. Push them to your own registry, and name them here.
   pbftd: ""
   pbft: ""
+  # The image pbft-gateway. If this is empty, the gateways run `pbft gateway` from the image pbft.
+  gateway: ""
   pullSecrets: []
 
 # The class of the volumes. Empty selects the default class.

@@ -1,9 +1,9 @@
 //! `pbft import`: copies the keys of a running etcd, or of its snapshot, into the store.
 
-use super::gateway::DEFAULT_ADDRESS;
 use super::kv::{require_data_access, store_failure};
 use pbft_files::size;
 use pbft_gateway::import::{ImportError, SourceConfig, Summary, import, import_snapshot};
+use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_kv::Store;
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};

@@ -8,7 +8,7 @@ use pbft_toolkit::output::print_bytes;
 use std::fs;
 use std::path::PathBuf;
 
-/// Write the man pages of pbft, of each of its commands, and of pbftd.
+/// Write the man pages of pbft, of each of its commands, of pbftd and of pbft-gateway.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft man /usr/local/share/man/man1")]
 pub struct Man {
@@ -35,6 +35,8 @@ enum Program {
     #[default]
     Pbft,
     Pbftd,
+    #[value(name = "pbft-gateway")]
+    Gateway,
 }
 
 impl Program {
@@ -42,6 +44,7 @@ impl Program {
         match self {
             Self::Pbft => pbft.clone(),
             Self::Pbftd => pbft_node::arguments::Arguments::command(),
+            Self::Gateway => pbft_gateway_program::Arguments::command(),
         }
     }
 }
@@ -50,7 +53,8 @@ impl Man {
     pub fn run(self, pbft: &clap::Command) -> ExitCode {
         let write = || {
             fs::create_dir_all(&self.folder)?;
-            [Program::Pbft, Program::Pbftd]
+            // The page of `pbft-gateway` replaces that of `pbft gateway`, which has the same file name and options.
+            [Program::Pbft, Program::Pbftd, Program::Gateway]
                 .into_iter()
                 .try_for_each(|program| clap_mangen::generate_to(program.command(pbft), &self.folder))
         };

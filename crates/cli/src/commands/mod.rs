@@ -11,7 +11,6 @@ pub mod devnet;
 pub mod doctor;
 pub mod drain;
 pub mod evidence;
-pub mod gateway;
 pub mod genesis;
 pub mod import;
 mod join;

@@ -1,5 +1,6 @@
 //! `pbft replica` and `pbft byzantine`: run one honest or Byzantine replica in the foreground.
 
+use pbft_bench::strategies::strategies;
 use pbft_byzantine::{Context, Lie};
 use pbft_live_view::trace::tap;
 use pbft_message::{Authenticator, Chain, Signer};
@@ -8,7 +9,6 @@ use pbft_node::{
 };
 use pbft_protocol::Outbound;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::strategies::strategies;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;

@@ -121,6 +121,7 @@ fn man_pages_and_completions_are_generated() {
         let made = pbft(&["completions", shell]);
         assert!(made.code == 0 && made.text().contains("doctor"), "{shell}");
         assert!(pbft(&["completions", shell, "pbftd"]).text().contains("healthcheck"), "{shell}");
+        assert!(pbft(&["completions", shell, "pbft-gateway"]).text().contains("cert-file"), "{shell}");
     }
 }
 

@@ -53,7 +53,7 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
 /// Restarts a replica on the same home, and waits until it responds.
 async fn restart(context: &mut Context, replica: ReplicaId, lie: Option<Lie>) -> Result<(), Failure> {
     context.cluster.stop(replica).await;
-    start_replica(&mut context.cluster, replica, lie)?;
+    start_replica(&mut context.cluster, replica, lie.map(|lie| lie.to_string()))?;
     context.cluster.wait_until_up(&context.observer, WAIT_TIMEOUT).await.map_err(Failure::io)
 }
 

@@ -6,7 +6,6 @@ use crate::profile::Tuning;
 use crate::service_options::ServiceOptions;
 use crate::signals::exit_signal;
 use crate::testnet::{self, Plan, Service};
-use pbft_byzantine::Lie;
 use pbft_client::Client;
 use pbft_localnet::{Cluster, ClusterStatus, Links, QUERY_TIMEOUT, wait_until};
 use pbft_message::ReplicaId;
@@ -72,20 +71,24 @@ pub fn make_cluster(
     Cluster::new(output, testnet::make(output, &plan)?.genesis, addresses, links).map_err(Failure::io)
 }
 
-/// Starts a replica on its existing home; a Byzantine one if `lie` is given.
-pub fn start_replica(cluster: &mut Cluster, replica: ReplicaId, lie: Option<Lie>) -> Result<(), Failure> {
+/// Starts a replica on its existing home; a Byzantine one if `lie` names a strategy.
+pub fn start_replica(cluster: &mut Cluster, replica: ReplicaId, lie: Option<String>) -> Result<(), Failure> {
     let started = match lie {
         None => cluster.start(replica),
-        Some(lie) => cluster.start_byzantine(replica, &lie.to_string()),
+        Some(lie) => cluster.start_byzantine(replica, &lie),
     };
     started.map_err(Failure::io)
 }
 
 /// Starts all replicas and waits until they respond. Then waits up to `timeout` for the honest ones to connect to all their
 /// peers; it is not an error if they do not. Returns the connection of client 0, which made the queries.
-pub async fn start_all(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>, timeout: Duration) -> Result<Client, Failure> {
+pub async fn start_all(
+    cluster: &mut Cluster,
+    liars: &BTreeMap<ReplicaId, impl ToString>,
+    timeout: Duration,
+) -> Result<Client, Failure> {
     for replica in cluster.replicas() {
-        start_replica(cluster, replica, liars.get(&replica).copied())?;
+        start_replica(cluster, replica, liars.get(&replica).map(ToString::to_string))?;
     }
     let client = direct_client(cluster, 0)?;
     cluster.wait_until_up(&client, timeout).await.map_err(Failure::io)?;

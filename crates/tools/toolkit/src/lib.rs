@@ -20,6 +20,7 @@ pub mod progress;
 pub mod service_options;
 pub mod signals;
 pub mod signing_key;
-pub mod strategies;
+pub mod store_access;
 pub mod submit_change;
 pub mod testnet;
+pub mod usage;

@@ -39,9 +39,11 @@ spec:
       initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
       containers:
         - name: gateway
-          {{- include "pbft.container" $.Values.images.pbft | nindent 10 }}
+          {{- include "pbft.container" ($.Values.images.gateway | default $.Values.images.pbft) | nindent 10 }}
           args:
+            {{- if not $.Values.images.gateway }}
             - gateway
+            {{- end }}
             - --listen=0.0.0.0:2379
             - --advertise-client-urls=http{{ if $gateway.tlsSecret }}s{{ end }}://{{ $name }}.{{ $.Release.Namespace }}.svc:2379
             {{- if $gateway.tlsSecret }}

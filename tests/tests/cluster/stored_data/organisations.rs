@@ -2,7 +2,7 @@
 
 use super::{Stored, includes};
 use pbft_localnet::Process;
-use pbft_tests::{MAX_WAIT, eventually, free_port, pbft};
+use pbft_tests::{MAX_WAIT, eventually, free_port, pbft_gateway};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{Read, Write};
@@ -112,8 +112,8 @@ async fn r28_a_user_keeps_its_password_and_its_role() {
     stored.assert_entries();
     let address = free_port();
     let home = stored.folder.join("net/client-1");
-    let mut command = pbft();
-    command.args(["gateway", "--listen", &address.to_string(), "--home"]).arg(&home);
+    let mut command = pbft_gateway();
+    command.args(["--listen", &address.to_string(), "--home"]).arg(&home);
     let _gateway = Process::spawn(&mut command, home.join("log")).unwrap();
     eventually("the gateway listens", async || TcpStream::connect(address).ok()).await;
 

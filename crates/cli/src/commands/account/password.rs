@@ -1,9 +1,9 @@
 //! `pbft account reset-password`: sets a password without a login.
 
-use crate::commands::gateway::SecretOption;
 use crate::commands::kv::{require_data_access, store_failure};
 use pbft_files::{Limit, decode_text};
 use pbft_gateway::hash_password;
+use pbft_gateway_program::SecretOption;
 use pbft_kv::Store;
 use pbft_node::ExitCode;
 use pbft_services::kv::{AuthCommand, Login, ROOT, UserCommand};

@@ -8,12 +8,13 @@ mod restart;
 
 pub use options::Devnet;
 
-use super::gateway;
 use display::StatusDisplay;
 use events::{Event, Rates};
+use pbft_bench::strategies::liars;
 use pbft_byzantine::Lie;
 use pbft_client::Client;
 use pbft_gateway::{Gateway, GatewayConfig};
+use pbft_gateway_program::bind as bind_gateway;
 use pbft_live_view::control::{MAX_REPLICAS, Testbed};
 use pbft_live_view::server::Server;
 use pbft_live_view::trace::Collector;
@@ -24,7 +25,6 @@ use pbft_toolkit::cluster::{direct_client, free_ports, keep_logs, make_cluster, 
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_json, print_text};
 use pbft_toolkit::signals::exit_signal;
-use pbft_toolkit::strategies::liars;
 use pbft_toolkit::testnet::Service;
 use ports::consecutive_ports;
 use std::cell::RefCell;
@@ -86,7 +86,7 @@ impl Devnet {
             let bind = |address| {
                 let mut config = GatewayConfig::new(address);
                 config.secret_file = Some(home.join("gateway.secret"));
-                gateway::bind(config, "--etcd", "run `pbft gateway` for such an address")
+                bind_gateway(config, "--etcd", "run `pbft gateway` for such an address")
             };
             let gateway = self.etcd.map(bind).transpose()?;
             let server = if self.web { Some(Server::bind(self.web_listen, "--web-listen").await?) } else { None };

@@ -1,7 +1,8 @@
 //! The options of `pbft devnet`.
 
-use crate::commands::gateway::DEFAULT_ADDRESS;
+use pbft_bench::strategies::{parse_liar, strategies};
 use pbft_byzantine::Lie;
+use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_live_view::control::Spare;
 use pbft_localnet::{Link, Links};
 use pbft_message::ReplicaId;
@@ -9,7 +10,6 @@ use pbft_toolkit::failure::Failure;
 use pbft_toolkit::link_options::{LinkOptions, start_links};
 use pbft_toolkit::output::FormatOption;
 use pbft_toolkit::profile::Profile;
-use pbft_toolkit::strategies::{parse_liar, strategies};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 

@@ -1,7 +1,7 @@
 //! Connects the commands of store version 2 to a [`Store`], and converts its errors to failures.
 
 use super::command_result_json;
-use super::errors::{require_data_access, unexpected};
+use super::errors::unexpected;
 use super::receipt_file::{ReceiptOption, receipt_failure};
 use pbft_client::ReceiptError;
 use pbft_kv::{Error, Loss, Store};
@@ -12,6 +12,7 @@ use pbft_toolkit::client_home::{ClientOptions, client_failure, connect, load_cli
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::print_warning;
 use pbft_toolkit::signals::may_ignore_hangup;
+use pbft_toolkit::store_access::require_data_access;
 use rustix::process::Signal;
 use std::time::Duration;
 use tokio::signal::unix::{self, SignalKind};

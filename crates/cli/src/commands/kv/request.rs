@@ -1,7 +1,7 @@
 //! Sends one operation as a request, or retries an earlier request.
 
 use super::connection;
-use super::errors::{error_message, error_name, require_data_access, unexpected};
+use super::errors::{error_message, error_name, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_kv::Retries;
@@ -12,6 +12,7 @@ use pbft_services::kv::{
 };
 use pbft_toolkit::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use pbft_toolkit::failure::Failure;
+use pbft_toolkit::store_access::require_data_access;
 use serde::Serialize;
 
 /// Options shared by the key-value commands.

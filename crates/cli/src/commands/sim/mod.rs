@@ -11,6 +11,7 @@ mod trace;
 use delay::Search;
 use interrupt::Interrupt;
 use panic_hook::PanicCapture;
+use pbft_bench::strategies::strategies;
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_node::ExitCode;
 use pbft_simulator::{
@@ -20,7 +21,6 @@ use pbft_simulator::{
 use pbft_toolkit::client_home::parse_time;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, FormatOption, print_text};
-use pbft_toolkit::strategies::strategies;
 use progress::SeedProgress;
 use report::Report;
 use std::collections::{BTreeMap, BTreeSet};

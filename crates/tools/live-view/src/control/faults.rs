@@ -65,7 +65,7 @@ impl Testbed<'_, '_> {
     fn revive(&self, member: Member, lie: Option<Lie>) -> Result<(), ControlError> {
         self.collector.set_lie(member.key, lie);
         if self.process(member) == ProcessState::Killed {
-            start_replica(&mut self.cluster.borrow_mut(), member.slot, lie)?;
+            start_replica(&mut self.cluster.borrow_mut(), member.slot, lie.map(|lie| lie.to_string()))?;
         }
         self.set_paused(member, false).map(drop)
     }

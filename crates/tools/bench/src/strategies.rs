@@ -1,9 +1,9 @@
 //! Help text and parsing for the options that select Byzantine strategies.
 
-use crate::failure::Failure;
 use pbft_byzantine::{Lie, Strategy, UnknownStrategy};
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
+use pbft_toolkit::failure::Failure;
 use std::collections::BTreeMap;
 
 /// The list of strategies for `--help`.

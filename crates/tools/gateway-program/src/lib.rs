@@ -1,8 +1,11 @@
-//! `pbft gateway`: serves etcd's API for a cluster.
+//! The implementation of `pbft-gateway` and `pbft gateway`, which serve etcd's API for a cluster.
+//!
+//! This library is internal to those programs, and its API may change in any release.
+
+#![allow(missing_docs, reason = "an internal library")]
 
 mod tuning;
 
-use super::kv::{require_data_access, require_store};
 use clap::builder::BoolishValueParser;
 use pbft_client::{Client, ClientHome};
 use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
@@ -10,6 +13,7 @@ use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
 use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home, parse_time};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_json, print_text};
+use pbft_toolkit::store_access::{require_data_access, require_store};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,6 +28,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Time allowed for closing the connections to the replicas.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
+// The command line of `pbft-gateway`. A doc comment here would replace the help text of `Gateway`.
+#[derive(clap::Parser)]
+#[command(name = "pbft-gateway", version)]
+pub struct Arguments {
+    #[command(flatten)]
+    pub gateway: Gateway,
+}
+
 /// Serve the etcd v3 API, for etcdctl, Kubernetes and other etcd clients.
 ///
 /// The gateway speaks gRPC and JSON on one port, and passes on only results and events that f + 1 replicas agree on. Everyone who
@@ -32,9 +44,10 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 ///
 /// The TLS files are loaded again when they change. The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
 #[derive(clap::Args)]
-#[command(after_help = "Examples:\n  pbft gateway --home net/client-1\n  \
-                        pbft gateway --home client --listen 0.0.0.0:2379 --cert-file gateway.crt --key-file gateway.key \\\n    \
-                        --trusted-ca-file ca.crt --client-cert-auth")]
+#[command(after_help = "Examples:\n  pbft-gateway --home net/client-1\n  \
+                        pbft-gateway --home client --listen 0.0.0.0:2379 --cert-file gateway.crt --key-file gateway.key \\\n    \
+                        --trusted-ca-file ca.crt --client-cert-auth\n\n\
+                        `pbft-gateway` and `pbft gateway` take the same options.")]
 #[command(mut_arg("format", |format| format.env("PBFT_GATEWAY_FORMAT")))]
 pub struct Gateway {
     /// The IP address and TCP port to listen on. Port 0 picks a free port.
@@ -46,7 +59,8 @@ pub struct Gateway {
     /// Also serve the metrics and health checks, and nothing else, on these URLs.
     #[arg(long, env = "PBFT_GATEWAY_LISTEN_METRICS_URLS", value_name = "URLS", value_delimiter = ',')]
     listen_metrics_urls: Vec<ListenUrl>,
-    /// The URLs in the member list, separated by commas. The default is the URL of --listen.
+    /// The URLs in the member list, separated by commas. The default is the listening URL that the client reached. On a
+    /// wildcard address such as 0.0.0.0, it has the host and port that the client asked for.
     #[arg(long, env = "PBFT_GATEWAY_ADVERTISE_CLIENT_URLS", value_name = "URLS", value_delimiter = ',')]
     advertise_client_urls: Vec<String>,
     /// Serve TLS with this certificate (PEM).

@@ -1,0 +1,25 @@
+//! `pbft-gateway`, the program that serves etcd's API for a cluster.
+
+use pbft_gateway_program::Arguments;
+use pbft_node::{parse_command_line, unknown_variables};
+use pbft_toolkit::{output, usage};
+use std::process::ExitCode;
+
+// jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
+#[cfg(target_os = "linux")]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+fn main() -> ExitCode {
+    let ended = match parse_command_line::<Arguments>() {
+        Ok(arguments) => arguments.gateway.run(),
+        Err(error) => {
+            // A running gateway names them in its log.
+            for warning in unknown_variables() {
+                output::print_warning(&warning);
+            }
+            usage::end(&error)
+        }
+    };
+    output::end(ended).into()
+}

@@ -1,0 +1,28 @@
+//! Checks that a client can use the key-value store.
+
+use crate::failure::Failure;
+use pbft_client::Client;
+use pbft_message::Genesis;
+use pbft_node::ExitCode;
+
+/// Fails unless the cluster runs the key-value store, and the client is not an operator. A home may learn only from its first
+/// request that it has become an operator's, so ask again after an error.
+pub fn require_data_access(client: &Client) -> Result<(), Failure> {
+    let chain = client.chain();
+    require_store(chain.head().genesis())?;
+    if chain.head().is_operator(client.id()) {
+        let message = "this is an operator's home, and operators cannot read or write data: give a client's home with --home";
+        return Err(Failure::new(ExitCode::Refused, "PermissionDenied", message));
+    }
+    Ok(())
+}
+
+/// Fails unless the cluster runs the key-value store.
+pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
+    let service = &genesis.service.name;
+    if service == "kv" {
+        return Ok(());
+    }
+    let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
+    Err(Failure::new(ExitCode::Configuration, "WrongService", message))
+}
