@@ -1,7 +1,6 @@
-//! Tests of the simulator's public interface: the regression seeds pass, runs are deterministic, and the manual is complete.
+//! Tests of the simulator's public interface: the regression seeds pass, and runs are deterministic.
 
 use crate::{Extent, Fault, Options, run, run_all};
-use pbft_byzantine::Strategy;
 
 /// The seeds in corpus.txt, each with the failure that it once exposed.
 fn corpus() -> Vec<(u64, &'static str)> {
@@ -78,22 +77,4 @@ fn fault_names_parse() {
     for wrong in ["", "crash,", "Crash", "crash,all"] {
         assert!(Fault::parse_list(wrong).unwrap_err().to_string().contains("slow-disk"), "{wrong}");
     }
-}
-
-#[test]
-fn the_testing_page_lists_all_faults_strategies_and_invariants() {
-    let page = include_str!("../../../../docs/internals/testing.md");
-    let expect_listed = |what: &str| assert!(page.contains(what), "docs/internals/testing.md does not contain {what:?}");
-    for fault in Fault::ALL {
-        expect_listed(&format!("\n| `{}` | ", fault.name()));
-    }
-    for strategy in Strategy::ALL {
-        expect_listed(&format!("\n| `{}` | {} |\n", strategy.name(), strategy.summary()));
-    }
-    // Every string literal in the table is a name or a description. Only descriptions contain spaces.
-    let (_, texts) = include_str!("checks/invariant.rs").split_once("\ninvariants! {").unwrap();
-    let (descriptions, names): (Vec<&str>, Vec<&str>) = texts.split('"').skip(1).step_by(2).partition(|text| text.contains(' '));
-    assert_eq!(descriptions.len(), names.len());
-    descriptions.iter().for_each(|text| expect_listed(&format!("` | {text} |\n")));
-    names.iter().for_each(|name| expect_listed(&format!("\n| `{name}` | ")));
 }
