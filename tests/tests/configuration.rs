@@ -77,7 +77,10 @@ fn document() -> String {
     [
         "# Configuration reference\n\nThis page is generated from doc comments by `tests/tests/configuration.rs`; edit those, \
          not this file.\nUnknown settings are refused, with their line number. \
-         Durations are written as `500ms`, `10s` or `2m`,\nand [sizes](files.md#text) as bytes or as `\"64MiB\"`.\n\n"
+         Durations are written as `500ms`, `10s` or `2m`,\nand [sizes](files.md#text) as bytes or as `\"64MiB\"`.\n\n\
+         The defaults are those of the `lan` profile. The key ceremony writes the [`wan` profile](../operate/wide-area.md) \
+         by default, which has four times the `base_timeout`, `max_timeout`, `heartbeat` and `status`, \
+         and a `min_bandwidth` of 128KiB.\n\n"
             .to_owned(),
         "## A replica's `config.toml`\n\nThese settings are local to one replica. A setting without a default is required, unless \
          its description says otherwise. Instead of a value outside the range marked *safe*, the replica uses the nearest safe \
@@ -92,8 +95,10 @@ fn document() -> String {
         "## Both kinds of `config.toml`\n\n".to_owned(),
         Section::new("crates/network/src/config.rs", "NetworkConfig", "network", defaults(&NetworkConfig::default())).rows(),
         "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \
-         `pbft genesis add` and `pbft genesis finalise`.\n\nA parameter outside the range marked *safe* could destabilise the \
-         cluster or lock its operators out. `finalise` refuses it in a draft. The replicas refuse a change that leaves a safe range \
+         the [key ceremony](../operate/setup.md#key-ceremony), or [by hand](genesis-by-hand.md) for other parameters.\
+         \n\nA parameter outside the range marked *safe* could destabilise the \
+         cluster or lock its operators out. `pbft genesis finalise` refuses it in a draft. \
+         The replicas refuse a change that leaves a safe range \
          or moves further from it, also by adding a replica or an operator: change the parameter first. A cluster that already has \
          such a value keeps running.\n\n"
             .to_owned(),
