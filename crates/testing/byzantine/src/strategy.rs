@@ -121,7 +121,8 @@ impl Strategy {
     }
 
     /// Builds the hook for a cluster with this base timeout, which determines the delay of `slow-primary`.
-    pub(crate) fn outbound_with_timeout(self, context: &Context, base_timeout: Duration) -> Outbound {
+    #[doc(hidden)]
+    pub fn outbound_with_timeout(self, context: &Context, base_timeout: Duration) -> Outbound {
         let lie = match self {
             Self::Equivocate => primary::equivocator::outbound(context),
             Self::Belated => primary::belated::outbound(context),

@@ -191,15 +191,17 @@ impl World {
     pub(super) fn delayed_proposals(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
         let backups = self.backups_of(primary);
-        // The strategy's delay of half a timeout is significant only while timeouts are short. From ten replicas on, R18 allows it
-        // with the small batches of a simulation: the tolerance and one request's payment can each be a quarter of the timeout.
-        if self.timeouts(&backups).1 > self.plan.timing.base_timeout * 2 || self.replica_count() >= 10 {
+        // The strategy delays by half of the timeout that it is given. The tolerance and one request's payment can each take an eighth
+        // of the current timeout, or more in a large cluster, and this delay leaves a quarter as debt.
+        let size_factor = (self.members().max_faulty() as u32 - 1).max(1);
+        let delay = self.timeouts(&backups).1 * (size_factor + 1) / 4;
+        if delay > RETRANSMIT_TIME {
             return;
         }
         let node = &self.processes[primary as usize];
         let Some(seat) = node.running.as_ref().map(|running| &running.core) else { return };
         let context = Context { authenticator: seat.authenticator.clone(), signer: node.signer(seat), seed: self.rng.next_u64() };
-        self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound(&context));
+        self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound_with_timeout(&context, delay * 2));
         self.restrict_client(client, &backups[..1]);
         for _ in 0..SLOW_PROPOSALS {
             self.submit_to_all(client);
