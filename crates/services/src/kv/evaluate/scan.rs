@@ -63,6 +63,11 @@ impl<'a> View<'a> {
             return Box::new(entry.map(Found::paid).into_iter());
         }
         let bounds = Bounds::new(&keys.start, &keys.end);
+        // Most scans have nothing to merge, and each layer of iterators costs time for every key.
+        if let Some(map) = state.entries.only_map().filter(|_| revision == 0 && pending.is_empty()) {
+            let affordable = map.range(&bounds, work).take_while(|_| work.afford(Task::Step));
+            return Box::new(affordable.map(|entry| Found { entry: EntryRef::InMap(entry), is_paid: false }));
+        }
         let overrides: Overrides<'a> = if revision == 0 {
             let changed = pending.range::<[u8], _>(bounds.as_range());
             Box::new(

@@ -107,7 +107,15 @@ impl State {
         }
         let mut keys = self.entries.lease_keys(id, &Work::new(u64::MAX));
         keys.retain(|key| !self.access.is_guarded(key));
+        if self.rules().has_prompt_leases
+            && let Some(map) = &mut self.entries.map
+        {
+            map.begin_ending(id);
+        }
         self.commit_for(lease.account, keys.into_iter().map(|key| Change { key, entry: None }).collect(), writer);
+        if let Some(map) = &mut self.entries.map {
+            map.finish_ending();
+        }
     }
 
     /// Checks that a lease may grow to this size. Its expiry cannot be refused, so the work of that is limited in advance.

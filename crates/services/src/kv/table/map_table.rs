@@ -18,6 +18,7 @@ use crate::kv::work::{Task, Work};
 use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
 use pbft_invariant::{Checked, deduct};
 use pbft_message::codec;
+use std::iter::from_fn;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
@@ -38,6 +39,8 @@ pub(in crate::kv) struct MapTable {
     map: ChunkMap,
     /// The number of entries. The map has further keys for the leases.
     entries: u64,
+    /// A lease that is losing its keys, and its size. That is written once at the end, instead of for each key.
+    ending: Option<(LeaseId, LeaseSize)>,
     failure: OnceLock<Error>,
 }
 
@@ -101,12 +104,17 @@ impl MapEntry<'_> {
 
 impl MapTable {
     pub fn new(storage: &Storage) -> Self {
-        Self { map: ChunkMap::new(storage.sizes, storage.chunks.clone()), entries: 0, failure: OnceLock::new() }
+        Self { map: ChunkMap::new(storage.sizes, storage.chunks.clone()), entries: 0, ending: None, failure: OnceLock::new() }
     }
 
     /// Opens the chunks of a frozen table that has this many entries.
     pub fn open(storage: &Storage, chunks: &[Chunk], entries: u64) -> Result<Self, Error> {
-        Ok(Self { map: ChunkMap::open(storage.sizes, storage.chunks.clone(), chunks)?, entries, failure: OnceLock::new() })
+        Ok(Self {
+            map: ChunkMap::open(storage.sizes, storage.chunks.clone(), chunks)?,
+            entries,
+            ending: None,
+            failure: OnceLock::new(),
+        })
     }
 
     /// The place where new chunks are kept.
@@ -184,6 +192,18 @@ impl MapTable {
         deduct(&mut self.entries, old_lease.is_some().into());
     }
 
+    /// Defers the changes to a lease's size until [`finish_ending`](Self::finish_ending).
+    pub fn begin_ending(&mut self, lease: LeaseId) {
+        self.ending = Some((lease, self.lease_size(lease))).filter(|(_, size)| size.keys > 1);
+    }
+
+    pub fn finish_ending(&mut self) {
+        if let Some((lease, left)) = self.ending.take() {
+            let written = self.resize_lease(lease, |size| *size = left);
+            self.checked(written);
+        }
+    }
+
     /// The size of a segment of the map's log. One step of a migration moves that many bytes of entries.
     pub const fn segment_bytes(&self) -> usize {
         self.map.sizes().segment_bytes()
@@ -232,6 +252,10 @@ impl MapTable {
     }
 
     fn resize_lease(&mut self, lease: LeaseId, change: impl FnOnce(&mut LeaseSize)) -> Result<(), Error> {
+        if let Some((_, size)) = self.ending.as_mut().filter(|(ending, _)| *ending == lease) {
+            change(size);
+            return Ok(());
+        }
         let (key, mut size) = (lease_key(lease, &[]), self.lease_size(lease));
         // After a failed read the size is not the true one.
         if let Some(error) = self.failure() {
@@ -243,10 +267,17 @@ impl MapTable {
 
     /// Scans the map, and charges `work` for the length of each key, and for each removed key that the index still marks.
     fn scan<'a>(&'a self, start: &[u8], end: Option<Vec<u8>>, work: &'a Work) -> impl Iterator<Item = Entry<'a>> + use<'a> {
-        let items = self.checked(self.map.scan(start, end)).into_iter().flatten().map_while(|item| self.checked(item));
-        let is_affordable =
-            |item: &Scanned<'_>| work.afford(Task::ReadKey(item.key_len)) && (item.entry.is_some() || work.afford(Task::Step));
-        items.take_while(is_affordable).filter_map(|item| item.entry)
+        let mut items = self.checked(self.map.scan(start, end));
+        let next = move || loop {
+            let Scanned { key_len, entry } = self.checked(items.as_mut()?.next()?)?;
+            if !work.afford(Task::ReadKey(key_len)) {
+                return None;
+            }
+            if entry.is_some() || !work.afford(Task::Step) {
+                return entry;
+            }
+        };
+        from_fn(next).fuse()
     }
 
     /// Records a failure.

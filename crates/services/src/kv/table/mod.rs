@@ -47,6 +47,11 @@ impl Table {
         merge_by_key(self.buckets.range(bounds).map(EntryRef::InMemory), in_map.map(EntryRef::InMap))
     }
 
+    /// The map, if it holds all entries.
+    pub fn only_map(&self) -> Option<&MapTable> {
+        self.map.as_ref().filter(|_| self.buckets.len() == 0)
+    }
+
     pub fn lease_size(&self, lease: LeaseId) -> LeaseSize {
         self.buckets.lease_size(lease).plus(self.map.as_ref().map(|map| map.lease_size(lease)).unwrap_or_default())
     }
