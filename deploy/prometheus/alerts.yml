@@ -35,6 +35,12 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: an account uses {{ $value }}% of its quota or its leases"
           action: "Its clients are refused at the limit. pbft doctor names it. Delete keys, or run pbft account quota."
+      - alert: PbftProposalPending
+        expr: quantile by (job) (0.5, pbft_pending_proposals) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: a proposal waits for the operators"
+          action: "Read it with pbft proposal list. If you agree, run pbft proposal approve."
       - alert: PbftEpochsRunOut
         expr: quantile by (job) (0.5, pbft_epoch) >= 900
         labels: { severity: warning }
@@ -97,7 +103,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} lost its journal and runs as a non-voting learner"
-          action: "The cluster tolerates one fault fewer. Give the replica new keys: pbft key rotate, then pbft member rotate."
+          action: "The cluster tolerates one fault fewer. Stop the replica, and give it new keys with pbft member restore."
       - alert: PbftReplicaRestarts
         expr: changes(process_start_time_seconds{job=~"pbft.*"}[15m]) > 2
         labels: { severity: warning }

@@ -283,6 +283,7 @@ tests:
       - { series: 'pbft_unready{job="pbft",instance="r0",reason="no_quorum"}', values: '1x20' }
       - { series: 'pbft_fullest_account_percent{job="pbft",instance="r0"}', values: '80x20' }
       - { series: 'pbft_epoch{job="pbft",instance="r0"}', values: '900x20' }
+      - { series: 'pbft_pending_proposals{job="pbft",instance="r0"}', values: '1x20' }
       - { series: 'pbft_journal_full{job="pbft",instance="r0"}', values: '1x20' }
       - { series: 'pbft_refused_total{job="pbft",instance="r0",from="client",reason="Busy"}', values: '0+600x20' }
     promql_expr_test:
@@ -293,6 +294,7 @@ tests:
           - { labels: '{alertname="PbftReplicaNotReady"}', value: 1 }
           - { labels: '{alertname="PbftAccountFills"}', value: 1 }
           - { labels: '{alertname="PbftEpochsRunOut"}', value: 1 }
+          - { labels: '{alertname="PbftProposalPending"}', value: 1 }
           - { labels: '{alertname="PbftDiskFull"}', value: 1 }
   - name: a replica with a stalled snapshot still counts towards the quorum
     interval: 1m

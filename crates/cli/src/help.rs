@@ -32,10 +32,10 @@ Serve etcd's clients:
 Found and change a cluster:
   ceremony     Found or join a cluster with other organisations
   account      Give each organisation its clients, ranges and quota
-  member       List, add, remove and replace replicas
+  member       List, add, remove and replace replicas, or restore a lost one
   operator     Add and remove operators
   change       Change the parameters, versions, quota or threshold
-  proposal     Read, sign and submit a proposed change
+  proposal     List, read and approve proposed changes
   key          Show public keys, or prepare new ones
 
 Monitor:

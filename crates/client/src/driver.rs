@@ -462,6 +462,7 @@ impl Driver {
             | ReplicaMessage::PastEvidence { query, .. }
             | ReplicaMessage::ServiceAnswer { query, .. }
             | ReplicaMessage::Fetched { query, .. }
+            | ReplicaMessage::Postings { query, .. }
             | ReplicaMessage::Attestation { query, .. }
             | ReplicaMessage::TimestampFloor { query, .. } => self.on_answer(*query, replica, message),
         }

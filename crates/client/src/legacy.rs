@@ -11,6 +11,7 @@ pub(crate) fn answer_of_older_build(message: &ClientMessage) -> Option<ReplicaMe
         ClientMessage::Timeout { query } => Some(ReplicaMessage::Timeout { query, report: TimeoutReport::default() }),
         ClientMessage::ServiceQuery { query, .. } => Some(ReplicaMessage::ServiceAnswer { query, answer: Blob::default() }),
         ClientMessage::Fetch(Fetch { query, .. }) => Some(ReplicaMessage::Fetched { query, answer: FetchAnswer::Declined }),
+        ClientMessage::Postings { query, .. } => Some(ReplicaMessage::Postings { query, postings: Vec::new() }),
         ClientMessage::Ready { query, .. } => {
             let objection = ChangeError::Unsupported("it runs a build without membership changes: upgrade it first".to_owned());
             Some(ReplicaMessage::Ready { query, answer: Err(objection) })

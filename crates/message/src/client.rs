@@ -1,10 +1,11 @@
 //! Messages between clients and replicas.
 
+use crate::versions::POSTING_VERSION;
 use crate::{
     ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence,
-    FAST_PATH_VERSION, FETCH_VERSION, FastPathReport, Fetch, FetchAnswer, HandOff, LinkReport, QUERY_VERSION, READ_VERSION,
-    RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, TIMEOUT_VERSION,
-    TimeoutReport, Timestamp, View,
+    FAST_PATH_VERSION, FETCH_VERSION, FastPathReport, Fetch, FetchAnswer, HandOff, LinkReport, Posting, QUERY_VERSION,
+    READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed,
+    TIMEOUT_VERSION, TimeoutReport, Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -103,6 +104,13 @@ pub enum ClientMessage {
     },
     /// Asks for a page of the service's data, without ordering (R34).
     Fetch(Fetch),
+    /// Asks for the operators' postings that the replica has saved (R36).
+    Postings {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// A posting to add. A later answer lists it, once it is saved.
+        new: Option<Box<Posting>>,
+    },
 }
 
 impl ClientMessage {
@@ -118,6 +126,7 @@ impl ClientMessage {
             Self::FastPath { .. } => FAST_PATH_VERSION,
             Self::Timeout { .. } => TIMEOUT_VERSION,
             Self::Fetch(_) => FETCH_VERSION,
+            Self::Postings { .. } => POSTING_VERSION,
             _ => 1,
         }
     }
@@ -240,6 +249,13 @@ pub enum ReplicaMessage {
         query: u64,
         /// The answer.
         answer: FetchAnswer,
+    },
+    /// Answer to [`ClientMessage::Postings`].
+    Postings {
+        /// The query id.
+        query: u64,
+        /// The current postings.
+        postings: Vec<Posting>,
     },
 }
 

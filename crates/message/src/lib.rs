@@ -19,6 +19,7 @@ mod envelope;
 mod epoch;
 mod evidence;
 mod fetch;
+mod founders;
 mod genesis;
 mod hazard;
 mod hello;
@@ -27,6 +28,7 @@ mod invalid;
 mod membership;
 mod plan;
 mod policy;
+mod posting;
 mod read;
 mod receipt;
 mod recovery;
@@ -56,6 +58,8 @@ pub use epoch::{
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use fetch::{Fetch, FetchAnswer, MAX_FETCH_BYTES};
+#[doc(hidden)]
+pub use founders::Founders;
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
 pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, Role, alpn};
@@ -64,6 +68,8 @@ pub use invalid::Invalid;
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
 pub use plan::{NewViewPlan, TooManyFaults};
 pub use policy::{PolicyChange, PolicyRefusal};
+#[doc(hidden)]
+pub use posting::{Board, BoardContext, PendingChange, PostedChange, Posting};
 pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};

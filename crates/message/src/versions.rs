@@ -30,3 +30,5 @@ pub const FAST_PATH_PROTOCOL: u16 = 2;
 pub const NEWEST_PROTOCOL: u16 = FAST_PATH_PROTOCOL;
 /// The wire version that adds the clients' fetches (R34).
 pub const FETCH_VERSION: u16 = 7;
+/// The wire version that adds posted proposals (R36).
+pub(crate) const POSTING_VERSION: u16 = 7;

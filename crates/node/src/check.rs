@@ -125,7 +125,7 @@ fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), s
         recovered.damaged.map(|error| format!("{error}; the replica will recover from an older state, or from its peers"));
     let silent = match recovered.replica.non_voting_reason() {
         Some(NonVotingReason::Halted(alarm)) => Some(format!("the replica has halted, and will start without voting: {alarm}")),
-        Some(NonVotingReason::Learner) => Some("the replica never votes under its present key: see pbft member replace".to_owned()),
+        Some(NonVotingReason::Learner) => Some("the replica never votes under its present key: see pbft member restore".to_owned()),
         Some(NonVotingReason::Repairing(_)) => {
             Some("the replica is under repair, and votes once it has fetched a state".to_owned())
         }

@@ -20,7 +20,8 @@ pub enum RunError {
     UnknownService(String),
     /// The journal could not be opened.
     #[error(
-        "the journal in {path} is not usable: {source}. If it is lost, move {path} away and start with --rejoin: the replica then \
+        "the journal in {path} is not usable: {source}. If it is lost, run pbft member restore. Or move {path} away and start \
+         with --rejoin: the replica then \
          follows the cluster but never votes"
     )]
     Journal {

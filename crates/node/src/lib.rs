@@ -51,7 +51,9 @@ pub use setup::variables::unknown_variables;
 pub use setup::warnings::genesis_warnings;
 pub use telemetry::healthcheck::{fetch_status, healthcheck};
 pub use telemetry::http::HttpError;
-pub use telemetry::local_report::{LocalReport, PeerStatus, local_fast_path_report, local_report, local_timeout_report};
+pub use telemetry::local_report::{
+    LocalReport, PeerStatus, local_fast_path_report, local_pending_proposals, local_report, local_timeout_report,
+};
 pub use telemetry::log::output::print_error;
 pub use telemetry::log::start_logging;
 pub use telemetry::status_page::StatusPage;

@@ -13,6 +13,7 @@ use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::transport::settings;
 use crate::shared::byte_budget::MAX_QUEUED_REQUEST_BYTES;
+use crate::shared::postings::POSTINGS_FILE;
 use crate::shared::roster::Roster;
 use crate::shared::{MAX_JOURNAL_BACKLOG_BYTES, Shared};
 use crate::startup::{recover_replica, verification_pool};
@@ -86,6 +87,7 @@ pub async fn run_with_keys<S: Service>(
     let roster = shared.roster().next(recovered.replica.chain().clone());
     shared.enter_epoch(roster.clone());
     shared.durable_epoch.store(roster.epoch().0, Ordering::Relaxed);
+    tasks.spawn(shared.clone().keep_postings(home.data().join(POSTINGS_FILE), clock));
     let (channels, from_replicas, from_clients) = channels();
     let gauge = |(name, sender)| QueueGauge::tokio(name, sender);
     let mut queues: Vec<QueueGauge> =

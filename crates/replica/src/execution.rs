@@ -182,6 +182,12 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.timestamp_floor(client)
     }
 
+    /// The revision of the service's policy, or 0 if it has none.
+    #[doc(hidden)]
+    pub fn policy_revision(&self) -> u64 {
+        self.executor.policy_revision()
+    }
+
     /// The service's answer to a question, or `None` if it has none yet (R26).
     pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         self.executor.query(question)

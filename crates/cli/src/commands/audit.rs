@@ -27,7 +27,7 @@ use std::sync::Arc;
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft audit net/replica-1 net/replica-2 net/replica-3 --genesis net/genesis.toml\
-        \n  pbft audit copies/* --genesis net/genesis.toml --export proofs -o json")]
+        \n  pbft audit copies/* --genesis net/genesis.toml --output proofs -o json")]
 pub struct AuditCommand {
     /// Homes or data directories of stopped replicas, or copies of them.
     #[arg(required = true, value_name = "DIR")]
@@ -36,7 +36,7 @@ pub struct AuditCommand {
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
     /// Write each proof to a file in this directory, for `pbft evidence verify`.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long = "output", alias = "export", value_name = "DIR")]
     export: Option<PathBuf>,
     #[command(flatten)]
     output: FormatOption,

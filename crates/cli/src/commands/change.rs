@@ -28,13 +28,13 @@ enum ChangeSubcommand {
         options: ProposeOptions,
     },
     /// Raise the protocol version or the service version, once the replicas run a build that has it.
-    #[command(after_help = "Example:\n  pbft change version --service 4 --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change version --service-version 4 --home net/operator")]
     Version {
         /// The new protocol version.
-        #[arg(long, value_name = "NUMBER", required_unless_present = "service")]
+        #[arg(long = "protocol-version", alias = "protocol", value_name = "NUMBER", required_unless_present = "service")]
         protocol: Option<u16>,
         /// The new service version.
-        #[arg(long, value_name = "NUMBER")]
+        #[arg(long = "service-version", alias = "service", value_name = "NUMBER")]
         service: Option<u32>,
         #[command(flatten)]
         options: ProposeOptions,

@@ -60,7 +60,8 @@ async fn examine(observer: Observer, names: &Names) -> Result<(Output, ExitCode)
         let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
         diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
     }
-    diagnosis.findings = diagnosis.findings.into_iter().map(|finding| finding.named(names, &observer.members())).collect();
+    let names = names.following(&observer.chain());
+    diagnosis.findings = diagnosis.findings.into_iter().map(|finding| finding.named(&names, &observer.members())).collect();
     if let Some(replica) = observer.seen_by() {
         print_stderr(&format!("pbft: {}", seen_by_note(replica)));
     }

@@ -29,10 +29,10 @@ pub struct Listen {
 
 /// The files that make a folder with keys a home of the cluster.
 pub struct HomeFiles {
-    genesis: Vec<u8>,
-    config: Table,
-    chain: Chain,
-    cluster_file: Option<String>,
+    pub genesis: Vec<u8>,
+    pub config: Table,
+    pub chain: Chain,
+    pub cluster_file: Option<String>,
 }
 
 /// The two ports of an existing replica.

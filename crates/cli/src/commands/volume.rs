@@ -133,7 +133,10 @@ fn claim_journal(home: &Path) -> Result<(), Failure> {
     let (volume, journal) = waiting_journal(home, key.public())?;
     let action = match read_text(&home.join(GRANT_FILE), Limit::KEY) {
         Ok(grant) if grant.trim() == grant_text(&key, &volume)? => return rename(&journal, &home.join("data")),
-        Ok(_) => "its key's journal is on another volume. Mount that one; if it is lost, replace the replica".to_owned(),
+        Ok(_) => {
+            "its key's journal is on another volume. Mount that one; if it is lost, replace the replica with pbft member restore"
+                .to_owned()
+        }
         Err(_) => format!(
             "run pbft volume grant {volume} in the home of key {}, and add {GRANT_FILE} to the secret",
             key.public().short()
@@ -166,12 +169,16 @@ fn grant(home: &Path, volume: &str) -> Result<PathBuf, Failure> {
     let refused = |reason| Err(Failure::new(ExitCode::Configuration, "NoJournal", format!("{} {reason}", home.display())));
     if !moved.exists() {
         if !data.exists() {
-            return refused("has no journal to give, and a key never gets a second one: replace the replica");
+            return refused(
+                "has no journal to give, and a key never gets a second one: replace the replica with pbft member restore",
+            );
         }
         let locked = open_to_read(&data)?;
         let journal = Journal::read(locked.share(), |_, _| {}).map_err(Failure::configuration)?;
         if journal.records > 0 || journal.identity != (Identity { cluster: Digest::ZERO, owner: key.public() }) {
-            return refused("has no unused journal, so its replica may have voted: replace it with a new one for the volume");
+            return refused(
+                "has no unused journal, so its replica may have voted: make a new one for the volume with pbft member restore",
+            );
         }
         rename(&data, &moved)?;
     }

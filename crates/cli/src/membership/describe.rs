@@ -2,7 +2,7 @@
 
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
-use super::proposal::Subject;
+use super::proposal::{Proposal, Subject};
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
@@ -43,6 +43,22 @@ impl Description {
     /// Adds its organisation's name to each key.
     pub fn named(self, names: &Names) -> Self {
         Self { effects: self.effects.iter().map(|line| names.annotate(line)).collect(), ..self }
+    }
+
+    /// Says whether a replica's own organisation vouches for the keys that replace it, unless a card has those keys.
+    pub fn with_owners_word(mut self, proposal: &Proposal, current: &Configuration, names: &Names) -> Self {
+        let Subject::Change(change) = &proposal.subject else { return self };
+        let Amendment::ReplaceReplica { replica, keys, .. } = &change.amendment else { return self };
+        let Some(owner) = names.of_replica(current.amended(), *replica) else { return self };
+        if names.of_key(keys.signing_key).is_some() {
+            return self;
+        }
+        if names.has_signed(&owner, &proposal.approvals) {
+            self.effects.push(format!("{owner} runs this replica, and its operator vouches for the new keys: they get its name."));
+        } else {
+            self.warnings.push(format!("{owner} runs this replica, and has not vouched for the new keys: find out who holds them"));
+        }
+        self
     }
 
     pub fn print(&self) {
@@ -118,7 +134,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
         return (is_changed && next.amended().service.name == "kv")
-            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service 4".to_owned());
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 4".to_owned());
     };
     let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
     old.is_none_or(|old| new < old).then_some(warning)
@@ -192,7 +208,7 @@ pub fn reset_settings(successor: &Genesis, current: &Configuration) -> Vec<Strin
     let first = Chain::new(Arc::new(successor.clone()));
     let settings = [
         ("number of required signatures", "threshold", first.head().threshold().into(), current.threshold().into()),
-        ("service version", "version --service", first.head().service_version().into(), current.service_version().into()),
+        ("service version", "version --service-version", first.head().service_version().into(), current.service_version().into()),
         ("quota in bytes", "quota", first.head().service_settings().quota_bytes, current.service_settings().quota_bytes),
     ];
     let warning = |(name, command, new, old): (&str, &str, u64, u64)| {

@@ -1,5 +1,6 @@
 //! Changes of membership, as the commands share them: proposing, describing and storing one (R22).
 
+pub mod approve;
 pub mod describe;
 pub mod policy_text;
 pub mod policy_warnings;

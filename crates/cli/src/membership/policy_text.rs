@@ -33,7 +33,7 @@ fn account_edit_text(name: &str, edit: &AccountEdit) -> String {
             let acting = user.as_ref().map_or_else(|| "with all of its rights".to_owned(), |user| format!("as its user {user:?}"));
             format!(
                 "Let client {}, with transport key {}, leave any other account and act for {name:?}, {acting}. \
-                 From store version 4 on, this also undoes a revocation by one of several operators.",
+                 From store version 4 on, this also undoes a suspension, or a revocation by one of several operators.",
                 keys.signing_key, keys.transport_key
             )
         }

@@ -7,7 +7,7 @@ use pbft_services::kv::{
 
 /// The warning for those who cannot ask the replicas which accounts have enabled authentication.
 pub const UNKNOWN_LOGINS: &str = "in store version 3, a gateway that changes its account leaves its users behind, and asks for no \
-     password unless the new account has enabled authentication: first run pbft change version --service 4";
+     password unless the new account has enabled authentication: first run pbft change version --service-version 4";
 
 /// Whether logins, guards and leases follow a change of the policy.
 pub fn is_strict(configuration: &Configuration) -> bool {
@@ -16,7 +16,7 @@ pub fn is_strict(configuration: &Configuration) -> bool {
 
 /// The policy with which a cluster starts.
 pub fn first_policy(configuration: &Configuration) -> Policy {
-    if configuration.genesis().has_accounts() { Policy::closed() } else { Policy::open() }
+    Policy::first(configuration.genesis()).unwrap_or_else(|_| Policy::closed())
 }
 
 /// The warnings that a signer's own program can work out without a network. It knows only the first policy.
@@ -46,7 +46,7 @@ pub fn of_transition(transition: &Transition<'_>, configuration: &Configuration)
     }
     if !is_strict(configuration) && transition.narrowed_writers().next().is_some() {
         let warning = "in store version 3, an account that loses the right to write still renews its leases, and so keeps its locks: \
-                       revoke its keys too, or run pbft change version --service 4";
+                       revoke its keys too, or run pbft change version --service-version 4";
         warnings.push(warning.to_owned());
     }
     warnings

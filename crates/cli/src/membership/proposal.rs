@@ -4,8 +4,10 @@ mod format;
 
 pub use format::{Proposal, Subject};
 
-use pbft_files::{Kind, Limit, read_text};
-use pbft_message::{Approval, Chain, ChangeError, Configuration, Genesis};
+use super::policy_text::{edit_text, edits_of};
+use format::as_comment;
+use pbft_files::{Kind, Limit, read_text, undo_mail};
+use pbft_message::{Approval, Chain, ChangeError, Configuration, Genesis, PostedChange};
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
@@ -17,6 +19,18 @@ const NEW: Kind = Kind { name: LIMIT.name, private: false, replaces: None };
 /// The file was parsed just before, so its kind is known.
 const SIGNED: Kind = Kind { replaces: Some(|_| true), ..NEW };
 
+/// These marks begin and continue a comment that describes an edit of the policy.
+const EDIT_MARKS: [&str; 2] = ["# edit:", "# ..."];
+
+impl From<PostedChange> for Subject {
+    fn from(change: PostedChange) -> Self {
+        match change {
+            PostedChange::Configuration(change) => Self::Change(change),
+            PostedChange::Policy(change) => Self::Policy(change),
+        }
+    }
+}
+
 impl Proposal {
     /// The name of the proposal among the files of a successor.
     pub const SUCCESSOR_FILE: &str = "proposal.toml";
@@ -26,17 +40,41 @@ impl Proposal {
         text.and_then(|text| Self::parse(&text)).map_err(|problem| Failure::configuration(format!("{}: {problem}", path.display())))
     }
 
+    /// Also refuses a file whose comments describe other edits than it holds, because its signer may have read only those.
+    pub fn read_to_sign(path: &Path) -> Result<Self, Failure> {
+        let proposal = Self::read(path)?;
+        let text = read_text(path, LIMIT).map_err(Failure::configuration)?;
+        let claimed = described_edits(&undo_mail(&text));
+        if claimed.is_empty() || claimed == described_edits(&proposal.readable_text()?) {
+            return Ok(proposal);
+        }
+        Err(Failure::configuration(format!(
+            "{}: its comments do not match its edits. Read it with pbft proposal show; to sign it even so, delete the comments",
+            path.display()
+        )))
+    }
+
     /// Writes a new file, unless it holds this proposal already. No file is replaced, because it may hold signatures.
     pub fn create(&self, path: &Path) -> Result<(), Failure> {
         if path.is_file() && Self::read(path).is_ok_and(|existing| existing.subject == self.subject) {
             return Ok(());
         }
-        NEW.write(path, self.text().map_err(Failure::configuration)?.as_bytes()).map_err(|error| write_failure(path, &error))
+        NEW.write(path, self.readable_text()?.as_bytes()).map_err(|error| write_failure(path, &error))
     }
 
     /// Replaces the file that the proposal was read from.
     pub fn update(&self, path: &Path) -> Result<(), Failure> {
-        SIGNED.write(path, self.text().map_err(Failure::configuration)?.as_bytes()).map_err(|error| write_failure(path, &error))
+        SIGNED.write(path, self.readable_text()?.as_bytes()).map_err(|error| write_failure(path, &error))
+    }
+
+    /// The file's text. A policy's edits are signed as bytes, so comments repeat them in words.
+    fn readable_text(&self) -> Result<String, Failure> {
+        let mut text = self.text().map_err(Failure::configuration)?;
+        if let Subject::Policy(change) = &self.subject {
+            text.push('\n');
+            text.extend(edits_of(change)?.iter().map(|edit| as_comment(&edit_text(edit), EDIT_MARKS)));
+        }
+        Ok(text)
     }
 
     /// Adds signatures. An operator's earlier signature is replaced.
@@ -82,4 +120,10 @@ impl Proposal {
             Err(error) => Err(refusal(&error)),
         }
     }
+}
+
+/// The words in the comments that describe edits.
+fn described_edits(text: &str) -> Vec<String> {
+    let comments = text.lines().filter_map(|line| EDIT_MARKS.iter().find_map(|mark| line.trim_start().strip_prefix(mark)));
+    comments.flat_map(str::split_whitespace).map(str::to_owned).collect()
 }

@@ -5,8 +5,8 @@ use crate::ClientError;
 use crate::query_wait::QueryWait;
 use pbft_crypto::Signature;
 use pbft_message::{
-    Chain, ChangeError, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, Genesis, PeerAddresses, Ready, ReplicaId,
-    ReplicaMessage, SignatureList,
+    Chain, ChangeError, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, Genesis, PeerAddresses, Posting, Ready,
+    ReplicaId, ReplicaMessage, SignatureList,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -71,6 +71,17 @@ impl Client {
     pub async fn apply(&self, action: ClusterAction, ready: SignatureList) -> Result<bool, ClientError> {
         let accepted = self.request(vec![ClusterOperation::Apply { action, ready }.encode()]).await?;
         Ok(accepted.results.first().is_some_and(|result| **result == *ClusterOperation::DONE))
+    }
+
+    /// The unverified postings that each replica has saved (R36). The replicas also get the posting `new`, to save it.
+    #[doc(hidden)]
+    pub async fn postings(&self, new: Option<&Posting>, time: Duration) -> BTreeMap<ReplicaId, Vec<Posting>> {
+        let extract = |message| match message {
+            ReplicaMessage::Postings { postings, .. } => Some(postings),
+            _ => None,
+        };
+        let wait = QueryWait::Scaled { max: time, quorum: self.members().quorum() };
+        self.gather(|query| ClientMessage::Postings { query, new: new.cloned().map(Box::new) }, extract, wait).await
     }
 
     /// The addresses at which each replica reaches the others, unverified. A replica before wire version 6 gives an empty list.

@@ -97,11 +97,24 @@ pub enum ClusterOperation {
         /// The operators' signatures on its digest.
         approvals: Vec<Approval>,
     },
+    /// Shuts out a client until a change of the policy readmits it, from store version 4 on (R28). Its signer or any operator can
+    /// submit it. The result is [`ClusterOperation::DONE`].
+    Suspend {
+        /// The client.
+        client: ClientId,
+        /// A signature on the [digest](Self::suspension_digest), by that client or a gateway key of its account.
+        signed: Approval,
+    },
 }
 
 impl ClusterOperation {
     /// The result of an action that took effect.
     pub const DONE: &[u8] = b"\xff\xff\xff\xffpbft done";
+
+    /// The digest of a suspension. It is valid for one revision of the policy, so it cannot be replayed after a readmission.
+    pub fn suspension_digest(cluster: Digest, policy_revision: u64, client: ClientId) -> Digest {
+        Digest::of("pbft suspension", &[&codec::encode(&(cluster, policy_revision, client))])
+    }
 
     /// The encoding, to be sent in a request.
     pub fn encode(&self) -> Vec<u8> {

@@ -4,6 +4,7 @@
 //! cluster id covers: `example (store 2, quota 2147483648)`.
 
 use crate::Genesis;
+use crate::founders::without_founders;
 use std::ops::{Range, RangeInclusive};
 
 /// The allowed quotas, in bytes.
@@ -44,11 +45,11 @@ impl Genesis {
         self.name.replace_range(parse(&self.name).map_or(end..end, |(_, place)| place), &text);
     }
 
-    /// The name without the service settings and the protocol version.
+    /// The name without the service settings, the protocol version and the founders.
     pub fn display_name(&self) -> String {
         let mut name = self.name_without_protocol();
         name.replace_range(parse(&name).map_or(0..0, |(_, place)| place), "");
-        name
+        without_founders(&name)
     }
 }
 

@@ -127,6 +127,13 @@ impl ClientIngress {
                 Ok(ClientMessage::HandOffs { query, known }) => {
                     self.charge_answer(peer, context.queries.hand_offs(connection, query, known), now);
                 }
+                Ok(ClientMessage::Postings { query, new }) => {
+                    if let Some(posting) = new {
+                        self.charge_answer(peer, bytes.len(), now);
+                        context.queries.shared.add_posting(*posting, context.clock);
+                    }
+                    self.charge_answer(peer, context.queries.postings(connection, query, context.clock), now);
+                }
                 Ok(ClientMessage::Ready { query, action }) => {
                     self.charge_answer(peer, bytes.len(), now);
                     let _ = send_client_query(&context.executor, ExecutorMessage::Ready { connection, query, action });

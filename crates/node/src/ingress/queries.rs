@@ -1,5 +1,6 @@
-//! Answers the client queries that need no ordering: status reports, evidence and hand-offs.
+//! Answers the client queries that need no ordering: status reports, evidence, hand-offs and postings.
 
+use crate::clock::Clock;
 use crate::pipeline::sender::MessageSender;
 use crate::shared::Shared;
 use crate::telemetry::inspector::Inspector;
@@ -64,6 +65,11 @@ impl Queries {
         let hand_offs =
             page.into_iter().take_while(|hand_off| hand_off.change.change.amendment.wire_version() <= version).collect();
         self.send(connection, &ReplicaMessage::HandOffs { query, hand_offs })
+    }
+
+    /// Sends the saved postings. Returns their size in bytes.
+    pub fn postings(&self, connection: ConnectionId, query: u64, clock: Clock) -> usize {
+        self.send(connection, &ReplicaMessage::Postings { query, postings: self.shared.saved_postings(clock) })
     }
 
     fn send(&self, connection: ConnectionId, message: &ReplicaMessage) -> usize {

@@ -114,6 +114,7 @@ impl<S: Service> ExecutionThread<S> {
             }
             self.report_disk_space();
             self.report_usage();
+            self.shared.postings.policy_revision.store(self.execution.policy_revision(), Ordering::Relaxed);
             if now.monotonic >= accounts_due {
                 accounts_due = now.monotonic.saturating_add(ACCOUNTS_INTERVAL);
                 self.report_accounts();

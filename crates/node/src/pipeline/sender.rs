@@ -262,7 +262,11 @@ impl MessageSender {
     /// through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
         // Replies must not wait behind large pages.
-        let lane = if matches!(message, ReplicaMessage::Fetched { .. }) { Lane::Bulk } else { Lane::Votes };
+        let lane = if matches!(message, ReplicaMessage::Fetched { .. } | ReplicaMessage::Postings { .. }) {
+            Lane::Bulk
+        } else {
+            Lane::Votes
+        };
         let send = |message: &ReplicaMessage| _ = self.inner.endpoint.send_to(connection, lane, codec::encode(message).into());
         let traffic = || Traffic::Answering { message: Box::new(message.clone()) };
         match (&self.inner.outbound, message) {

@@ -29,7 +29,7 @@ pub enum Command {
         #[command(flatten)]
         home: HomeArguments,
         /// Rejoin as a learner after losing the disk. A learner follows the cluster and serves clients, but never votes with this
-        /// key again. Allowed only if data/ holds no journal; omit the flag on later starts.
+        /// key again. Allowed only if data/ holds no journal; omit the flag on later starts. To vote again, use `pbft member restore`.
         #[arg(long)]
         rejoin: bool,
         /// Format of the log on standard error: text or json. PBFT_LOG sets the filter, for example PBFT_LOG=debug.

@@ -63,7 +63,7 @@ pub enum HomeError {
     /// There is no journal.
     #[error(
         "{path} holds no journal, and a replica must not vote without its journal. Check that this is the right home. \
-         If the disk was lost, replace the replica (pbft member replace), or start with --rejoin: it then follows the cluster but \
+         If the disk was lost, run pbft member restore, or start with --rejoin: it then follows the cluster but \
          never votes. If too few journals are left for a quorum, run pbft recover instead. \
          For a new replica, pbft keygen --replica creates the key and the journal together"
     )]

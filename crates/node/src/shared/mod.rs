@@ -2,6 +2,7 @@
 
 pub mod byte_budget;
 pub mod meters;
+pub mod postings;
 pub mod refusals;
 pub mod requested_bodies;
 pub mod roster;
@@ -10,6 +11,7 @@ pub mod watchdog;
 use crate::clock::millis;
 use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Meters;
+use crate::shared::postings::Postings;
 use crate::shared::refusals::Refusals;
 use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
@@ -47,6 +49,8 @@ pub struct Shared {
     pub durable_epoch: AtomicU64,
     /// Set once a change has removed the replica's key.
     pub retirement: watch::Sender<Option<Retirement>>,
+    /// The proposals that operators have posted.
+    pub postings: Postings,
     /// Refusal counts.
     pub refusals: Refusals,
     /// Counters and histograms since startup.
@@ -129,6 +133,7 @@ impl Shared {
             durable_epoch: AtomicU64::new(roster.epoch().0),
             roster: watch::Sender::new(roster),
             retirement: watch::Sender::new(None),
+            postings: Postings::default(),
             refusals: Refusals::default(),
             meters: Meters::default(),
             request_budget: ByteBudget::default(),

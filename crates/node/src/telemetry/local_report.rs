@@ -39,6 +39,8 @@ struct Document<T> {
     /// Absent before release 0.1.3.
     #[serde(default)]
     timeout: TimeoutReport,
+    #[serde(default)]
+    pending_proposals: Vec<Digest>,
 }
 
 /// The last status that a peer sent.
@@ -75,6 +77,12 @@ pub fn local_timeout_report(address: SocketAddr) -> io::Result<TimeoutReport> {
     fetch(address).map(|document: Document<()>| document.timeout)
 }
 
+/// Fetches the ids of the proposals that are pending at that replica.
+#[doc(hidden)]
+pub fn local_pending_proposals(address: SocketAddr) -> io::Result<Vec<Digest>> {
+    fetch(address).map(|document: Document<()>| document.pending_proposals)
+}
+
 fn fetch<T: DeserializeOwned>(address: SocketAddr) -> io::Result<T> {
     match get(address, "/report")? {
         (true, body) => Ok(serde_json::from_str(&body)?),
@@ -95,7 +103,12 @@ pub(super) fn page(inspector: &Inspector) -> String {
         hand_offs: inspector.chain().hand_offs().to_vec(),
         usage: inspector.shared.meters.usage.get(),
     };
-    let document = Document { rest, fast_path: inspector.fast_path_report(), timeout: inspector.timeout_report() };
+    let document = Document {
+        rest,
+        fast_path: inspector.fast_path_report(),
+        timeout: inspector.timeout_report(),
+        pending_proposals: inspector.shared.pending_proposals(inspector.clock),
+    };
     // Serialization cannot fail: all keys are strings.
     serde_json::to_string(&document).unwrap_or_default() + "\n"
 }

@@ -34,7 +34,8 @@ pub enum Alarm {
     /// A peer holds a vote that this replica signed but that its journal lacks: the disk lost data. Voting stops (R16).
     #[error(
         "replica {0} holds a vote of this replica that its journal lacks: data/ is older than what this replica signed, or lost \
-         its end. It stops voting under this key: move data/ away, then start it with --rejoin, to follow without voting"
+         its end. It stops voting under this key: run pbft member restore. Or move data/ away, then \
+         start it with --rejoin, to follow without voting"
     )]
     RolledBack(ReplicaId),
     /// Journal compaction failed repeatedly, because batches committed after the snapshot had already been evicted.

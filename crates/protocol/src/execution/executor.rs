@@ -140,9 +140,7 @@ impl<S: Service> BatchExecutor<S> {
         let domain = *cluster.configuration().domain();
         let mut clients = ClientTable::new(&genesis);
         configure(&mut service, cluster.configuration());
-        if genesis.has_accounts() && service.policy().is_some_and(|policy| policy.revision == 0) {
-            service.close_policy();
-        }
+        access::set_first_policy(&mut service, &genesis);
         clients.follow_policy(service.policy());
         let (service_snapshot, clients_snapshot) = (service.snapshot(), clients.snapshot());
         // Discard earlier changes: the trees are built from all chunks.

@@ -61,7 +61,7 @@ fn r10_slow_disks_raise_the_timeout_without_a_view_change() {
 }
 
 #[test]
-fn r2_a_replica_reports_the_time_of_its_syncs_only_if_all_of_them_are_slow() {
+fn r02_a_replica_reports_the_time_of_its_syncs_only_if_all_of_them_are_slow() {
     let mut cluster = Cluster::new(4);
     let mut report_after = |requests, sync| {
         cluster.nodes.iter_mut().for_each(|node| node.sync = MS * sync);

@@ -39,6 +39,8 @@ pub(super) struct Rules {
     /// A client keeps its logins when it changes its account, an account's approvals and renewals end with its rights, and the
     /// operators together can undo a revocation by one of them.
     pub has_strict_policy: bool,
+    /// The genesis can give its founders accounts.
+    pub has_founders: bool,
     /// The history is kept by zone, and has a budget for values. The map separates large values and dense marks of removals.
     pub has_zones: bool,
     /// Changes record their time, and guards can admit new keys.
@@ -47,7 +49,8 @@ pub(super) struct Rules {
     pub has_large_deletions: bool,
     /// Deleting a range or ending a lease costs more if the keys are long.
     pub charges_long_keys: bool,
-    /// A backlog of expiring leases causes no grace, and checking a lease's keys does not read each of them.
+    /// A backlog of expiring leases causes no grace, checking a lease's keys does not read each of them, and ending a lease writes its
+    /// size once.
     pub has_prompt_leases: bool,
 }
 
@@ -71,6 +74,7 @@ impl StoreVersion {
             scans_history_lazily: self >= Self::V3,
             corrects_clock: self >= Self::V3,
             has_strict_policy: self >= Self::V4,
+            has_founders: self >= Self::V4,
             has_zones: self >= Self::V4,
             has_audit_trail: self >= Self::V4,
             has_large_deletions: self >= Self::V4,

@@ -15,6 +15,7 @@ pub mod files;
 pub mod link_options;
 pub mod observer;
 pub mod output;
+pub mod postings;
 pub mod profile;
 pub mod progress;
 pub mod service_options;

@@ -13,7 +13,7 @@ pub const STORE_VERSION: u32 = 2;
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct ServiceOptions {
     /// The quota on the key-value store, such as 512MiB: from 1 KiB to 1 TiB. The default is 2GiB.
-    #[arg(long, value_name = "SIZE", value_parser = parse_quota)]
+    #[arg(long = "quota", alias = "quota-bytes", value_name = "SIZE", value_parser = parse_quota)]
     quota_bytes: Option<u64>,
     /// The version of the key-value store. The default is 4. The earlier ones run on older builds, and 1 has no history, leases or quota.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(NEWEST_STORE_VERSION)))]
@@ -56,12 +56,12 @@ impl ServiceOptions {
         let usage = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
         let (service, version) = (&genesis.service.name, self.service_version.unwrap_or(NEWEST_STORE_VERSION));
         if service != "kv" {
-            let message = format!("--quota-bytes and --service-version apply only to the key-value store (kv), not to {service:?}");
+            let message = format!("--quota and --service-version apply only to the key-value store (kv), not to {service:?}");
             return if self.has_store_option() { usage(message) } else { Ok(()) };
         }
         let quota_bytes = match self.quota_bytes {
             Some(_) if version < STORE_VERSION => {
-                return usage("service version 1 has no quota: leave out --quota-bytes".to_owned());
+                return usage("service version 1 has no quota: leave out --quota".to_owned());
             }
             None if version < STORE_VERSION => DEFAULT_QUOTA_BYTES,
             // A draft that was copied from a genesis keeps that genesis's quota.

@@ -5,8 +5,9 @@ mod list;
 mod logins;
 mod password;
 mod propose;
+mod suspend;
 
-pub use propose::submit_policy;
+pub use propose::{CurrentPolicy, approve_policy, submit_policy};
 
 use arguments::{Keys, Rights, parse_range};
 use pbft_crypto::PublicKey;
@@ -33,6 +34,7 @@ enum AccountSubcommand {
     Create(Create),
     Grant(Grant),
     Revoke(Revoke),
+    Suspend(suspend::Suspend),
     Quota(Quota),
     Guard(AddGuard),
     Unguard(Unguard),
@@ -113,13 +115,13 @@ struct Quota {
 
 /// Let a range change only with the approval of several accounts; see `pbft joint`.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  pbft account guard registry/ --approvals 2 --of alpha,beta,gamma --home net/operator")]
+#[command(after_help = "Example:\n  pbft account guard registry/ --threshold 2 --of alpha,beta,gamma --home net/operator")]
 struct AddGuard {
     /// A prefix, =KEY for one key, or START..END. A guard on exactly this range is replaced.
     #[arg(value_parser = parse_range)]
     range: Interval,
     /// The number of accounts that must approve.
-    #[arg(long, value_name = "K")]
+    #[arg(long = "threshold", alias = "approvals", value_name = "K")]
     approvals: u32,
     /// The accounts that may approve, separated by commas.
     #[arg(long, value_name = "ACCOUNTS", value_delimiter = ',', required = true)]
@@ -162,6 +164,7 @@ impl AccountCommand {
             }
             AccountSubcommand::Unguard(Unguard { range, options }) => options.run(vec![PolicyEdit::Unguard(range)]),
             AccountSubcommand::List(options) => list::list(&options),
+            AccountSubcommand::Suspend(suspend) => suspend.run(),
             AccountSubcommand::Show(show) => show.run(),
             AccountSubcommand::ResetPassword(reset) => reset.run(),
         }

@@ -1,19 +1,20 @@
-//! Writes a change of the policy to a proposal file, or makes it if it has enough signatures.
+//! Posts a change of the policy, writes it to a proposal file, or makes it if it has enough signatures.
 
 use super::logins::Logins;
 use crate::commands::kv::{require_store, store_failure};
+use crate::membership::approve::{Approved, Posted, approve};
+use crate::membership::describe::Description;
 use crate::membership::policy_text::{edit_text, edits_of};
 use crate::membership::policy_warnings::{first_policy, of_transition};
 use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::print_next_steps;
-use pbft_kv::{Error, Store};
-use pbft_message::{Chain, Configuration, PolicyChange, codec};
+use pbft_kv::Store;
+use pbft_message::{Approval, Chain, Configuration, PolicyChange, PostedChange, codec};
 use pbft_node::ExitCode;
 use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError, Transition, ZONES_STORE_VERSION};
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_text, print_warning};
-use pbft_toolkit::signing_key::SigningKey;
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -21,6 +22,9 @@ use std::path::{Path, PathBuf};
 /// The options of every command that changes the policy.
 #[derive(clap::Args)]
 pub struct PolicyOptions {
+    /// Approve the change with this operator's key, and post it for the other operators to approve; see `pbft proposal`.
+    #[arg(long, conflicts_with_all = ["proposal", "offline"])]
+    post: bool,
     /// Only write the proposal, to this file. If that holds an unsigned one, the change is added to it. By default it goes to
     /// policy-REVISION.toml, unless the home is an operator's whose signature suffices: then the change is made at once.
     #[arg(long, value_name = "FILE")]
@@ -41,13 +45,15 @@ struct Outcome {
     revision: u64,
     /// The file that was written, if the change still needs signatures.
     proposal: Option<PathBuf>,
+    #[serde(flatten)]
+    posted: Option<Posted>,
     signatures_required: u32,
     effects: Vec<String>,
     warnings: Vec<String>,
 }
 
 /// The state to which edits apply.
-struct Current {
+pub struct CurrentPolicy {
     chain: Chain,
     policy: Policy,
     logins: Logins,
@@ -62,27 +68,22 @@ impl PolicyOptions {
 
     fn propose_first(&self, edits: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
         let chain = known_chain(None, Some(&self.client.home))?;
-        self.write(&Current { policy: first_policy(chain.head()), chain, logins: Logins::default() }, edits)
+        self.write(&CurrentPolicy { policy: first_policy(chain.head()), chain, logins: Logins::default() }, edits)
     }
 
     async fn propose(&self, cluster: Cluster, edits: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
-        let (store, current) = current(&cluster).await?;
+        let current = CurrentPolicy::fetch(&cluster).await?;
         let head = current.chain.head();
-        if self.proposal.is_some() || head.threshold() > 1 || !head.is_operator(cluster.client.id()) {
+        let decides_alone = head.threshold() == 1 && head.is_operator(cluster.client.id());
+        if self.proposal.is_some() || !(self.post || decides_alone) {
             return self.write(&current, edits);
         }
-        let mut outcome = Outcome::of(&edits, &current)?;
-        if self.client.format == Format::Table {
-            // The operator must see them also if the change then times out.
-            outcome.warnings.drain(..).for_each(|warning| print_warning(&warning));
-        }
         let change = PolicyChange::new(head, current.policy.revision, codec::encode(&edits));
-        let approval = SigningKey::of_home(&self.client.home)?.approve(&change.digest())?;
-        store.change_policy(change, vec![approval]).await.map(|()| outcome).map_err(|error| store_failure(&store, error))
+        Outcome::of(&edits, &current)?.approved(&cluster, &self.client, &change, &[]).await
     }
 
-    fn write(&self, current: &Current, added: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
-        let Current { chain, policy, .. } = current;
+    fn write(&self, current: &CurrentPolicy, added: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
+        let CurrentPolicy { chain, policy, .. } = current;
         let file = self.proposal.clone().unwrap_or_else(|| format!("policy-{}.toml", policy.revision.saturating_add(1)).into());
         let earlier = if file.is_file() { unsigned_edits(&file, chain.head(), policy)? } else { Vec::new() };
         let edits = [earlier.as_slice(), &added].concat();
@@ -105,21 +106,65 @@ impl PolicyOptions {
 /// Submits a signed proposal, whose subject is `change`.
 pub fn submit_policy(proposal: &Proposal, change: &PolicyChange, options: &ClientOptions) -> ExitCode {
     let outcome = options.run(|cluster| async move {
-        let (store, mut current) = current(&cluster).await?;
-        current.chain = proposal.chain(&current.chain)?;
-        let failed = |error: Error| store_failure(&store, error);
-        change.check_target(current.chain.head(), current.policy.revision).map_err(|refusal| failed(refusal.into()))?;
-        let outcome = Outcome::of(&edits_of(change)?, &current)?;
-        store.change_policy(change.clone(), proposal.approvals.clone()).await.map(|()| outcome).map_err(failed)
+        let outcome = check(&cluster, proposal, change).await?;
+        submit(&cluster, change, proposal.approvals.clone()).await.map(|()| outcome)
     });
     Outcome::report(outcome, options)
 }
 
-async fn current(cluster: &Cluster) -> Result<(Store, Current), Failure> {
-    require_store(&cluster.genesis)?;
-    let (store, chain) = (Store::new(cluster.client.clone()), cluster.current_chain().await?);
-    let report = store.policy().await.map_err(|error| store_failure(&store, error))?;
-    Ok((store, Current { chain, policy: report.policy, logins: Logins::fetch(cluster).await }))
+/// Approves a proposal, whose subject is `change`.
+pub fn approve_policy(proposal: &Proposal, change: &PolicyChange, options: &ClientOptions) -> ExitCode {
+    let outcome = options.run(|cluster| async move {
+        let outcome = check(&cluster, proposal, change).await?;
+        let result = outcome.approved(&cluster, options, change, &proposal.approvals).await;
+        // The replicas ignore the posting if another operator has just given the last approval.
+        if result.as_ref().is_err_and(|failure| failure.code == "NotPosted") {
+            check(&cluster, proposal, change).await?;
+        }
+        result
+    });
+    Outcome::report(outcome, options)
+}
+
+/// Checks a proposal against the current policy.
+async fn check(cluster: &Cluster, proposal: &Proposal, change: &PolicyChange) -> Result<Outcome, Failure> {
+    let mut current = CurrentPolicy::fetch(cluster).await?;
+    current.chain = proposal.chain(&current.chain)?;
+    let verdict = change.check_target(current.chain.head(), current.policy.revision);
+    verdict.map_err(|refusal| store_failure(&Store::new(cluster.client.clone()), refusal.into()))?;
+    Outcome::of(&edits_of(change)?, &current)
+}
+
+async fn submit(cluster: &Cluster, change: &PolicyChange, approvals: Vec<Approval>) -> Result<(), Failure> {
+    let store = Store::new(cluster.client.clone());
+    store.change_policy(change.clone(), approvals).await.map_err(|error| store_failure(&store, error))
+}
+
+impl CurrentPolicy {
+    /// Whether the cluster's service has a policy.
+    pub fn exists(configuration: &Configuration) -> bool {
+        configuration.amended().service.name == "kv" && configuration.service_version() >= ACCESS_STORE_VERSION
+    }
+
+    pub async fn fetch(cluster: &Cluster) -> Result<Self, Failure> {
+        require_store(&cluster.genesis)?;
+        let chain = cluster.current_chain().await?;
+        let store = Store::new(cluster.client.clone());
+        let report = store.policy().await.map_err(|error| store_failure(&store, error))?;
+        Ok(Self { chain, policy: report.policy, logins: Logins::fetch(cluster).await })
+    }
+
+    /// Whether a change is for an earlier revision.
+    pub const fn has_passed(&self, change: &PolicyChange) -> bool {
+        change.revision < self.policy.revision
+    }
+
+    /// Describes a change with all its warnings, including those that an offline signer cannot work out.
+    pub fn describe(&self, change: &PolicyChange) -> Result<Description, Failure> {
+        change.check_target(self.chain.head(), self.policy.revision).map_err(invalid)?;
+        let Outcome { effects, warnings, .. } = Outcome::of(&edits_of(change)?, self)?;
+        Ok(Description { effects, warnings })
+    }
 }
 
 /// The edits of a proposal to which more may be added.
@@ -143,7 +188,7 @@ fn invalid(problem: impl Display) -> Failure {
 
 impl Outcome {
     /// Checks edits as the replicas will, and describes them.
-    fn of(edits: &[PolicyEdit], Current { chain, policy, logins }: &Current) -> Result<Self, Failure> {
+    fn of(edits: &[PolicyEdit], CurrentPolicy { chain, policy, logins }: &CurrentPolicy) -> Result<Self, Failure> {
         let configuration = chain.head();
         let (members, settings) = (configuration.amended(), configuration.service_settings());
         let appends = edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_)));
@@ -163,16 +208,38 @@ impl Outcome {
             applied: true,
             revision: next.revision,
             proposal: None,
+            posted: None,
             signatures_required: configuration.threshold(),
             effects: edits.iter().map(edit_text).collect(),
             warnings,
         })
     }
 
+    /// Approves the change, and submits it if it then has enough signatures.
+    async fn approved(
+        mut self,
+        cluster: &Cluster,
+        options: &ClientOptions,
+        change: &PolicyChange,
+        offline: &[Approval],
+    ) -> Result<Self, Failure> {
+        if options.format == Format::Table {
+            // The operator must see them also if the change then times out.
+            self.warnings.drain(..).for_each(|warning| print_warning(&warning));
+        }
+        match approve(cluster, &options.home, PostedChange::Policy(change.clone()), offline).await? {
+            Approved::Fully(approvals) => submit(cluster, change, approvals).await.map(|()| self),
+            Approved::Partly(posted) => Ok(Self { applied: false, posted: Some(posted), ..self }),
+        }
+    }
+
     fn report(outcome: Result<Self, Failure>, options: &ClientOptions) -> ExitCode {
         options.format.end(outcome.map(|outcome| (outcome, ExitCode::Yes)), |outcome| {
             outcome.effects.iter().for_each(|line| print_text(line));
             outcome.warnings.iter().for_each(|warning| print_warning(warning));
+            if let Some(posted) = &outcome.posted {
+                return posted.print(outcome.signatures_required);
+            }
             match &outcome.proposal {
                 Some(file) => print_next_steps(file, outcome.signatures_required),
                 None => print_text(&format!("Done: the policy is at revision {}.", outcome.revision)),

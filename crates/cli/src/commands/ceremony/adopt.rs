@@ -56,6 +56,7 @@ impl Adopt {
         let mut summary = Summary::of(&file);
         summary.warnings.extend(namesakes(&file, &adoptions));
         summary.warnings.extend(adoptions.iter().flat_map(Adoption::moves).collect::<BTreeSet<_>>());
+        summary.warnings.extend(adoptions.iter().flat_map(Adoption::renames).collect::<BTreeSet<_>>());
         if self.output.format == Format::Table {
             summary.print();
         }

@@ -44,7 +44,7 @@ pub struct MakeCard {
     /// An OpenSSH Ed25519 key for the operator: a private key, or the public half of a key that ssh-agent holds.
     #[arg(long, value_name = "FILE")]
     operator_key: Option<PathBuf>,
-    /// Give the replica new keys, to replace it or to start a successor. Its old home is renamed, not deleted.
+    /// Give the replica new keys for a successor, and rename its old home. For a lost disk, use `pbft member restore`.
     #[arg(long, requires = "address")]
     new_replica: bool,
     /// The organisation's directory. The default is NAME.
@@ -87,7 +87,7 @@ impl MakeCard {
         self.operator_key.iter().try_for_each(|key| self.check_operator_key(key))?;
         make_folder(self.directory())?;
         if self.new_replica {
-            self.set_replica_aside()?;
+            set_replica_aside(&self.home(Role::Replica))?;
         }
         let (mut keys, mut created) = (BTreeMap::new(), Vec::new());
         for &role in &self.roles {
@@ -118,7 +118,7 @@ impl MakeCard {
         let Ok(earlier) = Card::read(file) else { return Ok(()) };
         let mut kept = self.roles.iter().copied().filter(|role| *role != Role::Replica || !self.new_replica);
         let Some(role) = kept.find(|role| earlier.member(*role).is_some() && !self.home(*role).exists()) else { return Ok(()) };
-        let action = if role == Role::Replica { "pass --new-replica" } else { "delete that card" };
+        let action = if role == Role::Replica { "run pbft member restore, or pass --new-replica" } else { "delete that card" };
         Err(Failure::configuration(format!(
             "{} is missing, but {} lists its keys: leave {role} out of --roles, or {action} to create new keys",
             self.home(role).display(),
@@ -137,23 +137,6 @@ impl MakeCard {
         key.unlock()
     }
 
-    fn set_replica_aside(&self) -> Result<(), Failure> {
-        let home = self.home(Role::Replica);
-        if !home.exists() {
-            return Ok(());
-        }
-        if open_to_read(&home).is_err_and(|failure| failure.code == "Locked") {
-            return Err(Failure::new(
-                ExitCode::Io,
-                "Locked",
-                format!("the replica in {} is running: stop it first", home.display()),
-            ));
-        }
-        let old =
-            (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}"))).find(|old| !old.exists()).unwrap_or_default();
-        rename(&home, &old).map(|()| print_stderr(&format!("The old replica's home is now {}.", escape_path(&old))))
-    }
-
     /// The home appears whole or not at all, so a replica's key never lacks its journal.
     fn create_home(&self, role: Role) -> Result<(), Failure> {
         let unfinished = temporary_directory(self.directory())?;
@@ -170,4 +153,17 @@ impl MakeCard {
         }
         rename(home, &self.home(role))
     }
+}
+
+/// Renames a stopped replica's home, if there is one.
+pub fn set_replica_aside(home: &Path) -> Result<(), Failure> {
+    if !home.exists() {
+        return Ok(());
+    }
+    if open_to_read(home).is_err_and(|failure| failure.code == "Locked") {
+        return Err(Failure::new(ExitCode::Io, "Locked", format!("the replica in {} is running: stop it first", home.display())));
+    }
+    let old =
+        (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}"))).find(|old| !old.exists()).unwrap_or_default();
+    rename(home, &old).map(|()| print_stderr(&format!("The old replica's home is now {}.", escape_path(&old))))
 }

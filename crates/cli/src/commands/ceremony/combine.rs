@@ -3,7 +3,7 @@
 use super::summary::Summary;
 use crate::commands::genesis::check_accounts;
 use crate::commands::join::ask_replicas;
-use pbft_message::{Chain, Genesis, Parameters, ServiceParameters};
+use pbft_message::{Chain, Founders, Genesis, Parameters, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{Addresses, Card, ClusterFile, Role, parse_name};
 use pbft_toolkit::client_home::read_client_home;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Anyone can do this, and need not be trusted. The replicas of a new cluster get their ids in the order of the cards.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
-        \n  pbft ceremony combine *.card --name registry --profile wan --accounts\
+        \n  pbft ceremony combine *.card --name registry --founder-accounts\
         \n  pbft ceremony combine epsilon.card --join alpha/client")]
 pub struct Combine {
     /// The files that `pbft ceremony card` wrote.
@@ -28,7 +28,7 @@ pub struct Combine {
     cards: Vec<PathBuf>,
     /// Add the cards to the running cluster of this client's or operator's home. Its operators must still admit the new keys.
     #[arg(long, value_name = "HOME")]
-    #[arg(conflicts_with_all = ["name", "accounts", "test_network", "quota_bytes", "service_version", "protocol_version"])]
+    #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "test_network", "quota_bytes", "service_version", "protocol_version"])]
     join: Option<PathBuf>,
     /// The cluster's name.
     #[arg(long, default_value = "cluster", value_parser = parse_name)]
@@ -36,6 +36,9 @@ pub struct Combine {
     /// The network between the replicas, which sets the timers. The default is wan, or with --join that of the home.
     #[arg(long, value_enum)]
     profile: Option<Profile>,
+    /// Give each organisation an account from the start, with the keys under NAME/ and shared/, and an equal part of the quota.
+    #[arg(long)]
+    founder_accounts: bool,
     /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
     #[arg(long)]
     accounts: bool,
@@ -88,6 +91,11 @@ impl Combine {
         if self.accounts {
             genesis.require_accounts();
         }
+        if self.founder_accounts {
+            Founders::add_to(&mut genesis, &founders(&cards));
+            let message = "--founder-accounts needs store version 4: leave out --service-version";
+            Founders::of(&genesis).ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", message))?;
+        }
         genesis.check().map_err(Failure::configuration)?;
         check_accounts(&genesis).map_err(Failure::configuration)?;
         let (profile, addresses) = (self.profile.unwrap_or(Profile::Wan), Addresses::of_cards(&cards));
@@ -95,19 +103,31 @@ impl Combine {
     }
 
     fn extend(&self, home: &Path, new_cards: Vec<Card>) -> Result<ClusterFile, Failure> {
-        let (chain, confirmed) = ask_replicas(home)?;
-        let mut file = match (ClusterFile::of_home(home)?, confirmed) {
-            (Some(adopted), _) => ClusterFile { chain, ..adopted },
-            (None, Some(addresses)) => {
-                ClusterFile { chain, profile: Profile::like(read_client_home(home)?.network), addresses, cards: Vec::new() }
-            }
-            (None, None) => {
-                let message = "too few replicas confirmed their addresses: run pbft doctor, and try again";
-                return Err(Failure::new(ExitCode::Unknown, "NoQuorum", message));
-            }
-        };
+        let mut file = current_cluster_file(home)?;
         file.profile = self.profile.unwrap_or(file.profile);
         new_cards.into_iter().for_each(|card| file.add(card));
         Ok(file)
+    }
+}
+
+/// The organisations' names: first those with a client, in the order of the genesis's clients.
+fn founders(cards: &[Card]) -> Vec<&str> {
+    let with_client = cards.iter().filter(|card| card.member(Role::Client).is_some());
+    let mut seen = BTreeSet::new();
+    with_client.chain(cards).map(|card| card.name.as_str()).filter(|name| seen.insert(*name)).collect()
+}
+
+/// The cluster file of a client's or operator's home, with the newest hand-offs. A cluster that was founded without cards gets one.
+pub fn current_cluster_file(home: &Path) -> Result<ClusterFile, Failure> {
+    let (chain, confirmed) = ask_replicas(home)?;
+    match (ClusterFile::of_home(home)?, confirmed) {
+        (Some(adopted), _) => Ok(ClusterFile { chain, ..adopted }),
+        (None, Some(addresses)) => {
+            Ok(ClusterFile { chain, profile: Profile::like(read_client_home(home)?.network), addresses, cards: Vec::new() })
+        }
+        (None, None) => {
+            let message = "too few replicas confirmed their addresses: run pbft doctor, and try again";
+            Err(Failure::new(ExitCode::Unknown, "NoQuorum", message))
+        }
     }
 }

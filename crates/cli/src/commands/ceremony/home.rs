@@ -8,7 +8,7 @@ use pbft_files::{Kind, Limit};
 use pbft_message::Chain;
 use pbft_node::ExitCode;
 use pbft_replica::INITIAL_STATE_FILE;
-use pbft_toolkit::ceremony::{Card, ClusterFile, Role};
+use pbft_toolkit::ceremony::{Card, ClusterFile, Names, Role};
 use pbft_toolkit::client_home::{local_chain, read_toml};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{copy_file, path_failure, rename, write_failure, write_file};
@@ -95,6 +95,17 @@ impl<'a> Adoption<'a> {
             .filter(|(old, new)| old != new)
             .map(|(old, new)| format!("the address {old} changes to {new}"))
             .collect()
+    }
+
+    /// A line for each replica that has inherited one name, and gets another from a card. A liar could so escape its evidence.
+    pub fn renames(&self) -> Vec<String> {
+        let (Some(earlier), Origin::Same(chain)) = (&self.earlier, &self.origin) else { return Vec::new() };
+        let names = Names::of_file(earlier).following(chain);
+        let renamed = |card: &Card| {
+            let old = names.of_key(card.member(Role::Replica)?.signing_key).filter(|old| *old != card.name)?;
+            Some(format!("a replica for which {old} has vouched gets the name {}: stop unless it has changed hands", card.name))
+        };
+        self.file.cards.iter().filter_map(renamed).collect()
     }
 
     /// The genesis comes last, so that an interrupted adoption can be repeated.

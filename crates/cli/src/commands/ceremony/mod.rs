@@ -7,6 +7,10 @@ mod home;
 mod settings;
 mod summary;
 
+pub use card::set_replica_aside;
+pub use combine::current_cluster_file;
+pub use settings::{listen_settings, settings};
+
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::ClusterFile;
 use pbft_toolkit::output::FormatOption;

@@ -14,18 +14,24 @@ pub fn settings(file: &ClusterFile, replica: Option<PublicKey>) -> Table {
     let addresses = if replica.is_some() { &file.addresses.for_replicas } else { &file.addresses.for_clients };
     // Without a card, the owner has chosen where the replica listens.
     let own = replica.filter(|key| file.card_with(*key).is_some()).and_then(|key| file.addresses_of(key));
-    let [listen, listen_clients] = own.map(|own| own.map(|address| listen_address(address))).unwrap_or_default();
-    let listen_clients = listen_clients.filter(|clients| Some(clients.port()) != listen.map(|listen| listen.port()));
     let settings = [
         // A replica that joins later gets its id from the change.
         ("replica", replica.map(|key| Value::Integer(file.founder_with(key).unwrap_or(0) as i64))),
-        ("listen", listen.map(|address| address.to_string().into())),
-        ("listen_clients", listen_clients.map(|address| address.to_string().into())),
         ("replicas", Some(addresses.clone().into())),
         ("timing", Value::try_from(timing).ok().filter(|_| is_tuned && replica.is_some())),
         ("network", Value::try_from(network).ok().filter(|_| is_tuned)),
     ];
-    settings.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
+    let mut table: Table = settings.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
+    table.extend(own.map(listen_settings).unwrap_or_default());
+    table
+}
+
+/// The settings of a replica that other replicas and clients reach at these addresses.
+pub fn listen_settings(addresses: [&String; 2]) -> Table {
+    let [listen, listen_clients] = addresses.map(|address| listen_address(address));
+    let listen_clients = listen_clients.filter(|clients| Some(clients.port()) != listen.map(|listen| listen.port()));
+    let settings = [("listen", listen), ("listen_clients", listen_clients)];
+    settings.into_iter().filter_map(|(name, address)| Some((name.to_owned(), address?.to_string().into()))).collect()
 }
 
 /// Makes the changes to `config` that lead from `before` to `after`.

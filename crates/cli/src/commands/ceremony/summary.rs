@@ -2,10 +2,12 @@
 
 use crate::commands::genesis::warnings;
 use crate::membership::describe::size;
+use crate::membership::policy_warnings::first_policy;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Parameters, ReplicaId, ServiceParameters};
 use pbft_node::escape;
-use pbft_toolkit::ceremony::{Card, ClusterFile, PublicKeys, Role};
+use pbft_services::kv::Account;
+use pbft_toolkit::ceremony::{Card, ClusterFile, Names, PublicKeys, Role};
 use pbft_toolkit::output::{print_table, print_text, print_warning};
 use pbft_toolkit::profile::Profile;
 use pbft_toolkit::service_options::{describe_settings, enforced_quota};
@@ -26,7 +28,7 @@ pub struct Summary {
 
 #[derive(Serialize)]
 struct Member {
-    /// `None` if the key is on no card.
+    /// `None` if the key is on no card, and nobody has vouched for it.
     organisation: Option<String>,
     role: Role,
     replica: Option<ReplicaId>,
@@ -49,7 +51,8 @@ impl Summary {
         let on_cards = file.cards.iter().skip(inherited).flat_map(|card| card.keys.clone());
         let unlisted = on_cards.filter(|(_, keys)| !current.has_listed(keys.signing_key));
         let distinct = file.members().chain(unlisted).filter(|(_, keys)| seen.insert(keys.signing_key));
-        let members: Vec<Member> = distinct.map(|(role, keys)| Member::of(file, role, keys)).collect();
+        let names = Names::of_file(file);
+        let members: Vec<Member> = distinct.map(|(role, keys)| Member::of(file, &names, role, keys)).collect();
         let mut warnings = warnings(current.amended());
         warnings.extend(members.iter().filter_map(|member| member.warning(file)));
         let mut named = BTreeSet::new();
@@ -82,12 +85,12 @@ impl Summary {
 }
 
 impl Member {
-    fn of(file: &ClusterFile, role: Role, keys: PublicKeys) -> Self {
-        let (current, card) = (file.chain.head(), file.card_with(keys.signing_key));
+    fn of(file: &ClusterFile, names: &Names, role: Role, keys: PublicKeys) -> Self {
+        let current = file.chain.head();
         let replica = current.replica_with(keys.signing_key);
         let (address, client_address) = file.addresses_of(keys.signing_key).map(Into::into).unzip();
         Self {
-            organisation: card.map(|card| card.name.clone()),
+            organisation: names.of_key(keys.signing_key),
             role,
             replica,
             listed: current.has_listed(keys.signing_key),
@@ -99,9 +102,10 @@ impl Member {
 
     fn warning(&self, file: &ClusterFile) -> Option<String> {
         let Self { role, keys, .. } = self;
-        let Some(card) = file.card_with(keys.signing_key) else {
+        if self.organisation.is_none() {
             return Some(format!("the {role} {} is on no card: find out who holds it", keys.signing_key));
-        };
+        }
+        let card = file.card_with(keys.signing_key)?;
         let has_addresses = file.addresses_of(keys.signing_key) == card.addresses();
         let differs = card.member(*role) != Some(*keys) || (*role == Role::Replica && !has_addresses);
         differs.then(|| format!("the {role} of {} has another address or transport key than its card says", card.name))
@@ -124,13 +128,19 @@ fn describe(file: &ClusterFile) -> Vec<String> {
     let (current, genesis) = (file.chain.head(), file.chain.head().amended());
     let store = describe_settings(current.service_version(), enforced_quota(genesis, current.service_settings()));
     let sites = if file.profile == Profile::Wan { "distant sites" } else { "a single site" };
-    let rights = if genesis.has_accounts() { "have no rights" } else { "may read and write every key" };
+    let accounts: Vec<String> = first_policy(current).accounts.iter().skip(1).map(describe_account).collect();
+    let rights = match genesis.has_accounts() {
+        true if accounts.is_empty() => "have no rights",
+        true => "have only the rights of their organisation's account",
+        false => "may read and write every key",
+    };
     let mut lines = vec![
         format!("Cluster {:?} has {}.", genesis.display_name(), size(genesis)),
         format!("Any {} of its {} operators control it.", current.threshold(), genesis.operators.len()),
         format!("Unless a policy that they have signed says otherwise, clients {rights}."),
         format!("The store has {store}. The protocol has version {}, with timers for {sites}.", current.protocol_version()),
     ];
+    lines.extend(accounts);
     lines.push(match file.chain.epoch().0 {
         0 if genesis.initial_state().is_some() => "It is a SUCCESSOR, and starts with the data of a lost cluster.".to_owned(),
         0 => "The admitted replicas and operators are its founders.".to_owned(),
@@ -146,6 +156,12 @@ fn describe(file: &ClusterFile) -> Vec<String> {
         lines.push(format!("Its service is not the default: {}", differences(&genesis.service)));
     }
     lines
+}
+
+fn describe_account(account: &Account) -> String {
+    let ranges: Vec<String> = account.write.intervals().iter().map(ToString::to_string).collect();
+    let quota = pbft_files::size::display(account.quota_bytes);
+    format!("The account {} starts with {quota}, for {}.", account.name, ranges.join(" and "))
 }
 
 /// The settings that differ from their defaults.

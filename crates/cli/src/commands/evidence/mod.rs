@@ -21,7 +21,7 @@ enum EvidenceSubcommand {
     /// Collect the evidence that the replicas hold.
     ///
     /// Each proof is verified against the genesis and written to its own file. Invalid proofs are skipped.
-    #[command(after_help = "Examples:\n  pbft evidence list --home net/client-0\n  pbft evidence list --output-dir proofs -o json")]
+    #[command(after_help = "Examples:\n  pbft evidence list --home net/client-0\n  pbft evidence list --output proofs -o json")]
     List(list::List),
     /// Write one proof to a file.
     ///

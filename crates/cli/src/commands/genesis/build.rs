@@ -225,7 +225,7 @@ pub fn warnings(genesis: &Genesis) -> Vec<String> {
     }
     if service == "kv" && !genesis.has_accounts() && !genesis.test_network && genesis.initial_state().is_none() {
         let warning = "without --accounts, any one client can read and erase every key, and any one operator can add or revoke \
-                       clients, until the operators have signed a policy (pbft account)";
+                       clients, until the operators have signed a policy: prefer pbft ceremony combine --founder-accounts";
         warnings.push(warning.to_owned());
     }
     warnings

@@ -39,7 +39,7 @@ enum GenesisSubcommand {
         visible_alias = "finalize",
         after_help = "Examples:\
             \n  pbft genesis finalise draft.toml genesis.toml\
-            \n  pbft genesis finalise draft.toml genesis.toml --quota-bytes 512MiB"
+            \n  pbft genesis finalise draft.toml genesis.toml --quota 512MiB"
     )]
     Finalise(build::Finalise),
     /// Show the cluster id, the number of faults tolerated, and the fingerprints of all keys.

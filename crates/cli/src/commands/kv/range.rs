@@ -19,11 +19,11 @@ use serde::Serialize;
 /// long keys and values; `-o json` does not.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
-        \n  pbft range --home net/client-0 --all\
+        \n  pbft range --home net/client-0 --from-key\
         \n  pbft range user/ --prefix --limit 10\
         \n  pbft range -o json a --to n")]
 pub struct Range {
-    /// The first key or the prefix; defaults to the lowest key. Without --prefix, --to or --all, only this key is read.
+    /// The first key or the prefix; defaults to the lowest key. Without --prefix, --to or --from-key, only this key is read.
     start: Option<String>,
     /// Read all keys that begin with START.
     #[arg(long, conflicts_with_all = ["to", "all"])]
@@ -32,7 +32,7 @@ pub struct Range {
     #[arg(long, value_name = "END", conflicts_with = "all")]
     to: Option<String>,
     /// Read from START to the last key.
-    #[arg(long)]
+    #[arg(long = "from-key", alias = "all")]
     all: bool,
     /// Maximum number of entries; 0 reads all.
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -68,7 +68,7 @@ impl Range {
 
     fn read(&self) -> Result<Output, Failure> {
         if self.start.is_none() && self.to.is_none() && !self.prefix && !self.all {
-            return Err(usage("no keys selected: give START, --prefix, --to, or --all for every key"));
+            return Err(usage("no keys selected: give START, --prefix, --to, or --from-key for every key"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
         let end = self.end()?;

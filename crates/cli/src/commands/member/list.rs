@@ -81,7 +81,7 @@ impl List {
         let names = Names::of_home(&self.options.client.home);
         let listed = self.options.run(async |observer| {
             let current = catch_up(&observer).await?;
-            Ok(listing(&observer.chain(), &names, observer.addresses(), current))
+            Ok(listing(&observer.chain(), &names.following(&observer.chain()), observer.addresses(), current))
         });
         self.options.client.format.end(listed.map(|listed| (listed, ExitCode::Yes)), |listed| show(listed, &names))
     }

@@ -1,6 +1,8 @@
 //! `pbft member`: lists, adds, removes and replaces replicas (R22).
 
 mod list;
+mod new_home;
+mod restore;
 mod target;
 
 use crate::membership::propose::ProposeOptions;
@@ -12,12 +14,12 @@ use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{Card, Role};
 use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
-use target::Target;
+use target::{ReplicaArgument, Target};
 
 /// List, add, remove and replace replicas while the cluster runs.
 ///
-/// A change needs the signatures of k operators. If the home is an operator's and k is 1, as in a test network, the command makes
-/// the change. Otherwise it writes a file for `pbft proposal`.
+/// A change needs the signatures of k operators. Add --post to approve it and post it for the others; see `pbft proposal`. Without that,
+/// the command writes a file, unless the home is an operator's and k is 1, as in a test network: then it makes the change.
 #[derive(clap::Args)]
 pub struct MemberCommand {
     #[command(subcommand)]
@@ -29,6 +31,7 @@ enum MemberSubcommand {
     List(list::List),
     Add(Add),
     Remove(Remove),
+    Restore(restore::Restore),
     Replace(Replace),
     Rotate(Rotate),
     Export(list::Export),
@@ -57,23 +60,23 @@ struct Add {
     after_help = "Examples:\n  pbft member remove SIGNING-KEY --home net/operator\n  pbft member remove 4 --home net/operator"
 )]
 struct Remove {
-    /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
-    replica: Target,
+    /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    replica: ReplicaArgument,
     #[command(flatten)]
     options: ProposeOptions,
 }
 
-/// Replace a replica that lost its disk, lied or is moving. Start the new home afterwards.
+/// Give a replica's place to another, for example because it lied. Start the new home afterwards.
 ///
-/// The new replica takes over the id and, without a card or --address, the address.
+/// The new replica takes over the id and, without a card or --address, the address. For a lost disk, use `pbft member restore`.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
         \n  pbft keygen --replica --output new --join net/replica-3 > new.toml\
         \n  pbft member replace 3 --with new.toml --home net/operator\
         \n  pbftd start --home new")]
 struct Replace {
-    /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
-    replica: Target,
+    /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    replica: ReplicaArgument,
     /// The new replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
@@ -89,8 +92,8 @@ struct Replace {
         \n  pbft key rotate --home net/replica-2 > next.toml\
         \n  pbft member rotate 2 --with next.toml --home net/operator")]
 struct Rotate {
-    /// The replica's id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
-    replica: Target,
+    /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    replica: ReplicaArgument,
     /// File with the new public keys, as printed by `pbft key rotate`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
@@ -137,6 +140,7 @@ impl MemberCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             MemberSubcommand::List(list) => list.run(),
+            MemberSubcommand::Restore(restore) => restore.run(),
             MemberSubcommand::Export(export) => export.run(),
             MemberSubcommand::Add(Add { keys, place, options }) => options.run(|current| {
                 let (keys, place) = place.read_replica(&keys)?;
@@ -146,9 +150,11 @@ impl MemberCommand {
                 Ok(Amendment::AddReplica { keys, address })
             }),
             MemberSubcommand::Remove(Remove { replica, options }) => {
-                options.run_with_chain(|chain| replica.removal(chain, &Removals::in_home(&options.client.home)))
+                let home = &options.client.home;
+                options.run_with_chain(|chain| replica.resolve(chain, home)?.removal(chain, &Removals::in_home(home)))
             }
             MemberSubcommand::Replace(Replace { replica: target, with, place, options }) => options.run_with_chain(|chain| {
+                let target = target.resolve(chain, &options.client.home)?;
                 let (keys, place) = place.read_replica(&with)?;
                 let replica = target.id_for(&keys, chain)?;
                 let own = chain.head().replica_with(keys.signing_key).unwrap_or(replica);
@@ -161,7 +167,10 @@ impl MemberCommand {
             }),
             MemberSubcommand::Rotate(Rotate { replica: target, with, options }) => {
                 let removals = Removals::in_home(&options.client.home);
-                options.run_with_chain(|chain| target.replacement(rotation(chain, &target, &with)?, chain, &removals))
+                options.run_with_chain(|chain| {
+                    let target = target.resolve(chain, &options.client.home)?;
+                    target.replacement(rotation(chain, &target, &with)?, chain, &removals)
+                })
             }
         }
     }

@@ -1,15 +1,21 @@
-//! The replica that a command names: by its id, which changes when a replica is removed, or by its signing key.
+//! The replica that a command names: by its id, which changes when a replica is removed, by its signing key or by its organisation.
 
 use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use crate::membership::repeat::{Intent, Removals};
 use pbft_crypto::PublicKey;
 use pbft_message::{Amendment, Chain, Change, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::{Names, parse_name};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::submit_change::newest_change;
+use std::path::Path;
 use std::str::FromStr;
 
 /// A replica on the command line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaArgument(String);
+
+/// A replica, after any name has been looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
     Id(ReplicaId),
@@ -24,6 +30,24 @@ enum Found<'a> {
     Left(&'a Change),
 }
 
+impl FromStr for ReplicaArgument {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        if parse_name(text).is_err() {
+            text.parse::<Target>()?;
+        }
+        Ok(Self(text.to_owned()))
+    }
+}
+
+impl ReplicaArgument {
+    /// An id or a key takes precedence, so that no organisation can capture another's replica by its choice of name.
+    pub fn resolve(&self, chain: &Chain, home: &Path) -> Result<Target, Failure> {
+        self.0.parse().or_else(|_| Target::of_organisation(&self.0, chain, &Names::of_home(home)))
+    }
+}
+
 impl FromStr for Target {
     type Err = String;
 
@@ -32,12 +56,49 @@ impl FromStr for Target {
             (_, Ok(ClientArgument::Key(key))) => Ok(Self::Key(key.to_string())),
             (_, Ok(ClientArgument::Prefix(digits))) => Ok(Self::Key(digits)),
             (Ok(id), _) => Ok(Self::Id(ReplicaId(id))),
-            _ => Err(format!("expected a replica's id, or at least the first {MIN_KEY_DIGITS} digits of its signing key")),
+            _ => Err(format!(
+                "expected an organisation's name, a replica's id, or at least the first {MIN_KEY_DIGITS} digits of its signing key"
+            )),
         }
     }
 }
 
 impl Target {
+    /// The organisation's replica, or its last one if it has left, so that a command can be repeated.
+    pub fn of_organisation(name: &str, chain: &Chain, names: &Names) -> Result<Self, Failure> {
+        let names = names.following(chain);
+        for configuration in chain.head().history() {
+            let keys = configuration.amended().replicas.iter().map(|entry| entry.signing_key);
+            let own: Vec<PublicKey> = keys.filter(|key| names.of_key(*key).as_deref() == Some(name)).collect();
+            match own.as_slice() {
+                [] => {}
+                [key] => return Ok(Self::Key(key.to_string())),
+                _ => {
+                    return Err(Failure::new(
+                        ExitCode::Usage,
+                        "Ambiguous",
+                        format!("{name} runs several replicas: give a signing key"),
+                    ));
+                }
+            }
+        }
+        let message = format!(
+            "this home knows no replica of {name}: give a name or id from pbft member list, or {MIN_KEY_DIGITS} digits of a key"
+        );
+        Err(Failure::new(ExitCode::Usage, "Usage", message))
+    }
+
+    /// The replica's id in the current epoch.
+    pub fn current_id(&self, chain: &Chain) -> Result<ReplicaId, Failure> {
+        match self {
+            Self::Id(replica) => Ok(*replica),
+            Self::Key(digits) => match find(digits, chain)? {
+                Found::Member(replica) => Ok(replica),
+                Found::Left(change) => Err(has_left(digits, change)),
+            },
+        }
+    }
+
     /// Decides what removing this replica means.
     pub fn removal(&self, chain: &Chain, removals: &Removals) -> Result<Intent, Failure> {
         match self {

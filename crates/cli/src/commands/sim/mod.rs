@@ -48,14 +48,14 @@ pub struct Sim {
     /// Run one seed, twice, to check that it is deterministic.
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "seed_start", "time"])]
     seed: Option<u64>,
-    /// Number of seeds; defaults to 100 unless --seed or --time is given. Every 16th seed is run twice.
+    /// Number of seeds; defaults to 100 unless --seed or --duration is given. Every 16th seed is run twice.
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     seeds: Option<u64>,
     /// The first seed.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=u64::MAX / 2))]
     seed_start: u64,
     /// Run seeds for this long, for example 10m. At least one is run; an option that sets the count still limits it.
-    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    #[arg(long = "duration", alias = "time", value_name = "TIME", value_parser = parse_time)]
     time: Option<Duration>,
     /// Run this many Twins scenarios instead of seeds, starting at --seed-start. One or two replicas each run as two honest
     /// processes that share a key, under enumerated network partitions.
@@ -121,7 +121,7 @@ fn after_help() -> String {
     let faults = Fault::ALL.map(Fault::name).join(", ");
     let examples = "Examples:\
         \n  pbft sim\
-        \n  pbft sim --time 10m\
+        \n  pbft sim --duration 10m\
         \n  pbft sim --twins 20000\
         \n  pbft sim --membership 1000\
         \n  pbft sim --store 300\
@@ -280,7 +280,7 @@ mod tests {
     #[test]
     fn the_replay_command_keeps_only_options_that_affect_the_run() {
         assert_eq!(replayed("--seeds 9 --seed-start 3 --threads 2"), "pbft sim --seed 7");
-        assert_eq!(replayed("--time 1m --byzantine all --faults all"), "pbft sim --seed 7");
+        assert_eq!(replayed("--duration 1m --byzantine all --faults all"), "pbft sim --seed 7");
         assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
         assert_eq!(replayed("--membership 100"), "pbft sim --membership 1 --seed-start 7");
         assert_eq!(replayed("--store 100"), "pbft sim --store 1 --seed-start 7");

@@ -39,7 +39,7 @@ enum SnapshotSubcommand {
     /// Restore a snapshot into the data directory of a stopped replica.
     ///
     /// A replica that still has its journal resumes voting from the snapshot. Without its journal it can only rejoin as a learner,
-    /// because it no longer knows which votes it has signed.
+    /// because it no longer knows which votes it has signed. For a lost disk, use `pbft member restore`.
     #[command(after_help = "Example:\n  pbft snapshot restore backup.snapshot --home net/replica-3")]
     Restore(restore::Restore),
     /// Load the keys and values from a lost cluster's snapshot into another cluster.

@@ -63,6 +63,8 @@ fn show(output: &Output) {
     let Output { replica, extent, .. } = output;
     print_text(&format!("restored replica {replica} {extent}"));
     if output.learner {
-        print_text("it has no journal and must not vote: start it as a learner with pbftd start --rejoin");
+        print_text(
+            "it has no journal and must not vote: run pbft member restore, or start it as a learner with pbftd start --rejoin",
+        );
     }
 }

@@ -73,7 +73,7 @@ impl Status {
         }
         let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
         let faulty = accused(&observer.lies(&reports).await);
-        let names = Names::of_home(&self.options.client.home);
+        let names = Names::of_home(&self.options.client.home).following(&observer.chain());
         Ok((StatusDocument::new(&observer.chain(), &names, &reports, &raised_timeouts, observer.seen_by(), faulty, problem), code))
     }
 }

@@ -106,18 +106,19 @@ impl Proposal {
         let (subject, signatures) = (self.subject.clone(), self.approvals.clone());
         let format = if matches!(subject, Subject::Policy(_)) { POLICY_FORMAT } else { FIRST_FORMAT };
         let document = Document { format, hand_offs: lines.join("\n"), subject, signatures };
-        let warnings: String = self.warnings.iter().map(|warning| as_comment(warning)).collect();
+        let warnings: String = self.warnings.iter().map(|warning| as_comment(warning, [WARNING, CONTINUED])).collect();
         Ok(format!("{HEADER}\n{warnings}{}", toml::to_string_pretty(&document)?))
     }
 }
 
-fn as_comment(warning: &str) -> String {
+/// Breaks text into lines that start with these marks.
+pub(super) fn as_comment(text: &str, [first_mark, later_mark]: [&str; 2]) -> String {
     let mut comment = String::new();
-    let mut line = WARNING.to_owned();
-    for word in words(warning) {
+    let mut line = first_mark.to_owned();
+    for word in words(text) {
         if line.len().saturating_add(word.len()) >= LINE_DIGITS {
             comment.extend([&line, "\n"]);
-            line = CONTINUED.to_owned();
+            line = later_mark.to_owned();
         }
         line.extend([" ", word]);
     }

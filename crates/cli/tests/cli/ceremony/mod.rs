@@ -1,5 +1,6 @@
 //! Tests of `pbft ceremony`, and of what builds on its homes: OpenSSH keys and volumes.
 
+mod approvals;
 mod files;
 mod lifetime;
 mod ssh;

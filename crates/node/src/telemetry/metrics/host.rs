@@ -14,6 +14,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     process_metrics(inspector, writer)?;
     stages(inspector, writer)?;
     store(inspector, writer)?;
+    proposals(inspector, writer)?;
     accounts(inspector, writer)?;
     chunk_files(inspector, writer)?;
     disk(inspector, writer)?;
@@ -72,6 +73,11 @@ fn accounts(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     writer.gauge("pbft_fullest_account_percent", "Highest use of a writing account's quota or leases, in percent.", percent)?;
     let discarded = accounts.iter().map(|account| (vec![("account", account.name.as_str())], account.discarded_changes));
     writer.counters("pbft_history_discarded", "Recent changes that an account's writes pushed out of the history.", discarded)
+}
+
+fn proposals(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let count = inspector.shared.pending_proposals(inspector.clock).len() as u64;
+    writer.gauge("pbft_pending_proposals", "Posted proposals that wait for the operators' approval.", count)
 }
 
 fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {

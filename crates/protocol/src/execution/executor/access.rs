@@ -4,9 +4,25 @@ use super::BatchExecutor;
 use crate::execution::membership::{self, Revocation};
 use crate::service::{Context, FetchProgress, FetchStep, Service};
 use pbft_crypto::PublicKey;
-use pbft_message::{Approval, ClientId, MembershipError, MembershipOperation, PolicyChange, PolicyRefusal};
+use pbft_message::{
+    Approval, ClientId, ClientStatus, ClusterOperation, Founders, Genesis, MembershipError, MembershipOperation, PolicyChange,
+    PolicyRefusal, SequenceNumber,
+};
 
 const READMITTING_STORE_VERSION: u32 = 4;
+
+/// Sets the policy with which a cluster starts.
+pub(super) fn set_first_policy(service: &mut impl Service, genesis: &Genesis) {
+    if !genesis.has_accounts() || service.policy().is_none_or(|policy| policy.revision > 0) {
+        return;
+    }
+    service.close_policy();
+    let Some(founders) = Founders::of(genesis).filter(|_| service.starts_at_genesis_version()) else { return };
+    let Some(operator) = genesis.operators.first() else { return };
+    let context = Context { client: operator.signing_key, time: 0, sequence: SequenceNumber::GENESIS, max_result_bytes: 0 };
+    // The genesis has authorised the clients already. If the service refuses, the policy stays closed.
+    let _ = service.change_policy(&context, &founders.encode(), &mut |_| Ok(()));
+}
 
 impl<S: Service> BatchExecutor<S> {
     /// Whether the holder of the transport key `peer` may learn about a client's requests. Under a policy, only that client may.
@@ -76,12 +92,19 @@ impl<S: Service> BatchExecutor<S> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
         let has_strict_policy = self.has_strict_policy();
-        let mut update = |operations: Vec<MembershipOperation>| match *operations {
+        let listed = self.service.policy().filter(|_| has_strict_policy).map(|policy| policy.accounts).unwrap_or_default();
+        let mut update = |mut operations: Vec<MembershipOperation>| match *operations {
             // The question of `is_known_client`.
             [MembershipOperation::List { after: Some(client) }] if has_strict_policy => {
                 self.clients.status(client).map(drop).ok_or(MembershipError::Unknown(client))
             }
-            _ => membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated),
+            _ => {
+                // A successor's policy still lists the suspended clients, which its genesis lacks.
+                let is_gone = |client: ClientId| listed.contains_key(&client) && self.clients.status(client).is_none();
+                let gone = |operation: &MembershipOperation| matches!(operation, MembershipOperation::Revoke { client } if is_gone(*client));
+                operations.retain(|operation| !gone(operation));
+                membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated)
+            }
         };
         self.service.change_policy(context, &change.edits, &mut update)?;
         self.clients.follow_policy(self.service.policy());
@@ -89,7 +112,28 @@ impl<S: Service> BatchExecutor<S> {
         Ok(())
     }
 
-    fn policy_revision(&self) -> u64 {
+    /// Shuts out a client at its account's request. Returns whether that request is valid.
+    ///
+    /// A suspended key may still sign. Otherwise a thief could keep its access by suspending the account's other keys first.
+    pub(super) fn suspend(&mut self, client: ClientId, signed: Approval) -> bool {
+        let is_client = |key| matches!(self.clients.status(key), Some(ClientStatus::Client { .. } | ClientStatus::Revoked));
+        if !self.has_strict_policy() || !is_client(client) || !is_client(signed.operator) {
+            return false;
+        }
+        // A new method of `Service` would not pass through the wrappers that were written for earlier releases.
+        let verdict = self.service.query_as(signed.operator, &ClusterOperation::Suspend { client, signed }.encode());
+        let digest = ClusterOperation::suspension_digest(self.domain.cluster, self.policy_revision(), client);
+        if verdict.as_deref() != Some(ClusterOperation::DONE) || !signed.is_for(&digest) {
+            return false;
+        }
+        self.clients.suspend(client);
+        self.clients_changed = true;
+        true
+    }
+
+    /// The revision of the service's policy, or 0 if it has none.
+    #[doc(hidden)]
+    pub fn policy_revision(&self) -> u64 {
         self.service.policy().map_or(0, |policy| policy.revision)
     }
 }

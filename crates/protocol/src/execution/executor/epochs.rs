@@ -76,6 +76,9 @@ impl<S: Service> BatchExecutor<S> {
                 let context = Context { client: request.client, time: self.time, sequence, max_result_bytes };
                 Some(codec::encode(&self.change_policy(&context, &change, &approvals)))
             }
+            ClusterOperation::Suspend { client, signed } if is_operator || signed.operator == request.client => {
+                self.suspend(client, signed).then(|| ClusterOperation::DONE.to_vec())
+            }
             _ => None,
         }
     }

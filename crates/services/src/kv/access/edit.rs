@@ -60,7 +60,7 @@ pub enum AccountEdit {
 #[error("{0}")]
 pub struct PolicyError(String);
 
-fn require(condition: bool, problem: impl FnOnce() -> String) -> Result<(), PolicyError> {
+pub(super) fn require(condition: bool, problem: impl FnOnce() -> String) -> Result<(), PolicyError> {
     if condition { Ok(()) } else { Err(PolicyError(problem())) }
 }
 

@@ -6,6 +6,7 @@
 mod caller;
 mod edit;
 mod exposure;
+mod founders;
 mod joint;
 mod key_set;
 mod policy;
@@ -17,6 +18,7 @@ mod writer;
 pub(super) use caller::Caller;
 pub use edit::{AccountEdit, PolicyEdit, PolicyError};
 pub use exposure::Exposure;
+pub(super) use founders::founding_edits;
 pub(super) use joint::Proposal;
 pub use key_set::{Interval, KeySet};
 pub use policy::{Account, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_USER_NAME_BYTES, Policy, Right};

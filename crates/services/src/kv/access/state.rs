@@ -164,6 +164,13 @@ impl Access {
         })
     }
 
+    /// Whether `signer` may shut out `client`. The clients of the default account need not belong together.
+    pub fn may_suspend(&self, signer: ClientId, client: ClientId) -> bool {
+        let is_gateway_of_account =
+            |key: Caller<'_>| key.user.is_none() && key.id != DEFAULT_ID && key.id == self.account_of(client);
+        signer == client || self.member(signer).is_ok_and(is_gateway_of_account)
+    }
+
     pub fn rights_version(&self, client: ClientId) -> RightsVersion {
         let users = self.data(self.account_of(client)).map_or(0, |data| data.users.revision);
         RightsVersion { policy: self.policy().revision, users }

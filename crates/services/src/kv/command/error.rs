@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 pub enum StoreError {
     /// The cluster runs a version of the store that lacks the command.
-    #[error("this cluster's store version is too old for this command: its operators can run `pbft change version --service 4`")]
+    #[error(
+        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 4`"
+    )]
     Unsupported,
     /// The nested transactions do not form a tree.
     #[error("each nested transaction must be used once, by an earlier one")]

@@ -2,11 +2,11 @@
 
 use super::KeyValueStore;
 use super::call::Call;
-use crate::kv::access::{Account, AccountId, Interval, Move, Transition};
+use crate::kv::access::{Account, AccountId, Interval, Move, Transition, founding_edits};
 use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
 use crate::kv::{AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
-use pbft_message::{ClientId, PolicyRefusal, codec};
+use pbft_message::{ClientId, Founders, PolicyRefusal, codec};
 use pbft_protocol::service::{Context, UpdateClients, is_known_client};
 
 impl KeyValueStore {
@@ -24,7 +24,10 @@ impl KeyValueStore {
     }
 
     fn try_edit_policy(&mut self, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
-        let edits: Vec<PolicyEdit> = codec::decode(edits).or(Err(PolicyRefusal::Edits))?;
+        let edits: Vec<PolicyEdit> = match Founders::decode(edits).filter(|_| self.state.rules().has_founders) {
+            Some(founders) => founding_edits(&founders, self.state.quota).or(Err(PolicyRefusal::Edits))?,
+            None => codec::decode(edits).or(Err(PolicyRefusal::Edits))?,
+        };
         if !self.state.rules().has_audit_trail && edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_))) {
             return Err(PolicyRefusal::Edits);
         }

@@ -87,7 +87,8 @@ impl Monitor<'_> {
             let message = format!("only {} of {replicas} replicas answer", reports.len());
             findings.insert(0, Finding::warning("Unreachable", None, message, "The diagnosis is under way"));
         }
-        self.hub.publish(&state::line(chain, reports, &self.addresses, &self.names, &findings, proofs, local.as_ref()));
+        let names = self.names.following(chain);
+        self.hub.publish(&state::line(chain, reports, &self.addresses, &names, &findings, proofs, local.as_ref()));
     }
 
     async fn poll(&self, latest: &RefCell<Latest>) {
@@ -174,7 +175,8 @@ impl Monitor<'_> {
         loop {
             let found = diagnose(&observer, DIAGNOSIS_TIMEOUT).await;
             let persists = |finding: &&Finding| before.iter().any(|earlier| finding.is_same(earlier));
-            let named = |finding: &Finding| finding.clone().named(&self.names, &observer.members());
+            let names = self.names.following(&observer.chain());
+            let named = |finding: &Finding| finding.clone().named(&names, &observer.members());
             latest.borrow_mut().findings = Diagnosis::new(found.iter().filter(persists).map(named).collect()).findings;
             before = found;
             sleep(DIAGNOSIS_INTERVAL).await;

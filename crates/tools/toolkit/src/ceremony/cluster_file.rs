@@ -8,7 +8,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::{Kind, Limit, address_mistake, decode_text_lossy, parse_toml, read_text, undo_mail};
-use pbft_message::{Chain, ClientEntry, Genesis, HandOff, ReplicaEntry, codec};
+use pbft_message::{Chain, ClientEntry, Founders, Genesis, HandOff, ReplicaEntry, codec};
+use pbft_services::kv::Policy;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -155,7 +156,24 @@ impl ClusterFile {
             }
             addresses.iter().find_map(|address| address_mistake(address)).map_or(Ok(()), Err)?;
         }
-        self.check_roles()
+        self.check_roles()?;
+        self.check_founders()
+    }
+
+    /// Checks that each founder's account gets that founder's client. Whoever combines the cards could otherwise take over an account.
+    fn check_founders(&self) -> Result<(), String> {
+        let Some(Founders { names, clients }) = Founders::of(self.genesis()) else { return Ok(()) };
+        Policy::first(self.genesis()).map_err(|error| format!("the founders cannot have accounts: {error}"))?;
+        let has_card = |name: &String| self.cards.iter().any(|card| card.name == *name);
+        if names.len() < self.genesis().clients.len() || !names.iter().all(has_card) {
+            return Err("a founder has no account, or an account has no card: combine the cards again".to_owned());
+        }
+        for (name, client) in names.iter().zip(clients) {
+            if self.card_with(client.signing_key.0).is_none_or(|card| card.name != *name) {
+                return Err(format!("the account {name} has a client that is not on a card of {name}: combine the cards again"));
+            }
+        }
+        Ok(())
     }
 
     /// Checks that each signing key has one owner, and that the cluster uses it only in the role that its card names.

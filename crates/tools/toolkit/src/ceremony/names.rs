@@ -1,12 +1,13 @@
 //! The names of the organisations that own the signing keys, for display.
 //!
-//! They come from the cluster file that the home's owner has adopted, and never from a replica, which could claim any name.
+//! They come from the cluster file that the home's owner has adopted, and from the operators' signatures on later changes. They never
+//! come from a replica, which could claim any name.
 
 use super::cluster_file::ClusterFile;
 use crate::output::print_warning;
 use pbft_crypto::PublicKey;
 use pbft_files::parent_directory;
-use pbft_message::{Genesis, ReplicaId};
+use pbft_message::{Amendment, Approval, Chain, Genesis, ReplicaId};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
@@ -18,8 +19,32 @@ impl Names {
     /// The names that a home knows. A damaged file gives only a warning, because every command works without names.
     pub fn of_home(home: &Path) -> Self {
         let file = ClusterFile::of_home(home).inspect_err(|failure| print_warning(&format!("no names are shown: {failure}")));
-        let cards = file.iter().flatten().flat_map(|file| &file.cards);
-        Self(cards.flat_map(|card| card.keys.values().map(|member| (member.signing_key, card.name.clone()))).collect())
+        file.ok().flatten().map(|file| Self::of_file(&file)).unwrap_or_default()
+    }
+
+    pub fn of_file(file: &ClusterFile) -> Self {
+        let on_cards = file.cards.iter().flat_map(|card| card.keys.values().map(|member| (member.signing_key, card.name.clone())));
+        Self(on_cards.collect()).following(&file.chain)
+    }
+
+    /// Passes a replica's name on to its new keys if its own organisation has signed the replacement, unless a card has those keys.
+    #[must_use]
+    pub fn following(&self, chain: &Chain) -> Self {
+        let mut names = self.clone();
+        let configurations = Vec::from_iter(chain.head().history());
+        for (before, hand_off) in configurations.into_iter().rev().zip(chain.hand_offs()) {
+            let Amendment::ReplaceReplica { replica, keys, .. } = &hand_off.change.change.amendment else { continue };
+            let Some(owner) = names.of_replica(before.amended(), *replica) else { continue };
+            if names.has_signed(&owner, &hand_off.change.approvals) {
+                names.0.entry(keys.signing_key).or_insert(owner);
+            }
+        }
+        names
+    }
+
+    /// Whether one of these verified approvals is the organisation's.
+    pub fn has_signed(&self, organisation: &str, approvals: &[Approval]) -> bool {
+        approvals.iter().any(|approval| self.0.get(&approval.operator.0).is_some_and(|name| name == organisation))
     }
 
     /// The names in `home`, or else in the home that holds the genesis file. A cluster file outside a home was never confirmed.

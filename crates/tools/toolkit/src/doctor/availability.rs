@@ -85,7 +85,7 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
             }
             _ => &observed.advise_change(
                 "Check that it is running. If it is not, look in its log for the cause and start it again; if its disk is lost, \
-                  run pbft member replace",
+                  run pbft member restore",
             ),
         };
         return Finding::warning("Unreachable", Some(id.0), message, action);

@@ -37,6 +37,7 @@ pub fn healthy() -> Observation {
         unrestricted_accounts: BTreeMap::new(),
         accounts: BTreeMap::new(),
         uses_data: true,
+        pending_proposals: Vec::new(),
         own_clock: 1_000_000_000,
         epoch: Epoch(0),
         store_version: pbft_services::kv::NEWEST_STORE_VERSION,

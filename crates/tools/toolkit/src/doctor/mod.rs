@@ -13,6 +13,7 @@ mod links;
 pub mod observation;
 mod operators;
 mod progress;
+mod proposals;
 mod quota;
 mod round_trips;
 mod timeouts;
@@ -22,17 +23,22 @@ pub use fast_path::FastPathUse;
 pub use finding::{Diagnosis, Finding, Severity};
 
 use crate::observer::Observer;
+use crate::postings::wall_clock;
 use crate::service_options::enforced_quota;
 use observation::Observation;
 use std::collections::BTreeMap;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 /// The findings of one observation.
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     // The replicas read their clocks after this, so a slow answer cannot make this one seem ahead.
-    let own_clock = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()).unwrap_or(u64::MAX);
-    let (reports, links, raised_timeouts) =
-        tokio::join!(observer.reports(), observer.link_reports(link_timeout), observer.raised_timeouts(link_timeout));
+    let own_clock = wall_clock();
+    let (reports, links, raised_timeouts, pending_proposals) = tokio::join!(
+        observer.reports(),
+        observer.link_reports(link_timeout),
+        observer.raised_timeouts(link_timeout),
+        observer.pending_proposals(link_timeout)
+    );
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
     let sizes_and_times = async {
@@ -65,6 +71,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         unrestricted_accounts,
         accounts,
         uses_data: observer.uses_data(),
+        pending_proposals,
         own_clock,
         epoch: observer.chain().epoch(),
         store_version: observer.chain().head().service_version(),
@@ -86,6 +93,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         quota::find,
         operators::find,
         access::find,
+        proposals::find,
     ];
     groups.iter().flat_map(|find| find(observed)).collect()
 }
@@ -118,17 +126,17 @@ mod tests {
             observed.lies.insert((ReplicaId(1), EvidenceKind::TwoPrepares, View(0)));
             observed
         };
-        assert_eq!(advised_changes(&without(&[3])), ["replace"]);
+        assert_eq!(advised_changes(&without(&[3])), ["restore"]);
         assert_eq!(advised_changes(&without(&[2, 3])), [""; 0]);
         assert_eq!(advised_changes(&without(&[0, 1, 2, 3])), [""; 0]);
         assert!(findings(&without(&[0, 1, 2, 3])).iter().any(|finding| finding.action.ends_with("run pbft recover")));
         let mut undetermined = without(&[2, 3]);
         undetermined.problems.insert(ReplicaId(2), DialProblem::Refused);
-        assert_eq!(advised_changes(&undetermined), ["replace"]);
-        assert_eq!(advised_changes(&with_learner_and_liar(without(&[]))), ["replace", "rotate"]);
+        assert_eq!(advised_changes(&undetermined), ["restore"]);
+        assert_eq!(advised_changes(&with_learner_and_liar(without(&[]))), ["replace", "restore"]);
         assert_eq!(
             advised_changes(&with_learner_and_liar(without(&[3]))),
-            ["replace, which needs a quorum first", "rotate, which needs a quorum first"]
+            ["replace, which needs a quorum first", "restore, which needs a quorum first"]
         );
     }
 

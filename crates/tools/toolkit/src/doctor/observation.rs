@@ -1,6 +1,7 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
 use crate::observer::{MAX_SILENCE_MS, RaisedTimeouts, accused};
+use pbft_crypto::Digest;
 use pbft_message::{Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport};
 use pbft_network::DialProblem;
 use pbft_services::kv::AccountStatus;
@@ -28,6 +29,8 @@ pub struct Observation {
     pub accounts: BTreeMap<ReplicaId, Vec<AccountStatus>>,
     /// Whether the home is a client's, and not an operator's or a replica's.
     pub uses_data: bool,
+    /// The ids of the posted proposals.
+    pub pending_proposals: Vec<Digest>,
     /// This machine's clock, in microseconds since 1970.
     pub own_clock: u64,
     pub epoch: Epoch,

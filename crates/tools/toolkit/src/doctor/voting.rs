@@ -23,7 +23,7 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         "learner" => warning(
             "Learner",
             "lost its journal: it follows the cluster as a learner and never votes under this key again",
-            &observed.advise_change("It counts as one of the f faults. Give it new keys: pbft key rotate, then pbft member rotate"),
+            &observed.advise_change("It counts as one of the f faults. Stop it, and give it new keys with pbft member restore"),
         ),
         NOT_VOTING => warning("NotVoting", "does not vote", "Run pbft doctor with its home or a client's home to learn why"),
         "repairing" => warning(

@@ -26,7 +26,7 @@ impl Proof {
 
     /// The name of the organisation that owns that key.
     pub fn organisation(&self, names: &Names) -> Option<String> {
-        names.of_key(self.accused_key()?)
+        names.following(&self.chain).of_key(self.accused_key()?)
     }
 
     /// Describes the offence in one sentence.

@@ -5,7 +5,8 @@ use crate::failure::Failure;
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport, TimeoutReport};
 use pbft_node::{
-    ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_report, local_timeout_report,
+    ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_pending_proposals, local_report,
+    local_timeout_report,
 };
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -68,6 +69,12 @@ impl LocalReplica {
     pub async fn fetch_timeout(&self) -> Option<TimeoutReport> {
         let address = self.config.http_address();
         tokio::task::spawn_blocking(move || local_timeout_report(address)).await.ok()?.ok()
+    }
+
+    /// Fetches the ids of the proposals that are posted at the replica.
+    pub async fn fetch_pending_proposals(&self) -> Option<Vec<Digest>> {
+        let address = self.config.http_address();
+        tokio::task::spawn_blocking(move || local_pending_proposals(address)).await.ok()?.ok()
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.

@@ -9,7 +9,9 @@ pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
 use crate::evidence::Proof;
 use crate::failure::Failure;
+use crate::postings::Postings;
 use pbft_client::{Client, ClientHome, HomeError};
+use pbft_crypto::Digest;
 use pbft_message::{Address, Chain, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, codec};
 use pbft_network::DialProblem;
 use pbft_node::ExitCode;
@@ -227,6 +229,14 @@ impl Observer {
             }
         };
         reports.into_iter().filter_map(|(id, report)| Some((id, RaisedTimeout::of(&report)?))).collect()
+    }
+
+    /// Collects the ids of the posted proposals.
+    pub async fn pending_proposals(&self, time: Duration) -> Vec<Digest> {
+        match &self.source {
+            Source::Client(client) => Postings::fetch(client, time).await.confirmed(client.chain().head()),
+            Source::Replica(replica) => replica.fetch_pending_proposals().await.unwrap_or_default(),
+        }
     }
 
     /// Collects the replicas' claims of the key-value store's size, until a quorum has answered.

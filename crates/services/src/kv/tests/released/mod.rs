@@ -7,5 +7,6 @@ mod accounts;
 mod data;
 mod limits;
 mod recorder;
+mod suspension;
 mod version_2;
 mod version_3;

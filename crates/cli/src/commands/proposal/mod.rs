@@ -1,4 +1,7 @@
-//! `pbft proposal`: shows, signs and submits a proposed change (R22).
+//! `pbft proposal`: shows, signs and submits a proposed change, which the cluster or a file carries (R22, R36).
+
+mod posted;
+mod shown;
 
 use super::account::submit_policy;
 use super::recover::write_successor;
@@ -7,18 +10,24 @@ use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::Outcome;
 use pbft_crypto::Digest;
 use pbft_files::parent_directory;
-use pbft_message::{Chain, ChangeError, ClientId, SignedChange};
+use pbft_message::{ChangeError, SignedChange};
 use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{ClusterFile, Names};
-use pbft_toolkit::client_home::{ClientOptions, known_chain, read_genesis};
+use pbft_toolkit::ceremony::Names;
+use pbft_toolkit::client_home::{ClientOptions, known_chain, parse_time, read_genesis};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_text};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
+use posted::{Approve, Export, Withdraw, as_id};
 use serde::Serialize;
+use shown::Shown;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-/// Read, sign and submit a proposal file. Reading and signing need no network.
+/// List, read and approve proposed changes.
+///
+/// An operator proposes a change by adding --post to its command. The others list and approve it, and the last approval applies it.
+/// Operators whose keys stay offline sign a file instead.
 #[derive(clap::Args)]
 pub struct ProposalCommand {
     #[command(subcommand)]
@@ -27,7 +36,13 @@ pub struct ProposalCommand {
 
 #[derive(clap::Subcommand)]
 enum ProposalSubcommand {
+    /// Say in plain words what each posted proposal does, and who has approved it.
+    #[command(after_help = "Example:\n  pbft proposal list --home net/operator")]
+    List(ClientOptions),
     Show(Show),
+    Approve(Approve),
+    Withdraw(Withdraw),
+    Export(Export),
     Sign(Sign),
     Submit(Submit),
 }
@@ -38,7 +53,8 @@ enum ProposalSubcommand {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft proposal show proposal-1.toml --genesis net/genesis.toml")]
 struct Show {
-    /// The proposal.
+    /// The id of a posted proposal, or a proposal file. A file needs no network.
+    #[arg(value_name = "ID|FILE")]
     file: PathBuf,
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE", required_unless_present = "home")]
@@ -46,11 +62,14 @@ struct Show {
     /// A directory that contains the cluster's genesis.toml.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: Option<PathBuf>,
+    /// How long to wait for the replicas, for a posted proposal.
+    #[arg(long, env = "PBFT_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = parse_time)]
+    timeout: Duration,
     #[command(flatten)]
     output: FormatOption,
 }
 
-/// Add an operator's signature to a proposal file.
+/// Add an operator's signature to a proposal file, without a network.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft proposal sign proposal-1.toml --home net/operator")]
 struct Sign {
@@ -82,28 +101,6 @@ struct Submit {
 }
 
 #[derive(Serialize)]
-struct Shown {
-    ok: bool,
-    cluster_id: Digest,
-    /// The epoch that the proposal ends.
-    epoch: u64,
-    /// The digest that operators sign.
-    digest: Digest,
-    #[serde(flatten)]
-    description: Description,
-    /// The number of warnings at the end of the list that are only the drafter's word.
-    unverified_warnings: usize,
-    signed_by: Vec<ClientId>,
-    signatures_required: u32,
-    approved: bool,
-    #[serde(skip)]
-    names: Names,
-    /// The step that follows once enough operators have signed.
-    #[serde(skip)]
-    next_step: &'static str,
-}
-
-#[derive(Serialize)]
 struct Succeeded {
     ok: bool,
     cluster_id: Digest,
@@ -116,26 +113,34 @@ impl ProposalCommand {
             ProposalSubcommand::Show(show) => show.output.format.end(show.show().map(|shown| (shown, ExitCode::Yes)), Shown::print),
             ProposalSubcommand::Sign(sign) => sign.output.format.end(sign.sign().map(|shown| (shown, ExitCode::Yes)), Shown::print),
             ProposalSubcommand::Submit(submit) => submit.run(),
+            ProposalSubcommand::List(options) => posted::list(&options),
+            ProposalSubcommand::Approve(approve) => approve.run(),
+            ProposalSubcommand::Withdraw(withdraw) => withdraw.run(),
+            ProposalSubcommand::Export(export) => export.run(),
         }
     }
 }
 
 impl Show {
     fn show(&self) -> Result<Shown, Failure> {
+        if let Some(id) = as_id(&self.file)? {
+            let home = self.home.clone().ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "a posted proposal needs --home"))?;
+            return posted::show(id, &ClientOptions { home, timeout: self.timeout, format: self.output.format });
+        }
         let proposal = Proposal::read(&self.file)?;
         let (genesis, home) = (self.genesis.as_deref(), self.home.as_deref());
-        Shown::new(&proposal, &self.file, &proposal.chain(&known_chain(genesis, home)?)?, Names::find(genesis, home))
+        Shown::of_file(&proposal, &self.file, &proposal.chain(&known_chain(genesis, home)?)?, &Names::find(genesis, home))
     }
 }
 
 impl Sign {
     fn sign(&self) -> Result<Shown, Failure> {
-        let mut proposal = Proposal::read(&self.file)?;
+        let mut proposal = Proposal::read_to_sign(&self.file)?;
         let chain = proposal.chain(&known_chain(None, Some(&self.home))?)?;
         let key = SigningKey::of_home(&self.home)?;
         proposal.is_approved(chain.head())?;
         proposal.add_approvals([key.approve(&proposal.subject.digest())?]);
-        let shown = Shown::new(&proposal, &self.file, &chain, Names::of_home(&self.home))?;
+        let shown = Shown::of_file(&proposal, &self.file, &chain, &Names::of_home(&self.home))?;
         proposal.update(&self.file)?;
         Ok(shown)
     }
@@ -199,59 +204,5 @@ impl Submit {
             }
         })?;
         Ok(Succeeded { ok: true, cluster_id, genesis })
-    }
-}
-
-impl Shown {
-    fn new(proposal: &Proposal, file: &Path, chain: &Chain, names: Names) -> Result<Self, Failure> {
-        let mut description = Description::of(&proposal.subject, chain)?.named(&names);
-        let of_drafter =
-            Vec::from_iter(proposal.warnings.iter().filter(|warning| !description.warnings.contains(warning)).cloned());
-        let unverified_warnings = of_drafter.len();
-        description.warnings.extend(of_drafter);
-        let mut next_step: &str = "it can be submitted";
-        // A successor's replicas have no confirmed names yet, so the operators compare the words of their cards instead.
-        if let Subject::Succession(succession) = &proposal.subject
-            && let Ok(cards) = ClusterFile::read(&file.with_file_name(ClusterFile::FILE))
-            && *cards.genesis() == succession.successor
-        {
-            description.effects.push(format!("Its cluster file has the words: {}", cards.words().join(" ")));
-            next_step = "each organisation can run pbft ceremony adopt";
-        }
-        Ok(Self {
-            ok: true,
-            cluster_id: chain.cluster_id(),
-            epoch: chain.epoch().0,
-            digest: proposal.subject.digest(),
-            description,
-            unverified_warnings,
-            signed_by: proposal.approvals.iter().map(|approval| approval.operator).collect(),
-            signatures_required: chain.head().threshold(),
-            approved: proposal.is_approved(chain.head())?,
-            names,
-            next_step,
-        })
-    }
-
-    fn print(&self) {
-        print_text(&format!("Proposal {}\nfor cluster {} in epoch {}:\n", self.digest, self.cluster_id, self.epoch));
-        self.description.print();
-        if self.unverified_warnings > 0 {
-            print_text(&format!(
-                "The last {} of the warnings came with the file, and cannot be checked offline.",
-                self.unverified_warnings
-            ));
-        }
-        let state = if self.approved { self.next_step } else { "it needs more" };
-        print_text(&format!(
-            "\nSigned by {} of the {} required operators: {state}.",
-            self.signed_by.len(),
-            self.signatures_required
-        ));
-        self.signed_by.iter().for_each(|operator| print_text(&self.names.annotate(&format!("  {operator}"))));
-        print_text(&format!(
-            "Checked offline: the proposal is stale if the cluster has left epoch {}, or a revision named above.",
-            self.epoch
-        ));
     }
 }

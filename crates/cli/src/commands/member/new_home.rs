@@ -1,0 +1,126 @@
+//! Creates the home of a restored replica, in the place of what is left of its old one.
+
+use crate::commands::ceremony::{listen_settings, set_replica_aside, settings};
+use crate::commands::genesis::finalised;
+use crate::commands::join::HomeFiles;
+use crate::commands::keygen::{create_journal, write_keys};
+use crate::membership::proposal::{Proposal, Subject};
+use pbft_crypto::Digest;
+use pbft_files::{Limit, parent_directory};
+use pbft_message::{Address, Amendment, Chain, Change, ChangeError, ReplicaEntry, ReplicaId};
+use pbft_node::ExitCode;
+use pbft_replica::read_hand_offs;
+use pbft_storage::FileDisk;
+use pbft_toolkit::ceremony::ClusterFile;
+use pbft_toolkit::client_home::{known_chain, read_toml};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::{rename, temporary_directory};
+use pbft_toolkit::signing_key::SigningKey;
+use pbft_toolkit::submit_change::refusal;
+use pbft_toolkit::testnet::{make_folder, random_key};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use toml::Table;
+
+/// The proposal for the home's keys, from which a repeated command learns what the first one asked for.
+const ADMISSION_FILE: &str = "admission.toml";
+/// The names in a replica's home.
+const CONTENTS: [&str; 7] = ["data", "keys", "config.toml", "genesis.toml", ClusterFile::FILE, Chain::FILE, ADMISSION_FILE];
+
+pub struct NewHome<'a> {
+    pub path: &'a Path,
+    pub file: &'a ClusterFile,
+    pub replica: ReplicaId,
+    /// `None` if the replica keeps its address.
+    pub address: Option<Address>,
+}
+
+/// The change for which a home was created, if the home has never run. A first start binds the journal to the cluster.
+pub fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
+    let Subject::Change(change) = Proposal::read(&home.join(ADMISSION_FILE)).ok()?.subject else { return None };
+    let (journal, _) = read_hand_offs(FileDisk::open_unlocked_to_read(&home.join("data")).ok()?).ok()?;
+    // A copy of a home that was admitted long ago has probably run.
+    let is_old = chain.head().previous().is_some_and(|previous| previous.has_listed(journal.owner));
+    (journal.cluster == Digest::ZERO && change.cluster == chain.cluster_id() && !is_old).then_some(change)
+}
+
+impl NewHome<'_> {
+    /// Returns the amendment that admits the home, which appears whole or not at all.
+    pub fn create(&self) -> Result<Amendment, Failure> {
+        self.check_remains()?;
+        let files = self.files()?;
+        let signing = random_key()?;
+        let transport = random_key()?;
+        let keys = ReplicaEntry { signing_key: signing.public(), transport_key: transport.public() };
+        let amendment = Amendment::ReplaceReplica { replica: self.replica, keys, address: self.address.clone() };
+        let proposal = Proposal::new(Subject::Change(files.chain.head().propose(amendment.clone())), &files.chain);
+
+        make_folder(parent_directory(self.path))?;
+        let unfinished = temporary_directory(parent_directory(self.path))?;
+        make_folder(&unfinished.path().join("keys"))?;
+        write_keys(unfinished.path(), [&signing, &transport])?;
+        create_journal(unfinished.path(), signing.public())?;
+        files.write(unfinished.path())?;
+        proposal.create(&unfinished.path().join(ADMISSION_FILE))?;
+        set_replica_aside(self.path)?;
+        rename(unfinished.path(), self.path)?;
+        Ok(amendment)
+    }
+
+    pub fn not_its_home(&self) -> Failure {
+        self.occupied(&format!("is not the home of replica {}: choose another --output", self.replica))
+    }
+
+    fn occupied(&self, problem: &str) -> Failure {
+        Failure::new(ExitCode::Io, "Exists", format!("{} {problem}. Nothing was changed", self.path.display()))
+    }
+
+    fn old_settings(&self) -> Option<Table> {
+        read_toml(&self.path.join("config.toml"), Limit::CONFIG).ok().filter(|config: &Table| !config.is_empty())
+    }
+
+    fn files(&self) -> Result<HomeFiles, Failure> {
+        let Self { file, replica, .. } = *self;
+        let old = file.chain.head().amended().replica(replica).ok_or_else(|| refusal(&ChangeError::UnknownReplica(replica)))?;
+        let mut config = self.old_settings().unwrap_or_else(|| {
+            let mut config = settings(file, Some(old.signing_key));
+            config.extend(file.addresses_of(old.signing_key).map(listen_settings).unwrap_or_default());
+            config
+        });
+        if let Some(Address::Announced { replicas, clients }) = &self.address {
+            config.remove("listen_clients");
+            config.extend(listen_settings([replicas, clients]));
+        }
+        Ok(HomeFiles {
+            genesis: finalised(file.genesis())?.into(),
+            config,
+            chain: file.chain.clone(),
+            cluster_file: Some(file.text()?),
+        })
+    }
+
+    /// Refuses to rename anything but the remains of this replica's home.
+    fn check_remains(&self) -> Result<(), Failure> {
+        if !self.path.exists() {
+            return Ok(());
+        }
+        let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+        let data = self.path.join("data");
+        if data.is_symlink() || device(&data).or_else(|| device(self.path)) != device(parent_directory(self.path)) {
+            return Err(self.occupied("has its data on a disk of its own: name a new directory on that disk with --output"));
+        }
+        let is_replicas = match self.old_settings() {
+            Some(config) => config.contains_key("listen") && config.contains_key("replicas"),
+            None => self
+                .path
+                .read_dir()
+                .is_ok_and(|all| all.flatten().all(|entry| CONTENTS.iter().any(|name| entry.file_name() == *name))),
+        };
+        let chain = &self.file.chain;
+        let is_foreign = known_chain(None, Some(self.path)).is_ok_and(|its| its.cluster_id() != chain.cluster_id());
+        let key = SigningKey::of_home(self.path).ok().map(|key| key.public());
+        let is_member = self.file.members().any(|(_, keys)| Some(keys.signing_key) == key);
+        let is_anothers = is_member && key.and_then(|key| chain.head().replica_with(key)) != Some(self.replica);
+        if is_replicas && !is_foreign && !is_anothers { Ok(()) } else { Err(self.not_its_home()) }
+    }
+}

@@ -1,0 +1,235 @@
+//! The commands for the proposals that the cluster carries (R36).
+
+use super::shown::Shown;
+use crate::commands::account::{CurrentPolicy, approve_policy};
+use crate::membership::describe::Description;
+use crate::membership::proposal::{Proposal, Subject};
+use crate::membership::propose::Outcome;
+use pbft_crypto::Digest;
+use pbft_message::{Chain, PendingChange, PostedChange};
+use pbft_node::ExitCode;
+use pbft_toolkit::ceremony::Names;
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{escape_path, print_text};
+use pbft_toolkit::postings::Postings;
+use pbft_toolkit::signing_key::SigningKey;
+use pbft_toolkit::submit_change::newest_change;
+use serde::Serialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+/// Sign a proposal as an operator, and post the signature. The last approval that a change needs also applies it.
+#[derive(clap::Args)]
+#[command(
+    after_help = "Examples:\n  pbft proposal approve ID --home net/operator\n  pbft proposal approve policy-1.toml --home net/operator"
+)]
+pub struct Approve {
+    /// The id that `pbft proposal list` shows, or a proposal file. A file is posted with the signatures that it has.
+    #[arg(value_name = "ID|FILE")]
+    proposal: PathBuf,
+    /// Make the change although some replicas have not confirmed that their build and settings can follow it.
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Remove your approval from the replicas. A proposal without approvals is no longer listed.
+///
+/// Whoever has copied your signature can still use it, until another change makes the proposal stale.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft proposal withdraw ID --home net/operator")]
+pub struct Withdraw {
+    /// The id that `pbft proposal list` shows.
+    #[arg(value_parser = parse_id)]
+    id: Digest,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Write a posted proposal and its signatures to a file, for an operator whose key stays offline.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft proposal export ID change.toml --home net/client-0")]
+pub struct Export {
+    /// The id that `pbft proposal list` shows.
+    #[arg(value_parser = parse_id)]
+    id: Digest,
+    /// The file to write.
+    file: PathBuf,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(Serialize)]
+struct Listed {
+    ok: bool,
+    proposals: Vec<Shown>,
+}
+
+/// The verified proposals, and the state to which they apply.
+struct Pending {
+    chain: Chain,
+    changes: BTreeMap<Digest, PendingChange>,
+    /// `None` if no proposal changes the policy.
+    policy: Option<CurrentPolicy>,
+}
+
+impl Pending {
+    async fn fetch(cluster: &Cluster) -> Result<Self, Failure> {
+        let chain = cluster.current_chain().await?;
+        let mut changes = Postings::fetch_from_quorum(&cluster.client, cluster.timeout).await?.pending(chain.head());
+        let needs_policy = changes.values().any(|pending| matches!(pending.change, PostedChange::Policy(_)));
+        let policy =
+            if needs_policy && CurrentPolicy::exists(chain.head()) { Some(CurrentPolicy::fetch(cluster).await?) } else { None };
+        changes.retain(|_, pending| match &pending.change {
+            PostedChange::Configuration(_) => true,
+            PostedChange::Policy(change) => policy.as_ref().is_none_or(|policy| !policy.has_passed(change)),
+        });
+        Ok(Self { chain, changes, policy })
+    }
+
+    fn find(&self, id: Digest) -> Result<&PendingChange, Failure> {
+        self.changes.get(&id).ok_or_else(|| {
+            let message = format!(
+                "no proposal {id} is pending. It may have taken effect, expired or been withdrawn, or another change came first: see \
+                 pbft proposal list"
+            );
+            Failure::new(ExitCode::Refused, "UnknownProposal", message)
+        })
+    }
+
+    fn proposal(&self, pending: &PendingChange) -> Proposal {
+        let mut proposal = Proposal::new(pending.change.clone().into(), &self.chain);
+        proposal.add_approvals(pending.approvals.iter().copied());
+        proposal
+    }
+
+    /// Any operator can post an invalid change, which must not keep the others from being listed.
+    fn describe(&self, subject: &Subject) -> Description {
+        let described = match (subject, &self.policy) {
+            (Subject::Policy(change), Some(policy)) => policy.describe(change),
+            _ => Description::of(subject, &self.chain),
+        };
+        described.unwrap_or_else(|failure| Description {
+            effects: vec!["It cannot take effect.".to_owned()],
+            warnings: vec![failure.message],
+        })
+    }
+
+    fn show(&self, pending: &PendingChange, names: &Names) -> Result<Shown, Failure> {
+        let proposal = self.proposal(pending);
+        Ok(Shown::new(&proposal, self.describe(&proposal.subject), &self.chain, names)?.posted(pending.expiry))
+    }
+}
+
+fn fetch(options: &ClientOptions) -> Result<Pending, Failure> {
+    options.run(|cluster| async move { Pending::fetch(&cluster).await })
+}
+
+pub fn list(options: &ClientOptions) -> ExitCode {
+    let names = Names::of_home(&options.home);
+    let proposals = fetch(options).and_then(|all| all.changes.values().map(|pending| all.show(pending, &names)).collect());
+    options.format.end(proposals.map(|proposals| (Listed { ok: true, proposals }, ExitCode::Yes)), |listed| {
+        if listed.proposals.is_empty() {
+            print_text("No proposal is pending.");
+        }
+        listed.proposals.iter().for_each(Shown::print);
+    })
+}
+
+pub fn show(id: Digest, options: &ClientOptions) -> Result<Shown, Failure> {
+    let all = fetch(options)?;
+    all.show(all.find(id)?, &Names::of_home(&options.home))
+}
+
+impl Approve {
+    pub fn run(self) -> ExitCode {
+        self.approve().unwrap_or_else(|failure| self.client.format.fail(&failure))
+    }
+
+    fn approve(&self) -> Result<ExitCode, Failure> {
+        let proposal = self.read()?;
+        match &proposal.subject {
+            Subject::Policy(change) => Ok(approve_policy(&proposal, change, &self.client)),
+            Subject::Change(change) => {
+                let outcome = self.client.run(async |cluster| {
+                    let known = cluster.current_chain().await?;
+                    if newest_change(&known, |made| made == change).is_some() {
+                        return Outcome::of_repeat(change.clone(), &known);
+                    }
+                    let chain = proposal.chain(&known)?;
+                    Outcome::of_approval((&cluster, &self.client), change.clone(), &proposal.approvals, &chain, self.force).await
+                });
+                Ok(Outcome::report(outcome, &self.client))
+            }
+            Subject::Succession(_) => Err(Failure::configuration("a lost cluster cannot carry a proposal: use pbft proposal sign")),
+        }
+    }
+
+    /// A posted proposal comes without its approvals. If they were posted again, their operators could no longer withdraw them.
+    fn read(&self) -> Result<Proposal, Failure> {
+        let Some(id) = as_id(&self.proposal)? else { return Proposal::read_to_sign(&self.proposal) };
+        let all = fetch(&self.client)?;
+        let subject = match newest_change(&all.chain, |made| made.digest() == id) {
+            Some(made) => Subject::Change(made.clone()),
+            None => all.find(id)?.change.clone().into(),
+        };
+        Ok(Proposal::new(subject, &all.chain))
+    }
+}
+
+impl Withdraw {
+    pub fn run(self) -> ExitCode {
+        let left = self.client.run(async |cluster| {
+            let all = Pending::fetch(&cluster).await?;
+            let change = all.find(self.id)?.change.clone();
+            let key = SigningKey::of_home(&self.client.home)?;
+            let postings = Postings::post(&cluster.client, &key, change, Vec::new(), cluster.timeout).await?;
+            let left = postings.pending(all.chain.head()).remove(&self.id).map(|pending| pending.approvals).unwrap_or_default();
+            if left.iter().any(|approval| approval.operator == cluster.client.id()) {
+                let message = "another operator has posted your signature from a file: ask the other signers to withdraw too";
+                return Err(Failure::new(ExitCode::Refused, "NotWithdrawn", message));
+            }
+            Ok((json!({ "ok": true, "digest": self.id, "signatures": left.len() }), ExitCode::Yes))
+        });
+        self.client.format.end(left, |_| print_text("The replicas no longer list your approval."))
+    }
+}
+
+impl Export {
+    pub fn run(self) -> ExitCode {
+        let done = self.export().map(|()| (json!({ "ok": true, "proposal": self.file.to_string_lossy() }), ExitCode::Yes));
+        self.client.format.end(done, |_| print_text(&format!("Wrote {}, for pbft proposal sign.", escape_path(&self.file))))
+    }
+
+    fn export(&self) -> Result<(), Failure> {
+        let all = fetch(&self.client)?;
+        let mut proposal = all.proposal(all.find(self.id)?);
+        proposal.warnings = all.describe(&proposal.subject).warnings;
+        proposal.create(&self.file)?;
+        // An earlier copy keeps its own signatures.
+        proposal.add_approvals(Proposal::read(&self.file)?.approvals);
+        proposal.update(&self.file)
+    }
+}
+
+/// The id that an argument gives, or `None` if it names a file. A whole id never names a file, which could hold another proposal.
+pub fn as_id(argument: &Path) -> Result<Option<Digest>, Failure> {
+    let text = argument.to_string_lossy();
+    match parse_id(&text) {
+        Ok(id) => Ok(Some(id)),
+        Err(problem) if text.chars().all(|char| char.is_ascii_hexdigit()) && !argument.exists() => {
+            Err(Failure::configuration(format!("{text} is not a file, and {problem}")))
+        }
+        Err(_) => Ok(None),
+    }
+}
+
+/// An id cannot be shortened, because a faulty operator could find two proposals with the same first digits.
+fn parse_id(text: &str) -> Result<Digest, &'static str> {
+    let mut bytes = [0; 32];
+    hex::decode_to_slice(text, &mut bytes).or(Err("a proposal's id has 64 hexadecimal digits: copy it from pbft proposal list"))?;
+    Ok(Digest::from_bytes(bytes))
+}

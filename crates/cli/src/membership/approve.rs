@@ -1,0 +1,58 @@
+//! Signs a change with a home's operator key, and collects the other operators' signatures through the cluster (R36).
+
+use pbft_crypto::Digest;
+use pbft_message::{Approval, ChangeError, PostedChange};
+use pbft_toolkit::client_home::Cluster;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_text;
+use pbft_toolkit::postings::Postings;
+use pbft_toolkit::signing_key::SigningKey;
+use pbft_toolkit::submit_change::refusal;
+use serde::Serialize;
+use std::path::Path;
+
+/// The state of a change after an approval.
+pub enum Approved {
+    /// These signatures suffice to submit it.
+    Fully(Vec<Approval>),
+    Partly(Posted),
+}
+
+/// A posted change that needs more approvals.
+#[derive(Serialize)]
+pub struct Posted {
+    digest: Digest,
+    signatures: usize,
+}
+
+/// Adds the home's signature to those that were made `offline`, and posts them unless they suffice.
+pub async fn approve(cluster: &Cluster, home: &Path, change: PostedChange, offline: &[Approval]) -> Result<Approved, Failure> {
+    let configuration = cluster.client.chain().head().clone();
+    let digest = change.digest();
+    let key = SigningKey::of_home(home)?;
+    let own = key.approve(&digest)?;
+    let mut approvals = vec![own];
+    approvals.extend(offline.iter().filter(|other| other.operator != own.operator));
+    match configuration.check_approvals(&digest, &approvals) {
+        Ok(()) => return Ok(Approved::Fully(approvals)),
+        Err(ChangeError::TooFewSignatures { .. }) => {}
+        Err(error) => return Err(refusal(&error)),
+    }
+    // Counting after the posting is saved ensures that one of two simultaneous approvers sees the other.
+    let postings = Postings::post(&cluster.client, &key, change, approvals, cluster.timeout).await?;
+    let all = postings.pending(&configuration).remove(&digest).map(|pending| pending.approvals).unwrap_or_default();
+    if all.len() >= configuration.threshold() as usize {
+        return Ok(Approved::Fully(all));
+    }
+    Ok(Approved::Partly(Posted { digest, signatures: all.len() }))
+}
+
+impl Posted {
+    pub fn print(&self, signatures_required: u32) {
+        let Self { digest, signatures } = self;
+        print_text(&format!(
+            "Posted, with {signatures} of the {signatures_required} required approvals; nothing has changed yet. The other operators \
+             see it in pbft proposal list, and run\n  pbft proposal approve {digest} --home OPERATOR"
+        ));
+    }
+}

@@ -1,0 +1,154 @@
+//! Organisations that change their cluster without exchanging files, and that have accounts from the start.
+
+use super::{CARDS, Founders, NAMES, adopt, signing_key};
+use crate::harness::{Network, Shell, assert_contains, eventually};
+use serde_json::{Value, json};
+
+fn start() -> (Network, Shell) {
+    let (founders, shell) = Founders::new("replica,operator,client");
+    shell.succeed(&format!("ceremony combine {CARDS} --founder-accounts --profile lan"));
+    (founders.start(&shell), shell.with("PBFT_HOME", "alpha/operator"))
+}
+
+fn post(shell: &Shell, line: &str) -> String {
+    let posted = shell.succeed(line);
+    assert_eq!(posted["applied"], false);
+    posted["digest"].as_str().unwrap().to_owned()
+}
+
+/// Returns whether the change is then applied.
+fn approve(shell: &Shell, id: &str, name: &str) -> bool {
+    shell.succeed(&format!("proposal approve {id} --home {name}/operator"))["applied"] == true
+}
+
+fn pending(shell: &Shell) -> Vec<Value> {
+    shell.succeed("proposal list --home delta/client")["proposals"].as_array().unwrap().clone()
+}
+
+#[test]
+fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
+    let (mut network, shell) = start();
+    shell.fail("account grant beta --compact --post --home beta/client", 4, "NotAnOperator");
+    let id = post(&shell, "account grant beta --read alpha/ --compact --post");
+    let mistake = post(&shell, "change quota 1KiB --post");
+    shell.succeed(&format!("proposal withdraw {mistake}"));
+    let wait_for_count = |network: &Network, count| {
+        let line = format!("pbft_pending_proposals {count}\n");
+        eventually("the metric", || (0..4).all(|replica| network.metrics(replica).contains(&line)).then_some(()));
+    };
+    wait_for_count(&network, 1);
+    network.kill_all();
+    shell.write("delta/replica/data/postings", "damaged");
+    (0..4).for_each(|replica| network.restart(replica));
+
+    let [listed] = &pending(&shell)[..] else { panic!("not one proposal") };
+    assert_eq!((&listed["digest"], &listed["signed_by"]), (&json!(id), &json!([signing_key(&shell, "alpha/operator")])));
+    assert_eq!(listed["effects"][0], r#"Let "beta" read the keys that begin with "alpha/"."#);
+    assert_contains(listed["warnings"].to_string(), "can then erase the record");
+    for home in ["beta/client", "beta/replica"] {
+        eventually("doctor's note", || shell.line(&format!("doctor --home {home}")).text().contains(&id).then_some(()));
+    }
+    shell.fail(&format!("proposal approve {mistake}"), 4, "UnknownProposal");
+    shell.fail(&format!("proposal approve {}", &id[..16]), 3, "Configuration");
+    assert_eq!(["alpha", "beta"].map(|name| approve(&shell, &id, name)), [false, false]);
+    shell.succeed("put alpha/key value --home alpha/client");
+    shell.fail("get alpha/key --home beta/client", 4, "PermissionDenied");
+    assert!(approve(&shell, &id, "gamma"));
+    shell.succeed("get alpha/key --home beta/client");
+    wait_for_count(&network, 0);
+
+    let id = post(&shell, "account quota beta 1MiB --post");
+    shell.succeed(&format!("proposal export {id} offline.toml"));
+    assert_contains(shell.read("offline.toml"), "# edit: Set the quota of \"beta\" to 1 MiB.\n");
+    shell.write("misleading.toml", shell.read("offline.toml").replace("to 1 MiB", "to 1 GiB"));
+    for command in ["sign", "approve"] {
+        assert_contains(shell.fail(&format!("proposal {command} misleading.toml"), 3, "Configuration"), "do not match");
+    }
+    shell.succeed("proposal sign offline.toml --home delta/operator");
+    assert!(!approve(&shell, "offline.toml", "alpha"));
+    assert!(approve(&shell, &id, "beta"));
+    assert!(pending(&shell).is_empty());
+}
+
+#[test]
+fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
+    let (mut network, shell) = start();
+    shell.succeed("put gamma/key kept --home gamma/client");
+    let restore = "member restore --home gamma/operator";
+    eventually("all to vote", || (shell.line("doctor").code == 0).then_some(()));
+    shell.fail(restore, 4, "StillVoting");
+    shell.fail(&format!("{restore} --force"), 6, "Locked");
+    shell.script("cp beta/client/genesis.toml beta");
+    for other in ["gamma/client", "beta/replica", "beta"] {
+        shell.fail(&format!("{restore} --force --output {other}"), 6, "Exists");
+    }
+    let takeover = post(&shell, "member restore gamma --force --output stolen --address 127.0.0.1:1");
+    assert_eq!(post(&shell, "member restore gamma --force --output stolen"), takeover);
+    shell.fail("member restore beta --force --output stolen", 6, "Exists");
+    assert_contains(shell.succeed(&format!("proposal show {takeover}"))["warnings"].to_string(), "has not vouched");
+
+    let config = shell.read("gamma/replica/config.toml");
+    network.kill(2);
+    shell.script("rm -r gamma/replica");
+    let id = post(&shell, restore);
+    assert_eq!(post(&shell, restore), id);
+    assert_contains(shell.line(&format!("proposal show {id}")).text(), "gamma runs this replica, and its operator vouches");
+    assert_eq!(["alpha", "beta", "delta"].map(|name| approve(&shell, &id, name)), [false, true, true]);
+    assert_eq!(shell.succeed(restore)["already_done"], true);
+    assert_eq!(shell.read("gamma/replica/config.toml"), config);
+    let process = network.start_home("gamma/replica");
+    eventually("the replica to vote", || (shell.line("doctor --home beta/client").code == 0).then_some(()));
+
+    let replicas = shell.succeed("member list --home alpha/client")["replicas"].clone();
+    assert_eq!(json!([0, 1, 2, 3].map(|id| &replicas[id]["organisation"])), json!(NAMES));
+    assert_eq!(replicas[2]["signing_key"], signing_key(&shell, "gamma/replica"));
+    assert!(pending(&shell).is_empty());
+
+    shell.succeed("ceremony card zeta --roles replica --address 127.0.0.1:1 --output gamma");
+    shell.succeed("ceremony combine gamma/zeta.card --join beta/client");
+    assert_contains(
+        shell.succeed(&adopt(&shell, "cluster.toml", "beta"))["warnings"].to_string(),
+        "gamma has vouched gets the name zeta",
+    );
+
+    // Keys that have run are never proposed again, whatever is left of their journal.
+    network.kill(process);
+    post(&shell, restore);
+    assert_eq!(replicas[2]["signing_key"], signing_key(&shell, "gamma/replica.old-1"));
+}
+
+#[test]
+fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys() {
+    let (_network, shell) = start();
+    for key in ["beta/key", "shared/key"] {
+        shell.succeed(&format!("put {key} value --home beta/client"));
+    }
+    shell.succeed("get shared/key --home alpha/client");
+    for line in ["get beta/key", "delete beta/key", "put other value", "compact 2"] {
+        shell.fail(&format!("{line} --home alpha/client"), 4, "PermissionDenied");
+    }
+    for forged in ["beta,alpha,gamma,delta", "alpha,beta,gamma", "alpha,beta,gamma,delta,extra"] {
+        shell.write("forged.toml", shell.read("cluster.toml").replace(&NAMES.join(","), forged));
+        assert_contains(shell.fail("ceremony show forged.toml", 3, "Configuration"), "account");
+    }
+
+    for (name, options) in [("stolen", ""), ("bound", " --user app")] {
+        shell.write("keys.toml", shell.line(&format!("keygen --output {name} --join alpha/client")).text());
+        shell.succeed(&format!("account grant alpha --key keys.toml --proposal keys-policy.toml{options}"));
+    }
+    assert_eq!(["alpha", "beta", "gamma"].map(|name| approve(&shell, "keys-policy.toml", name)), [false, false, true]);
+    let suspend = |home| format!("account suspend {}", signing_key(&shell, home));
+    for sender in ["beta/client", "alpha/operator", "bound", "beta/client --signed-by stolen"] {
+        shell.fail(&format!("{} --home {sender}", suspend("alpha/client")), 4, "PermissionDenied");
+    }
+    // The thief strikes first, and is shut out all the same.
+    shell.succeed(&format!("{} --home stolen", suspend("alpha/client")));
+    shell.succeed(&format!("{} --signed-by alpha/client", suspend("stolen")));
+    shell.succeed(&format!("{} --home beta/client", suspend("beta/client")));
+    for home in ["stolen", "alpha/client", "beta/client"] {
+        assert_eq!(shell.line(&format!("put shared/key stolen --home {home}")).code, 4);
+    }
+    let id = post(&shell, "account grant alpha --key alpha/alpha.card --post");
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    eventually("the readmission", || (shell.line("get shared/key --home alpha/client").text().trim() == "value").then_some(()));
+}

@@ -1,0 +1,59 @@
+//! The organisations that have an account from a cluster's start (R28).
+//!
+//! The genesis has no field for them, so they are part of its name: `example (founders alpha,beta)`.
+
+use crate::{ClientEntry, Genesis, codec};
+use serde::{Deserialize, Serialize};
+
+const MARKER: &str = " (founders ";
+/// The first bytes of the encoding. No list of edits starts with them.
+const PREFIX: &[u8] = b"\xff\xff\xff\xffpbft founders";
+
+/// The founders' names and clients.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Founders {
+    /// The names of the accounts.
+    pub names: Vec<String>,
+    /// The client of the name at the same position. The last names may have none.
+    pub clients: Vec<ClientEntry>,
+}
+
+impl Founders {
+    /// The first version of the store that creates these accounts.
+    pub const STORE_VERSION: u32 = 4;
+
+    /// The founders that a genesis names. A successor has none, because it inherits its policy.
+    pub fn of(genesis: &Genesis) -> Option<Self> {
+        if !genesis.has_accounts() || genesis.service_settings().version < Self::STORE_VERSION || genesis.initial_state().is_some()
+        {
+            return None;
+        }
+        let names: Vec<String> = list_in(&genesis.name)?.split(',').map(str::to_owned).collect();
+        Some(Self { clients: genesis.clients.iter().take(names.len()).cloned().collect(), names })
+    }
+
+    /// Names the founders of a new cluster, in the order of its clients. This changes its id.
+    pub fn add_to(genesis: &mut Genesis, names: &[&str]) {
+        genesis.require_accounts();
+        genesis.name.extend([MARKER, &names.join(","), ")"]);
+    }
+
+    /// The form in which the service gets them, in place of the edits of a policy.
+    pub fn encode(&self) -> Vec<u8> {
+        [PREFIX, &codec::encode(self)].concat()
+    }
+
+    /// Decodes that form, or returns `None` for any other bytes.
+    pub fn decode(bytes: &[u8]) -> Option<Self> {
+        codec::decode(bytes.strip_prefix(PREFIX)?).ok()
+    }
+}
+
+pub(crate) fn without_founders(name: &str) -> String {
+    list_in(name).map_or_else(|| name.to_owned(), |list| name.replace(&format!("{MARKER}{list})"), ""))
+}
+
+fn list_in(name: &str) -> Option<&str> {
+    let (_, rest) = name.rsplit_once(MARKER)?;
+    rest.split_once(')').map(|(list, _)| list)
+}

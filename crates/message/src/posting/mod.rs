@@ -1,0 +1,91 @@
+//! Proposals that operators post at the replicas, so that they need not exchange files (R36).
+//!
+//! Postings are not ordered, and give nobody any power: a change still takes effect only with k operators' signatures.
+
+mod board;
+#[cfg(test)]
+mod tests;
+
+pub use board::{Board, BoardContext, PendingChange};
+
+use crate::{Approval, Change, ChangeError, Configuration, PolicyChange, codec};
+use pbft_crypto::Digest;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The postings of all operators together fit into one answer.
+const MAX_TOTAL_BYTES: usize = 2 << 20;
+
+/// The change that a posting proposes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PostedChange {
+    /// A change of the members or settings.
+    Configuration(Change),
+    /// A change of the policy.
+    Policy(PolicyChange),
+}
+
+impl PostedChange {
+    /// The digest that operators approve. It is also the proposal's id.
+    pub fn digest(&self) -> Digest {
+        match self {
+            Self::Configuration(change) => change.digest(),
+            Self::Policy(change) => change.digest(),
+        }
+    }
+}
+
+/// One operator's statement about a change. It replaces that operator's earlier posting of the same change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Posting {
+    /// The change.
+    pub change: PostedChange,
+    /// The operator's approval, and any that were made offline. A posting without approvals is a withdrawal.
+    pub approvals: Vec<Approval>,
+    /// The operator's clock, in microseconds since 1970.
+    pub time: u64,
+    /// The operator's signature on the other fields.
+    pub author: Approval,
+}
+
+impl Posting {
+    /// The time after which a posting expires.
+    pub const LIFETIME: Duration = Duration::from_hours(7 * 24);
+    /// The most postings of one operator.
+    pub const MAX_PER_OPERATOR: usize = 16;
+
+    /// Creates a posting, which `sign` signs.
+    pub fn new<E>(
+        change: PostedChange,
+        approvals: Vec<Approval>,
+        time: u64,
+        sign: impl FnOnce(&Digest) -> Result<Approval, E>,
+    ) -> Result<Self, E> {
+        let author = sign(&signed_digest(change.digest(), &approvals, time))?;
+        Ok(Self { change, approvals, time, author })
+    }
+
+    /// The most bytes of one operator's postings.
+    pub fn max_bytes(configuration: &Configuration) -> usize {
+        let members = configuration.amended();
+        let share = MAX_TOTAL_BYTES.checked_div(members.operators.len()).unwrap_or(0);
+        share.min(members.parameters.max_request_bytes)
+    }
+
+    /// The end of its lifetime, in microseconds since 1970.
+    pub const fn expiry(&self) -> u64 {
+        self.time.saturating_add(Self::LIFETIME.as_micros() as u64)
+    }
+
+    fn is_authentic(&self, configuration: &Configuration) -> bool {
+        let id = self.change.digest();
+        if !configuration.is_operator(self.author.operator) || !self.author.is_for(&signed_digest(id, &self.approvals, self.time)) {
+            return false;
+        }
+        matches!(configuration.check_approvals(&id, &self.approvals), Ok(()) | Err(ChangeError::TooFewSignatures { .. }))
+    }
+}
+
+fn signed_digest(change: Digest, approvals: &[Approval], time: u64) -> Digest {
+    Digest::of("pbft posting", &[&codec::encode(&(change, approvals, time))])
+}
