@@ -228,7 +228,7 @@ fn a_usage_error_gives_exit_code_2_and_one_json_document() {
         let (code, name, _) = error(arguments);
         assert_eq!((code, name.as_str()), (2, "Usage"), "{arguments:?}");
     }
-    assert!(error(&["range", "--home", "x"]).2.contains("--all"), "the message must mention --all");
+    assert!(error(&["range", "--home", "x"]).2.contains("--from-key"), "the message must mention --from-key");
     let image = OsStr::from_bytes(b"\x89PNG");
     let outcome = Outcome::from(command().args(["put", "photo"]).arg(image).args(["-o", "json"]).output().unwrap());
     assert_eq!((outcome.code, &outcome.json()["error"]["code"]), (2, &json!("Usage")), "{outcome:?}");

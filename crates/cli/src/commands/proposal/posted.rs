@@ -184,7 +184,10 @@ impl Withdraw {
     pub fn run(self) -> ExitCode {
         let left = self.client.run(async |cluster| {
             let all = Pending::fetch(&cluster).await?;
-            let change = all.find(self.id)?.change.clone();
+            let PendingChange { change, approvals, .. } = all.find(self.id)?.clone();
+            if approvals.iter().all(|approval| approval.operator != cluster.client.id()) {
+                return Err(Failure::new(ExitCode::Refused, "NotWithdrawn", "the proposal has no approval from this home's key"));
+            }
             let key = SigningKey::of_home(&self.client.home)?;
             let postings = Postings::post(&cluster.client, &key, change, Vec::new(), cluster.timeout).await?;
             let left = postings.pending(all.chain.head()).remove(&self.id).map(|pending| pending.approvals).unwrap_or_default();

@@ -31,6 +31,7 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
     shell.fail("account grant beta --compact --post --home beta/client", 4, "NotAnOperator");
     let id = post(&shell, "account grant beta --read alpha/ --compact --post");
     let mistake = post(&shell, "change quota 1KiB --post");
+    shell.fail(&format!("proposal withdraw {mistake} --home beta/operator"), 4, "NotWithdrawn");
     shell.succeed(&format!("proposal withdraw {mistake}"));
     let wait_for_count = |network: &Network, count| {
         let line = format!("pbft_pending_proposals {count}\n");

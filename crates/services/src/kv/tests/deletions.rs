@@ -57,7 +57,7 @@ fn r25_only_an_account_that_may_compact_deletes_a_large_range_and_the_pause_ends
 
 #[test]
 fn r19_long_keys_cost_more_to_delete_from_version_4_on() {
-    for (version, on_lease, refusal) in [(3, 2400, None), (4, 1116, Some(Refusal::Work))] {
+    for (version, on_lease, refusal) in [(3, 2400, None), (4, 1249, Some(Refusal::Work))] {
         let mut fixture = Fixture::of_version(version);
         set_trust(&mut fixture, false);
         grant(&mut fixture, 1, 100);

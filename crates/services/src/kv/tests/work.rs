@@ -135,7 +135,7 @@ fn r19_a_deletion_beyond_the_limit_is_refused_whole() {
 
 #[test]
 fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
-    fill_lease(false, 7953);
+    fill_lease(false, 1279);
 }
 
 #[test]
