@@ -25,6 +25,14 @@ fn every_corpus_seed_passes() {
     assert!(failed.is_empty(), "{failed:#?}");
 }
 
+#[test]
+#[ignore = "simulates ten replicas"]
+fn r18_an_unfair_primary_of_a_large_cluster_is_replaced() {
+    let outcome = run(10, &Options { replicas: Some(10), requests: Some(5), ..small(false, false) }, true);
+    assert!(outcome.lines.iter().any(|line| line.contains("scenario UnfairPrimary")));
+    assert_eq!(outcome.violation, None);
+}
+
 /// Options for a short run.
 fn small(lies: bool, faults: bool) -> Options {
     let all = Options::default();

@@ -193,8 +193,7 @@ impl World {
         let backups = self.backups_of(primary);
         // The strategy delays by half of the timeout that it is given. The tolerance and one request's payment can each take an eighth
         // of the current timeout, or more in a large cluster, and this delay leaves a quarter as debt.
-        let size_factor = (self.members().max_faulty() as u32 - 1).max(1);
-        let delay = self.timeouts(&backups).1 * (size_factor + 1) / 4;
+        let delay = self.timeouts(&backups).1 * (self.size_factor() + 1) / 4;
         if delay > RETRANSMIT_TIME {
             return;
         }
@@ -213,6 +212,11 @@ impl World {
         self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
     }
 
+    /// The factor by which R18 raises the tolerance and the payments of a large cluster.
+    fn size_factor(&self) -> u32 {
+        (self.members().max_faulty() as u32 - 1).max(1)
+    }
+
     /// Whether a single request can make a batch large, by count or by size, so that a delay may be due to a full batch.
     pub(super) fn one_fills_a_batch(&self) -> bool {
         self.plan.limits.batch_requests <= 4 || self.plan.value_bytes > 0
@@ -224,13 +228,15 @@ impl World {
         let backups = self.backups_of(primary);
         let (min, max) = self.timeouts(&backups);
         let honest = self.plan.clients - self.plan.lying_clients;
-        if max > self.plan.timing.base_timeout || self.one_fills_a_batch() || honest < 2 {
+        // A larger tolerance leaves less of each delay as debt. From 13 replicas on, it covers most of the delay.
+        let rounds = SLOW_PROPOSALS * self.size_factor().pow(2);
+        if max > self.plan.timing.base_timeout || self.one_fills_a_batch() || honest < 2 || self.size_factor() > 2 {
             return;
         }
         let victim = self.honest_client();
         let (other, name) = ((victim + 1) % honest, self.clients[victim as usize].session.client());
         self.restrict_client(victim, &backups);
-        for _ in 0..SLOW_PROPOSALS {
+        for _ in 0..rounds {
             if self.highest_view() > view {
                 break;
             }
