@@ -89,11 +89,18 @@ async fn an_operation_does_not_wait_for_the_answer_before_it_if_the_replicas_hav
         cluster.send(replica, &ReplicaMessage::Timeout { query, report });
     }
     answer(&cluster, &first, &[b"A"]);
-    let unanswered = next(&mut cluster, &[&first.operations]).await;
-    let _third = submit(&client, b"c");
-    assert_eq!(next(&mut cluster, &[&first.operations, &unanswered.operations]).await.operations, Blobs::new(&[b"c"]));
-    answer(&cluster, &unanswered, &[b"B"]);
+    // On a busy machine the links look slow, so the second request may leave before the reports arrive.
+    let early = next(&mut cluster, &[&first.operations]).await;
+    answer(&cluster, &early, &[b"B"]);
     assert_eq!(result(second).await, b"B");
+
+    let third = submit(&client, b"c");
+    let unanswered = next(&mut cluster, &[&first.operations, &early.operations]).await;
+    let _fourth = submit(&client, b"d");
+    let paced = next(&mut cluster, &[&first.operations, &early.operations, &unanswered.operations]).await;
+    assert_eq!(paced.operations, Blobs::new(&[b"d"]));
+    answer(&cluster, &unanswered, &[b"C"]);
+    assert_eq!(result(third).await, b"C");
 }
 
 #[tokio::test]
