@@ -3,10 +3,13 @@
 organisations: []
 
 images:
-  # deploy/build makes the images. Push them to your own registry, and name them here.
+  # deploy/build makes the images pbftd, pbft-gateway and pbft. Push them to your own registry, such as registry.example.org/pbft.
+  registry: ""
+  # A quoted string. Empty selects the chart's appVersion.
+  tag: ""
+  # Full names, which take precedence. With neither `registry` nor `gateway`, the gateways run `pbft gateway` from the image pbft.
   pbftd: ""
   pbft: ""
-  # The image pbft-gateway. If this is empty, the gateways run `pbft gateway` from the image pbft.
   gateway: ""
   pullSecrets: []
 

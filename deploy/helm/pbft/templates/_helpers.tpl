@@ -22,9 +22,15 @@ securityContext:
   seccompProfile: { type: RuntimeDefault }
 {{- end }}
 
-{{/* The settings that all containers share. The argument is the image. */}}
+{{/* The settings that all containers share. The argument is a list of the root and the program. */}}
 {{- define "pbft.container" -}}
-image: {{ required "set images.pbftd and images.pbft to the images of deploy/build in your registry" . | quote }}
+{{- $images := (first .).Values.images }}
+{{- $image := get $images (trimPrefix "pbft-" (last .)) }}
+{{- if not $image }}
+{{- $registry := required "set images.registry to the registry that holds the images of deploy/build" $images.registry }}
+{{- $image = printf "%s/%s:%v" (trimSuffix "/" $registry) (last .) ($images.tag | default (first .).Chart.AppVersion) }}
+{{- end -}}
+image: {{ quote $image }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
   allowPrivilegeEscalation: false
@@ -40,7 +46,7 @@ securityContext:
 {{/* The init container that makes a home of the volume and the Secret. It fails while a replica has no journal (R16). */}}
 {{- define "pbft.prepare" -}}
 - name: prepare
-  {{- include "pbft.container" .Values.images.pbft | nindent 2 }}
+  {{- include "pbft.container" (list . "pbft") | nindent 2 }}
   args: [volume, prepare]
   resources:
     requests: { cpu: 100m, memory: 64Mi }

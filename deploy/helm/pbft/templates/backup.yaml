@@ -33,7 +33,7 @@ spec:
                     matchLabels: {{ include "pbft.labels" (list $ "replica" .) }}
           containers:
             - name: backup
-              {{- include "pbft.container" $.Values.images.pbft | nindent 14 }}
+              {{- include "pbft.container" (list $ "pbft") | nindent 14 }}
               args: [backup, run, "{{ trimSuffix "/" $backup.repository }}/{{ . }}", "--http={{ $name }}-http:7180"]
               env: {{- include "pbft.env" $backup.env | indent 16 }}
                 {{- if $backup.caSecret }}

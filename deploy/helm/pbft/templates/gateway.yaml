@@ -3,6 +3,8 @@
 {{- if not (or $gateway.tlsSecret $gateway.allowUnauthenticated) }}
 {{- fail "set gateway.tlsSecret, gateway.allowUnauthenticated=true or gateway.enabled=false" }}
 {{- end }}
+{{- /* Values for chart 0.1.2 name only pbftd and pbft, and their registry may lack pbft-gateway. */}}
+{{- $program := ternary "pbft" "pbft-gateway" (empty (or .Values.images.registry .Values.images.gateway)) }}
 {{- range .Values.organisations }}
 {{- $name := printf "%s-%v-gateway" $.Release.Name . }}
 {{- $labels := include "pbft.labels" (list $ "gateway" .) }}
@@ -39,9 +41,9 @@ spec:
       initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
       containers:
         - name: gateway
-          {{- include "pbft.container" ($.Values.images.gateway | default $.Values.images.pbft) | nindent 10 }}
+          {{- include "pbft.container" (list $ $program) | nindent 10 }}
           args:
-            {{- if not $.Values.images.gateway }}
+            {{- if eq $program "pbft" }}
             - gateway
             {{- end }}
             - --listen=0.0.0.0:2379

@@ -77,7 +77,7 @@ spec:
       initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
       containers:
         - name: replica
-          {{- include "pbft.container" $.Values.images.pbftd | nindent 10 }}
+          {{- include "pbft.container" (list $ "pbftd") | nindent 10 }}
           args: [start, "--http=0.0.0.0:7180"]
           env: {{- include "pbft.env" $replica.env | indent 12 }}
           resources: {{ toJson $replica.resources }}
