@@ -1,5 +1,6 @@
 //! `pbft account list` and `show`: print the policy.
 
+use crate::commands::client::suspended_keys;
 use crate::commands::kv::{guard_json, interval_json, require_store, store_failure};
 use crate::membership::policy_text::guard_text;
 use pbft_files::size;
@@ -11,6 +12,7 @@ use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_table, print_text};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// Show an account's clients, rights and usage.
 #[derive(clap::Args)]
@@ -22,18 +24,28 @@ pub struct Show {
     client: ClientOptions,
 }
 
+/// The home's client.
+struct Caller {
+    id: ClientId,
+    is_operator: bool,
+}
+
 impl Show {
     pub fn run(self) -> ExitCode {
-        let (account, usage) = match self.find() {
-            Ok(found) => found,
-            Err(failure) => return self.client.format.fail(&failure),
-        };
-        let output = json!({ "ok": true, "account": account_json((&account, &usage)) });
-        self.client.format.end(Ok((output, ExitCode::Yes)), |_| print_account(&account, &usage))
+        self.show().unwrap_or_else(|failure| self.client.format.fail(&failure))
     }
 
-    fn find(&self) -> Result<(Account, AccountUsage), Failure> {
-        let (PolicyReport { policy, usage }, client) = fetch(&self.client)?;
+    fn show(&self) -> Result<ExitCode, Failure> {
+        let (report, caller) = fetch(&self.client)?;
+        let (account, usage) = self.find(report, caller.id)?;
+        // The replicas list their clients only for an operator.
+        let suspended = if caller.is_operator { Some(suspended_keys(&account, &self.client)?) } else { None };
+        let output = json!({ "ok": true, "account": account_json((&account, &usage)), "suspended": suspended });
+        Ok(self.client.format.end(Ok((output, ExitCode::Yes)), |_| print_account(&account, &usage, suspended.as_ref())))
+    }
+
+    fn find(&self, report: PolicyReport, client: ClientId) -> Result<(Account, AccountUsage), Failure> {
+        let PolicyReport { policy, usage } = report;
         let own = policy.accounts.iter().find(|account| account.keys.iter().any(|key| key.client == client));
         let name = self.name.as_deref().unwrap_or(own.map_or(DEFAULT_ACCOUNT, |account| &account.name));
         let found = policy.accounts.iter().cloned().zip(usage).find(|(account, _)| account.name == name);
@@ -72,11 +84,14 @@ fn listed_guard_json(policy: &Policy, guard: &Guard) -> Value {
 }
 
 /// The policy, and the home's client.
-fn fetch(options: &ClientOptions) -> Result<(PolicyReport, ClientId), Failure> {
+fn fetch(options: &ClientOptions) -> Result<(PolicyReport, Caller), Failure> {
     options.run(|cluster| async move {
         require_store(&cluster.genesis)?;
         let store = Store::new(cluster.client);
-        Ok((store.policy().await.map_err(|error| store_failure(&store, error))?, store.client().id()))
+        let report = store.policy().await.map_err(|error| store_failure(&store, error))?;
+        let id = store.client().id();
+        let is_operator = store.client().chain().head().is_operator(id);
+        Ok((report, Caller { id, is_operator }))
     })
 }
 
@@ -105,12 +120,16 @@ fn usage_text(usage: &AccountUsage) -> [String; 2] {
     ]
 }
 
-fn print_account(account: &Account, usage: &AccountUsage) {
+fn print_account(account: &Account, usage: &AccountUsage, suspended: Option<&BTreeSet<ClientId>>) {
     let [space, leases] = usage_text(usage);
     print_text(&format!("account {}\n  uses {space}, and {leases} leases", account.name));
     for key in &account.keys {
         let user = key.user.as_ref().map(|user| format!(", bound to the user {user:?}"));
-        print_text(&format!("  has client {}{}", key.client, user.unwrap_or_default()));
+        let mark = if suspended.is_some_and(|keys| keys.contains(&key.client)) { " (suspended)" } else { "" };
+        print_text(&format!("  has client {}{mark}{}", key.client, user.unwrap_or_default()));
+    }
+    if suspended.is_none() && !account.keys.is_empty() {
+        print_text("  (use an operator's home to see whether a client is suspended)");
     }
     if account.name == DEFAULT_ACCOUNT {
         print_text("  has every client that no other account lists");

@@ -2,6 +2,9 @@
 
 mod names;
 mod operator;
+mod suspended;
+
+pub use suspended::suspended_keys;
 
 use super::key;
 use crate::id_prefix::{ClientArgument, find_by_prefix};
@@ -94,7 +97,7 @@ struct Rotate {
     client: ClientOptions,
 }
 
-/// List the clients, revoked ones included.
+/// List the clients, suspended and revoked ones included.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client list --home net/operator")]
 struct List {
@@ -134,6 +137,9 @@ struct Row {
     client: ClientId,
     /// read, write, operator or revoked.
     role: &'static str,
+    /// Whether an account still lists this revoked client, so that the operators can readmit it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    suspended: bool,
     transport_key: Option<PublicKey>,
     #[serde(skip_serializing_if = "Option::is_none")]
     name: Option<String>,
@@ -245,7 +251,9 @@ impl Rotate {
 
 impl List {
     fn list(&self) -> Result<(Listed, ExitCode), Failure> {
-        Ok((Listed { ok: true, clients: list_clients(&self.client)? }, ExitCode::Yes))
+        let mut clients = list_clients(&self.client)?;
+        suspended::mark(&mut clients, &self.client)?;
+        Ok((Listed { ok: true, clients }, ExitCode::Yes))
     }
 }
 
@@ -303,6 +311,10 @@ fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
 }
 
 impl Row {
+    const fn is_authorised(&self) -> bool {
+        self.transport_key.is_some()
+    }
+
     const fn new(client: ClientId, status: ClientStatus) -> Self {
         let role = match status {
             ClientStatus::Client { role: ClientRole::Read, .. } => "read",
@@ -310,7 +322,7 @@ impl Row {
             ClientStatus::Operator { .. } => "operator",
             ClientStatus::Revoked => "revoked",
         };
-        Self { client, role, transport_key: status.transport_key(), name: None, organisation: None }
+        Self { client, role, suspended: false, transport_key: status.transport_key(), name: None, organisation: None }
     }
 }
 
@@ -370,7 +382,8 @@ fn show(listed: &Listed) {
     let key = |key: Option<PublicKey>| key.map_or_else(String::new, |key| key.to_string());
     let rows = listed.clients.iter().map(|row| {
         let client = with_name(row.client, row.organisation.as_deref());
-        [client, escape(row.name.as_deref().unwrap_or_default()), row.role.to_owned(), key(row.transport_key)]
+        let role = if row.suspended { "suspended" } else { row.role };
+        [client, escape(row.name.as_deref().unwrap_or_default()), role.to_owned(), key(row.transport_key)]
     });
     print_table(&["client", "name", "role", "transport key"], rows);
 }
