@@ -2,10 +2,10 @@
 
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
-use super::proposal::{Proposal, Subject};
+use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
-use pbft_message::{Address, Amendment, Chain, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use pbft_message::{Address, Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
 use pbft_services::kv::ACCESS_STORE_VERSION;
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::failure::Failure;
@@ -46,14 +46,14 @@ impl Description {
     }
 
     /// Says whether a replica's own organisation vouches for the keys that replace it, unless a card has those keys.
-    pub fn with_owners_word(mut self, proposal: &Proposal, current: &Configuration, names: &Names) -> Self {
-        let Subject::Change(change) = &proposal.subject else { return self };
+    pub fn with_owners_word(mut self, subject: &Subject, signers: &[ClientId], current: &Configuration, names: &Names) -> Self {
+        let Subject::Change(change) = subject else { return self };
         let Amendment::ReplaceReplica { replica, keys, .. } = &change.amendment else { return self };
         let Some(owner) = names.of_replica(current.amended(), *replica) else { return self };
         if names.of_key(keys.signing_key).is_some() {
             return self;
         }
-        if names.has_signed(&owner, &proposal.approvals) {
+        if signers.iter().any(|signer| names.of_key(signer.0).as_ref() == Some(&owner)) {
             self.effects.push(format!("{owner} runs this replica, and its operator vouches for the new keys: they get its name."));
         } else {
             self.warnings.push(format!("{owner} runs this replica, and has not vouched for the new keys: find out who holds them"));
@@ -105,7 +105,9 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     if before.replica_count() != after.replica_count() {
         effects.push(format!("The cluster goes from {} to {}.", size(before), size(after)));
     }
-    let first = (current.epoch().0 == 0)
+    // Builds without membership changes have only the first versions.
+    let runs_on_first_release = current.epoch().0 == 0 && current.protocol_version() == 1 && current.service_version() == 1;
+    let first = runs_on_first_release
         .then(|| "after this first change, no replica can go back to a build that lacks membership changes".to_owned());
     let is_raised = next.protocol_version() > current.protocol_version() || next.service_version() > current.service_version();
     let raised = is_raised.then(|| "after this change, no replica can go back to a release that lacks these versions".to_owned());
@@ -121,11 +123,29 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     });
     Description {
         effects,
-        warnings: [first, lone, outgrown, stranded_clients(current, next), quota_warning(current, next), raised, guards]
-            .into_iter()
-            .flatten()
-            .collect(),
+        warnings: [
+            first,
+            lone,
+            unanimity_warning(current, next),
+            outgrown,
+            stranded_clients(current, next),
+            quota_warning(current, next),
+            raised,
+            guards,
+        ]
+        .into_iter()
+        .flatten()
+        .collect(),
     }
+}
+
+/// The warning for a removal that leaves no operator to spare.
+fn unanimity_warning(current: &Configuration, next: &Configuration) -> Option<String> {
+    let left = next.amended().operators.len();
+    let is_removal = left < current.amended().operators.len();
+    let needs_all = left > 1 && next.threshold() as usize == left;
+    (is_removal && needs_all)
+        .then(|| format!("all {left} remaining operators must then sign: if one loses its key, no change can be made"))
 }
 
 /// The warning for a change that introduces or lowers the key-value store's quota, or sets one that has no effect yet.
@@ -150,6 +170,8 @@ fn stranded_clients(current: &Configuration, next: &Configuration) -> Option<Str
     let effect = match left {
         _ if left < genesis.weak_quorum() => "this change strands them: they get no more answers",
         _ if left < genesis.quorum() => "their commands that wait for a quorum then fail",
+        // A new cluster is unlikely to have such programs, so it is warned only if they would stop working.
+        _ if genesis.service_settings().version > ACCESS_STORE_VERSION => return None,
         _ => "they keep trusting the removed keys",
     };
     Some(format!(

@@ -86,9 +86,9 @@ impl Outcome {
         change: Change,
         offline: &[Approval],
         chain: &Chain,
+        mut description: Description,
         force: bool,
     ) -> Result<Self, Failure> {
-        let mut description = Description::of(&Subject::Change(change.clone()), chain)?;
         if options.format == Format::Table {
             std::mem::take(&mut description.warnings).iter().for_each(|warning| print_warning(warning));
         }
@@ -207,7 +207,8 @@ impl ProposeOptions {
         };
         current.apply(&change).and_then(|next| next.check_hazards()).map_err(|error| refusal(&error))?;
         if !self.writes_file(current, &cluster) {
-            return Outcome::of_approval((&cluster, &self.client), change, &[], &chain, self.force).await;
+            let description = Description::of(&Subject::Change(change.clone()), &chain)?;
+            return Outcome::of_approval((&cluster, &self.client), change, &[], &chain, description, self.force).await;
         }
         let proposal = Proposal::new(Subject::Change(change), &chain);
         let description = Description::of(&proposal.subject, &chain)?;

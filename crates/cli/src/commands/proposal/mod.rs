@@ -62,7 +62,7 @@ struct Show {
     /// A directory that contains the cluster's genesis.toml.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: Option<PathBuf>,
-    /// How long to wait for the replicas, for a posted proposal.
+    /// The time limit for fetching a posted proposal from the replicas.
     #[arg(long, env = "PBFT_TIMEOUT", value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     timeout: Duration,
     #[command(flatten)]

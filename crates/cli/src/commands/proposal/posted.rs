@@ -1,12 +1,12 @@
 //! The commands for the proposals that the cluster carries (R36).
 
-use super::shown::Shown;
+use super::shown::{Shown, operators_of};
 use crate::commands::account::{CurrentPolicy, approve_policy};
 use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::Outcome;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, PendingChange, PostedChange};
+use pbft_message::{Chain, ClientId, PendingChange, PostedChange};
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
@@ -38,7 +38,7 @@ pub struct Approve {
 
 /// Remove your approval from the replicas. A proposal without approvals is no longer listed.
 ///
-/// Whoever has copied your signature can still use it, until another change makes the proposal stale.
+/// This does not cancel your signature. A copy of it stays valid until another change makes the proposal stale.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft proposal withdraw ID --home net/operator")]
 pub struct Withdraw {
@@ -150,7 +150,7 @@ impl Approve {
     }
 
     fn approve(&self) -> Result<ExitCode, Failure> {
-        let proposal = self.read()?;
+        let (proposal, signers) = self.read()?;
         match &proposal.subject {
             Subject::Policy(change) => Ok(approve_policy(&proposal, change, &self.client)),
             Subject::Change(change) => {
@@ -160,7 +160,20 @@ impl Approve {
                         return Outcome::of_repeat(change.clone(), &known);
                     }
                     let chain = proposal.chain(&known)?;
-                    Outcome::of_approval((&cluster, &self.client), change.clone(), &proposal.approvals, &chain, self.force).await
+                    let names = Names::of_home(&self.client.home).following(&chain);
+                    // An owner vouches with this very approval.
+                    let signers = [signers.as_slice(), &[cluster.client.id()]].concat();
+                    let description = Description::of(&proposal.subject, &chain)?;
+                    let description = description.with_owners_word(&proposal.subject, &signers, chain.head(), &names);
+                    Outcome::of_approval(
+                        (&cluster, &self.client),
+                        change.clone(),
+                        &proposal.approvals,
+                        &chain,
+                        description,
+                        self.force,
+                    )
+                    .await
                 });
                 Ok(Outcome::report(outcome, &self.client))
             }
@@ -168,15 +181,22 @@ impl Approve {
         }
     }
 
+    /// The proposal, and the operators that have signed it.
+    ///
     /// A posted proposal comes without its approvals. If they were posted again, their operators could no longer withdraw them.
-    fn read(&self) -> Result<Proposal, Failure> {
-        let Some(id) = as_id(&self.proposal)? else { return Proposal::read_to_sign(&self.proposal) };
+    fn read(&self) -> Result<(Proposal, Vec<ClientId>), Failure> {
+        let Some(id) = as_id(&self.proposal)? else {
+            let proposal = Proposal::read_to_sign(&self.proposal)?;
+            let signers = operators_of(&proposal.approvals);
+            return Ok((proposal, signers));
+        };
         let all = fetch(&self.client)?;
         let subject = match newest_change(&all.chain, |made| made.digest() == id) {
             Some(made) => Subject::Change(made.clone()),
             None => all.find(id)?.change.clone().into(),
         };
-        Ok(Proposal::new(subject, &all.chain))
+        let signers = all.changes.get(&id).map(|pending| operators_of(&pending.approvals)).unwrap_or_default();
+        Ok((Proposal::new(subject, &all.chain), signers))
     }
 }
 

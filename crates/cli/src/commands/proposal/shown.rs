@@ -4,7 +4,7 @@ use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, ClientId};
+use pbft_message::{Approval, Chain, ClientId};
 use pbft_node::escape;
 use pbft_toolkit::ceremony::{ClusterFile, Names};
 use pbft_toolkit::failure::Failure;
@@ -65,7 +65,8 @@ impl Shown {
 
     pub fn new(proposal: &Proposal, description: Description, chain: &Chain, names: &Names) -> Result<Self, Failure> {
         let names = names.following(chain);
-        let description = description.named(&names).with_owners_word(proposal, chain.head(), &names);
+        let signed_by = operators_of(&proposal.approvals);
+        let description = description.named(&names).with_owners_word(&proposal.subject, &signed_by, chain.head(), &names);
         Ok(Self {
             ok: true,
             cluster_id: chain.cluster_id(),
@@ -73,7 +74,7 @@ impl Shown {
             digest: proposal.subject.digest(),
             description,
             unverified_warnings: 0,
-            signed_by: proposal.approvals.iter().map(|approval| approval.operator).collect(),
+            signed_by,
             signatures_required: chain.head().threshold(),
             approved: proposal.is_approved(chain.head())?,
             expires: None,
@@ -115,4 +116,8 @@ impl Shown {
             self.epoch
         ));
     }
+}
+
+pub fn operators_of(approvals: &[Approval]) -> Vec<ClientId> {
+    approvals.iter().map(|approval| approval.operator).collect()
 }

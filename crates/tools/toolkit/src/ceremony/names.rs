@@ -43,7 +43,7 @@ impl Names {
     }
 
     /// Whether one of these verified approvals is the organisation's.
-    pub fn has_signed(&self, organisation: &str, approvals: &[Approval]) -> bool {
+    fn has_signed(&self, organisation: &str, approvals: &[Approval]) -> bool {
         approvals.iter().any(|approval| self.0.get(&approval.operator.0).is_some_and(|name| name == organisation))
     }
 
