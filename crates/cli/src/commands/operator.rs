@@ -5,9 +5,10 @@ use crate::membership::propose::ProposeOptions;
 use crate::public_keys::KeysFile;
 use pbft_message::{Amendment, ClientId, Configuration};
 use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::Role;
+use pbft_toolkit::ceremony::{Names, Role, parse_name};
 use pbft_toolkit::failure::Failure;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
 /// Add and remove operators. `pbft member list` shows them.
 ///
@@ -32,8 +33,8 @@ enum OperatorSubcommand {
     /// Remove an operator for good.
     #[command(after_help = "Example:\n  pbft operator remove SIGNING-KEY --home net/operator")]
     Remove {
-        /// The operator's signing key, or a unique prefix of at least 8 digits.
-        signing_key: ClientArgument,
+        /// The operator's signing key, a unique prefix of at least 8 digits, or its organisation's name.
+        signing_key: OperatorArgument,
         #[command(flatten)]
         options: Options,
     },
@@ -46,6 +47,24 @@ struct Options {
     threshold: Option<u32>,
     #[command(flatten)]
     propose: ProposeOptions,
+}
+
+#[derive(Clone)]
+enum OperatorArgument {
+    Key(ClientArgument),
+    Organisation(String),
+}
+
+impl FromStr for OperatorArgument {
+    type Err = String;
+
+    /// A key takes precedence, so that no organisation can stand in for another's operator by its choice of name.
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text.parse::<ClientArgument>() {
+            Ok(key) => Ok(Self::Key(key)),
+            Err(problem) => parse_name(text).map(Self::Organisation).map_err(|_| format!("{problem}, or an organisation's name")),
+        }
+    }
 }
 
 impl OperatorCommand {
@@ -61,7 +80,11 @@ impl OperatorCommand {
             }),
             OperatorSubcommand::Remove { signing_key, options } => options.propose.run(|current| {
                 let threshold = options.threshold.unwrap_or(current.threshold());
-                Ok(Amendment::Operators { add: Vec::new(), remove: vec![find(&signing_key, current)?], threshold })
+                let operator = match &signing_key {
+                    OperatorArgument::Key(key) => find(key, current)?,
+                    OperatorArgument::Organisation(name) => of_organisation(name, current, &options.propose.client.home)?,
+                };
+                Ok(Amendment::Operators { add: Vec::new(), remove: vec![operator], threshold })
             }),
         }
     }
@@ -78,4 +101,26 @@ fn find(argument: &ClientArgument, current: &Configuration) -> Result<ClientId, 
             find_by_prefix(operators, |key| *key, prefix)?.ok_or_else(|| Failure::new(ExitCode::Refused, "NotAnOperator", message))
         }
     }
+}
+
+/// The organisation's operator, or its last one if it has left, so that a repeated removal is recognised.
+fn of_organisation(name: &str, current: &Configuration, home: &Path) -> Result<ClientId, Failure> {
+    let names = Names::of_home(home);
+    for configuration in current.history() {
+        let operators = configuration.amended().operators.iter().map(|entry| entry.signing_key);
+        let own: Vec<ClientId> = operators.filter(|key| names.of_key(key.0).as_deref() == Some(name)).collect();
+        match own.as_slice() {
+            [] => {}
+            [operator] => return Ok(*operator),
+            _ => {
+                return Err(Failure::new(
+                    ExitCode::Usage,
+                    "Ambiguous",
+                    format!("{name} has several operators: give a signing key"),
+                ));
+            }
+        }
+    }
+    let message = format!("this home knows no operator of {name}: give a name or a signing key from pbft member list");
+    Err(Failure::new(ExitCode::Usage, "Usage", message))
 }
