@@ -1,6 +1,6 @@
 //! Tests the live view's server with real processes: its guards, its traces and its controls.
 
-use crate::harness::{assert_error, command, eventually, path, pbft, pbft_json};
+use crate::harness::{Shell, assert_error, command, eventually, path, pbft, pbft_json};
 use pbft_localnet::{Process, Signal};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -180,6 +180,13 @@ fn the_server_refuses_strangers_and_bad_controls() {
     stream.wait_for_all(4, "reachable");
     assert_eq!((&stream.state["mode"], &stream.state["replicas"][0]["process"]), (&json!("cluster"), &Value::Null));
     assert_error(pbft_json(&["devnet", "--web", "--replicas", "11"]), 2, "Usage");
+
+    let shell = Shell::new(folder.path());
+    let keys = shell.succeed("key show --home net/client-1");
+    shell.succeed(&format!("client revoke {} --home net/operator", keys["signing_key"].as_str().unwrap()));
+    stream.wait_for("the page to blame only its own client", |stream| {
+matches!(list(&stream.state["findings"]), [only] if only["code"] == "RefusesClient" && only["severity"] == "critical")
+});
 }
 
 #[test]

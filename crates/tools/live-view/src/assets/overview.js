@@ -10,9 +10,12 @@ const MAX_EVENTS = 100;
 const SEVERITIES = { ok: ["good", "✓ ok"], warning: ["warn", "! warning"], critical: ["bad", "✕ critical"] };
 
 /** @param {State} state */
-function showFaults({ replicas, faults, f, quorum }) {
-  setVisible(byId("faults"), faults > f);
-  if (faults <= f) return;
+function showFaults({ replicas, faults, f, quorum, findings }) {
+  // A client that is shut out cannot tell whether any replica is faulty.
+  const isShutOut = findings.some(({ code, severity }) => code === "RefusesClient" && severity === "critical");
+  const hasTooMany = faults > f && !isShutOut;
+  setVisible(byId("faults"), hasTooMany);
+  if (!hasTooMany) return;
   const liars = replicas.filter((replica) => replica.strategy !== null || (replica.process === null && replica.accused)).length;
   const correct = replicas.length - faults;
   const liveness = correct < quorum

@@ -81,6 +81,12 @@ impl Monitor<'_> {
         self.supervisor.into_iter().for_each(|supervisor| proofs.learn_recipients(supervisor));
         let local = self.supervisor.map(|supervisor| supervisor.local(chain));
         let mut findings = latest.findings.clone();
+        if self.client.is_locked_out() {
+            // The replicas may well be healthy.
+            let message = "this page's client is not accepted by the cluster, so the state of the replicas is unknown";
+            let action = "The client may be suspended or revoked: run pbft doctor with its home, or use another home";
+            findings = vec![Finding::critical("RefusesClient", None, message, action)];
+        }
         // A diagnosis waits for the missing replicas, and the page must not look healthy meanwhile.
         let replicas = chain.head().amended().replica_count();
         if reports.len() < replicas && Diagnosis::new(findings.clone()).ok {
