@@ -60,6 +60,8 @@ struct Output {
     card: PathBuf,
     /// The homes that got new keys.
     created: Vec<PathBuf>,
+    /// The homes that already had keys.
+    kept: Vec<PathBuf>,
 }
 
 impl MakeCard {
@@ -69,6 +71,9 @@ impl MakeCard {
                 .created
                 .iter()
                 .for_each(|home| print_text(&format!("Created keys in {}: keep them private.", escape_path(home))));
+            for home in &output.kept {
+                print_text(&format!("Kept the existing keys in {}.", escape_path(home)));
+            }
             print_text(&format!("Send {} to whoever combines the cards. It holds no secrets.", escape_path(&output.card)));
         })
     }
@@ -90,9 +95,12 @@ impl MakeCard {
             set_replica_aside(&self.home(Role::Replica))?;
         }
         let (mut keys, mut created) = (BTreeMap::new(), Vec::new());
+        let mut kept = Vec::new();
         for &role in &self.roles {
             let home = self.home(role);
-            if !home.exists() {
+            if home.exists() {
+                kept.push(home.clone());
+            } else {
                 self.create_home(role)?;
                 created.push(home.clone());
             }
@@ -101,7 +109,7 @@ impl MakeCard {
         let addresses = [self.address.clone(), self.client_address.clone()];
         Card::new(self.name.clone(), addresses, keys, |role, digest| SigningKey::of_home(&self.home(role))?.sign(digest))?
             .write(&file)?;
-        Ok(Output { ok: true, card: file, created })
+        Ok(Output { ok: true, card: file, created, kept })
     }
 
     fn check_roles(&self, file: &Path) -> Result<(), Failure> {
@@ -160,10 +168,15 @@ pub fn set_replica_aside(home: &Path) -> Result<(), Failure> {
     if !home.exists() {
         return Ok(());
     }
-    if open_to_read(home).is_err_and(|failure| failure.code == "Locked") {
-        return Err(Failure::new(ExitCode::Io, "Locked", format!("the replica in {} is running: stop it first", home.display())));
-    }
+    check_stopped(home)?;
     let old =
         (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}"))).find(|old| !old.exists()).unwrap_or_default();
     rename(home, &old).map(|()| print_stderr(&format!("The old replica's home is now {}.", escape_path(&old))))
+}
+
+pub fn check_stopped(home: &Path) -> Result<(), Failure> {
+    if open_to_read(home).is_err_and(|failure| failure.code == "Locked") {
+        return Err(Failure::new(ExitCode::Io, "Locked", format!("the replica in {} is running: stop it first", home.display())));
+    }
+    Ok(())
 }

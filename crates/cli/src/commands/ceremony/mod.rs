@@ -7,7 +7,7 @@ mod home;
 mod settings;
 mod summary;
 
-pub use card::set_replica_aside;
+pub use card::{check_stopped, set_replica_aside};
 pub use combine::current_cluster_file;
 pub use settings::{listen_settings, settings};
 

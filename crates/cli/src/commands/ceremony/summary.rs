@@ -160,8 +160,20 @@ fn describe(file: &ClusterFile) -> Vec<String> {
 
 fn describe_account(account: &Account) -> String {
     let ranges: Vec<String> = account.write.intervals().iter().map(ToString::to_string).collect();
-    let quota = pbft_files::size::display(account.quota_bytes);
+    let quota = rounded_size(account.quota_bytes);
     format!("The account {} starts with {quota}, for {}.", account.name, ranges.join(" and "))
+}
+
+/// An equal share of the quota is rarely a whole number of any unit.
+fn rounded_size(bytes: u64) -> String {
+    let unit: u64 = match bytes {
+        0..10_240 => 1,
+        10_240..10_485_760 => 1 << 10,
+        _ => 1 << 20,
+    };
+    let rounded = bytes.div_euclid(unit).saturating_mul(unit);
+    let text = pbft_files::size::display(rounded);
+    if rounded == bytes { text } else { format!("about {text}") }
 }
 
 /// The settings that differ from their defaults.

@@ -84,6 +84,7 @@ fn a_repeated_ceremony_corrects_an_address_and_keeps_keys_and_own_settings() {
     shell.write("beta/replica/config.toml", shell.read("beta/replica/config.toml") + "[limits]\npipeline = 3\n");
     let card = "ceremony card beta --roles replica,client --address 127.0.0.1:1 --client-address 127.0.0.1:2";
     assert_eq!(shell.succeed(card)["created"], json!([]));
+    assert_contains(shell.line(card).text(), "Kept the existing keys in beta/replica.\nKept the existing keys in beta/client.\n");
     assert_eq!(shell.succeed(&format!("ceremony combine {CARDS}"))["cluster_id"], first["cluster_id"]);
     assert_contains(shell.line(&adopt(&shell, "cluster.toml", "beta")).stderr, "changes to 127.0.0.1:2");
     let config = pbft_node::Home::load(&shell.path("beta/replica")).unwrap().config;
