@@ -1,6 +1,7 @@
 //! `pbft member`: lists, adds, removes and replaces replicas (R22).
 
 mod list;
+mod mounted;
 mod new_home;
 mod restore;
 mod target;

@@ -1,5 +1,6 @@
 //! Creates the home of a restored replica, in the place of what is left of its old one.
 
+use super::mounted;
 use crate::commands::ceremony::{listen_settings, set_replica_aside, settings};
 use crate::commands::genesis::finalised;
 use crate::commands::join::HomeFiles;
@@ -18,12 +19,12 @@ use pbft_toolkit::files::{rename, temporary_directory};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
 use pbft_toolkit::testnet::{make_folder, random_key};
-use std::os::unix::fs::MetadataExt;
+use std::ffi::OsStr;
 use std::path::Path;
 use toml::Table;
 
 /// The proposal for the home's keys, from which a repeated command learns what the first one asked for.
-const ADMISSION_FILE: &str = "admission.toml";
+pub const ADMISSION_FILE: &str = "admission.toml";
 /// The names in a replica's home.
 const CONTENTS: [&str; 7] = ["data", "keys", "config.toml", "genesis.toml", ClusterFile::FILE, Chain::FILE, ADMISSION_FILE];
 
@@ -45,7 +46,7 @@ pub fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
 }
 
 impl NewHome<'_> {
-    /// Returns the amendment that admits the home, which appears whole or not at all.
+    /// Returns the amendment that admits the home. Unless it has a disk of its own, it appears whole or not at all.
     pub fn create(&self) -> Result<Amendment, Failure> {
         self.check_remains()?;
         let files = self.files()?;
@@ -56,12 +57,17 @@ impl NewHome<'_> {
         let proposal = Proposal::new(Subject::Change(files.chain.head().propose(amendment.clone())), &files.chain);
 
         make_folder(parent_directory(self.path))?;
-        let unfinished = temporary_directory(parent_directory(self.path))?;
+        let stays_in_place = mounted::has_own_disk(self.path);
+        let unfinished = temporary_directory(if stays_in_place { self.path } else { parent_directory(self.path) })?;
         make_folder(&unfinished.path().join("keys"))?;
         write_keys(unfinished.path(), [&signing, &transport])?;
-        create_journal(unfinished.path(), signing.public())?;
         files.write(unfinished.path())?;
         proposal.create(&unfinished.path().join(ADMISSION_FILE))?;
+        if stays_in_place {
+            mounted::replace_contents(self.path, unfinished.path(), signing.public())?;
+            return Ok(amendment);
+        }
+        create_journal(unfinished.path(), signing.public())?;
         set_replica_aside(self.path)?;
         rename(unfinished.path(), self.path)?;
         Ok(amendment)
@@ -104,17 +110,14 @@ impl NewHome<'_> {
         if !self.path.exists() {
             return Ok(());
         }
-        let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
         let data = self.path.join("data");
-        if data.is_symlink() || device(&data).or_else(|| device(self.path)) != device(parent_directory(self.path)) {
-            return Err(self.occupied("has its data on a disk of its own: name a new directory on that disk with --output"));
+        if data.is_symlink() && !data.exists() {
+            return Err(self.occupied("links to a data directory that is missing: mount its disk, and create the directory"));
         }
+        let is_expected = |name: &OsStr| mounted::is_ignored(name) || CONTENTS.iter().any(|known| name == *known);
         let is_replicas = match self.old_settings() {
             Some(config) => config.contains_key("listen") && config.contains_key("replicas"),
-            None => self
-                .path
-                .read_dir()
-                .is_ok_and(|all| all.flatten().all(|entry| CONTENTS.iter().any(|name| entry.file_name() == *name))),
+            None => self.path.read_dir().is_ok_and(|all| all.flatten().all(|entry| is_expected(&entry.file_name()))),
         };
         let chain = &self.file.chain;
         let is_foreign = known_chain(None, Some(self.path)).is_ok_and(|its| its.cluster_id() != chain.cluster_id());

@@ -1,0 +1,90 @@
+//! Replaces the contents of a home that cannot be renamed, because it or its `data/` is on a disk of its own.
+
+use super::new_home::ADMISSION_FILE;
+use crate::commands::ceremony::check_stopped;
+use crate::commands::keygen::create_journal;
+use pbft_crypto::PublicKey;
+use pbft_files::parent_directory;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::{path_failure, rename, temporary_directory};
+use pbft_toolkit::output::{escape_path, print_stderr};
+use pbft_toolkit::testnet::make_folder;
+use std::ffi::OsStr;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+const OLD_PREFIX: &str = "replica.old-";
+
+pub fn has_own_disk(home: &Path) -> bool {
+    let data = home.join("data");
+    data.is_symlink() || is_mount_point(&data) || is_mount_point(home)
+}
+
+fn is_mount_point(path: &Path) -> bool {
+    let Ok(path) = path.canonicalize() else { return false };
+    let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
+    if device(&path) != device(parent_directory(&path)) {
+        return true;
+    }
+    // A bind mount can have the device of its parent.
+    let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    mounts.lines().filter_map(|line| line.split(' ').nth(1)).any(|mount| Path::new(mount) == path)
+}
+
+/// Whether an entry belongs to the file system or to a run of this command, and not to the replica.
+pub fn is_ignored(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    name == "lost+found" || name.starts_with(OLD_PREFIX) || name.starts_with("pbft-temporary-")
+}
+
+/// Moves the files in `new` into the home, with a new journal. If this is interrupted, the command can be repeated.
+pub fn replace_contents(home: &Path, new: &Path, signing_key: PublicKey) -> Result<(), Failure> {
+    check_stopped(home)?;
+    let data = home.join("data");
+    if !data.exists() {
+        make_folder(&data)?;
+    }
+    // Files cannot be renamed from one disk to another.
+    let journal = temporary_directory(&data)?;
+    create_journal(journal.path(), signing_key)?;
+
+    // The old keys leave before their journal. The settings stay, for a repeated command.
+    set_aside(home, &["data", "config.toml"])?;
+    set_aside(&data, &[])?;
+    move_into(&data, &entries(&journal.path().join("data"), &[])?)?;
+    move_into(home, &entries(new, &[ADMISSION_FILE])?)?;
+    // A repeated command takes this file to mean that the home is complete.
+    move_into(home, &[new.join(ADMISSION_FILE)])
+}
+
+fn set_aside(folder: &Path, except: &[&str]) -> Result<(), Failure> {
+    let mut remains = entries(folder, except)?;
+    if remains.is_empty() {
+        return Ok(());
+    }
+    // The admission must not outlast the keys that it proposes.
+    remains.sort_by_key(|path| !path.ends_with(ADMISSION_FILE));
+    let mut candidates = (1..u32::MAX).map(|number| folder.join(format!("{OLD_PREFIX}{number}")));
+    let old = candidates.find(|old| !old.exists()).unwrap_or_default();
+    make_folder(&old)?;
+    move_into(&old, &remains)?;
+    print_stderr(&format!("The old contents of {} are now in {}.", escape_path(folder), escape_path(&old)));
+    Ok(())
+}
+
+fn entries(folder: &Path, except: &[&str]) -> Result<Vec<PathBuf>, Failure> {
+    let unreadable = |error: std::io::Error| path_failure("list", folder, &error);
+    let mut paths = Vec::new();
+    for entry in folder.read_dir().map_err(unreadable)? {
+        let name = entry.map_err(unreadable)?.file_name();
+        if !is_ignored(&name) && except.iter().all(|kept| name != *kept) {
+            paths.push(folder.join(name));
+        }
+    }
+    Ok(paths)
+}
+
+fn move_into(folder: &Path, paths: &[PathBuf]) -> Result<(), Failure> {
+    paths.iter().try_for_each(|path| rename(path, &folder.join(path.file_name().unwrap_or_default())))
+}
