@@ -53,6 +53,9 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     let table = network.pbft(&["evidence", "list", "--output-dir", path(network.folder())]);
     let is_narrow = |line: &str| line.chars().count() <= 100 || line == path(network.folder());
     assert!(table.text().contains("two_pre_prepares") && table.text().lines().all(is_narrow), "{}", table.text());
+    for advice in ["pbft member replace 0 --with CARD --post", "pbft member restore 0 --home"] {
+        assert!(table.text().contains(advice), "{}", table.text());
+    }
     let listed = table.text().lines().find(|line| line.starts_with('│') && line.contains("two_pre_prepares")).unwrap();
     let short_id = listed.split_whitespace().nth(1).unwrap();
     assert_eq!(network.json(&["evidence", "export", short_id, path(&exported)]).1["kind"], "two_pre_prepares");

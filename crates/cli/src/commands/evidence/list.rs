@@ -82,9 +82,10 @@ fn show(items: &[Item], proofs: &[Proof], chain: &Chain) {
         print_text(&match chain.head().replica_with(key) {
             None => format!("The replica with key {} is no longer a member.", key.short()),
             Some(replica) => format!(
-                "To evict replica {replica}, make a new home and start it after the change:\n  \
-                 pbft keygen --replica --output new --join HOME --listen IP:PORT > new.toml\n  \
-                 pbft member replace {replica} --with new.toml --address HOST:PORT --home OPERATOR"
+                "To evict replica {replica}, pass it to an organisation that has run pbft ceremony card:\n  \
+                 pbft member replace {replica} --with CARD --post --home OPERATOR\n\
+                 If you still trust its owner, the owner can stop it and give it new keys:\n  \
+                 pbft member restore {replica} --home OPERATOR"
             ),
         });
     }
