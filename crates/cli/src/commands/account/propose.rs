@@ -18,6 +18,10 @@ use pbft_toolkit::output::{Format, print_text, print_warning};
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The options of every command that changes the policy.
 #[derive(clap::Args)]
@@ -135,6 +139,18 @@ async fn check(cluster: &Cluster, proposal: &Proposal, change: &PolicyChange) ->
     Outcome::of(&edits_of(change)?, &current)
 }
 
+/// Returns once the change is stale. The replicas then drop its postings, so waiting for them would last until the timeout.
+async fn overtaken(cluster: &Cluster, change: &PolicyChange) -> Failure {
+    let store = Store::new(cluster.client.clone());
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let Ok(report) = store.policy().await else { continue };
+        if let Err(refusal) = change.check_target(cluster.client.chain().head(), report.policy.revision) {
+            return store_failure(&store, refusal.into());
+        }
+    }
+}
+
 async fn submit(cluster: &Cluster, change: &PolicyChange, approvals: Vec<Approval>) -> Result<(), Failure> {
     let store = Store::new(cluster.client.clone());
     store.change_policy(change.clone(), approvals).await.map_err(|error| store_failure(&store, error))
@@ -227,7 +243,12 @@ impl Outcome {
             // The operator must see them also if the change then times out.
             self.warnings.drain(..).for_each(|warning| print_warning(&warning));
         }
-        match approve(cluster, &options.home, PostedChange::Policy(change.clone()), offline).await? {
+        let approval = Box::pin(approve(cluster, &options.home, PostedChange::Policy(change.clone()), offline));
+        let state = tokio::select! {
+            state = approval => state?,
+            failure = Box::pin(overtaken(cluster, change)) => return Err(failure),
+        };
+        match state {
             Approved::Fully(approvals) => submit(cluster, change, approvals).await.map(|()| self),
             Approved::Partly(posted) => Ok(Self { applied: false, posted: Some(posted), ..self }),
         }
