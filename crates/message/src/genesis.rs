@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Genesis {
-    /// A display name. Suffixes such as `(store 3, quota 2147483648)` hold the first store version, quota and protocol version.
+    /// A display name. Suffixes such as `(store 4, quota 2147483648)` hold the first store version, quota and protocol version.
     pub name: String,
     /// Marks a test cluster, which allows development keys and Byzantine replicas.
     pub test_network: bool,
@@ -97,8 +97,7 @@ pub struct ServiceParameters {
     #[serde(deserialize_with = "size::deserialize")]
     pub max_result_bytes: usize,
     /// Number of buckets, each one chunk of the state; 1 to 131072. More buckets make checkpoints cheaper for a large state
-    /// with few changes, and costlier for a small state. In store version 1, a bucket holds 4 GiB divided by this number, but
-    /// at least 16 MiB and at most 256 MiB. In version 2, buckets hold at most 246 MiB on average.
+    /// with few changes, and costlier for a small state.
     pub buckets: u32,
 }
 

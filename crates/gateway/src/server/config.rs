@@ -19,7 +19,8 @@ use std::time::Duration;
 pub struct GatewayConfig {
     /// The TCP address. Port 0 picks a free port.
     pub listen: SocketAddr,
-    /// The URLs in the member list. If empty, it has the URL of `listen`.
+    /// The URLs in the member list. If empty, it has the URL at which the request arrived. For a wildcard address such as
+    /// 0.0.0.0, that URL has the host and port that the client asked for.
     pub advertise_client_urls: Vec<String>,
     /// The TLS files, or `None` for plain HTTP.
     pub tls: Option<TlsFiles>,

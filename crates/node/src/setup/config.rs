@@ -132,7 +132,7 @@ pub struct LimitsConfig {
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct StorageConfig {
-    /// Memory for the store's entries and their index, from store version 3 on. Half of it caches reads, and half holds the newest
+    /// Memory for the store's entries and their index. Half of it caches reads, and half holds the newest
     /// data. Any value works, but reads are slower if the index does not fit.
     #[serde(deserialize_with = "size::deserialize")]
     pub cache_bytes: u64,
