@@ -106,3 +106,48 @@ fn check(posting: &Posting, configuration: &Configuration) -> Result<(), Failure
 pub fn wall_clock() -> u64 {
     u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::fixture::healthy;
+    use pbft_crypto::SecretKey;
+    use pbft_message::Amendment;
+
+    fn posting(change: &PostedChange, approvals: Vec<Approval>, author: &SecretKey) -> Posting {
+        Posting::new(change.clone(), approvals, wall_clock(), |digest| Ok::<_, ()>(Approval::sign(digest, author))).unwrap()
+    }
+
+    #[test]
+    fn r36_a_lying_replica_can_neither_add_nor_alter_a_proposal() {
+        let configuration = Configuration::of_genesis(healthy().genesis);
+        let [operator, replica] = [20, 1].map(|seed| SecretKey::from_seed(&[seed; 32]));
+        let [change, other] =
+            [1 << 20, 1 << 10].map(|bytes| PostedChange::Configuration(configuration.propose(Amendment::Quota { bytes })));
+        let id = change.digest();
+        let approval = Approval::sign(&id, &operator);
+        let genuine = posting(&change, vec![approval], &operator);
+        let invented = posting(&other, vec![Approval::sign(&other.digest(), &replica)], &replica);
+        let mut impersonating = invented.clone();
+        impersonating.author.operator = approval.operator;
+        impersonating.approvals[0].operator = approval.operator;
+        let forgeries = [
+            invented,
+            impersonating,
+            Posting { change: other, ..genuine.clone() },
+            Posting { time: genuine.time + 1, ..genuine.clone() },
+            Posting { approvals: Vec::new(), time: genuine.time + 1, ..genuine.clone() },
+            Posting { approvals: vec![approval, Approval::sign(&id, &replica)], ..genuine.clone() },
+        ];
+        let expected = BTreeMap::from([(id, PendingChange { change, approvals: vec![approval], expiry: genuine.expiry() })]);
+        for forged in forgeries {
+            // The liar's answer is merged first, or last.
+            for liar in [0, 3] {
+                let mut answers = Postings((0..4).map(|number| (ReplicaId(number), vec![genuine.clone()])).collect());
+                answers.0.insert(ReplicaId(liar), vec![forged.clone()]);
+                assert_eq!(answers.pending(&configuration), expected, "{forged:?}");
+                assert_eq!(answers.confirmed(&configuration), [id]);
+            }
+        }
+    }
+}

@@ -1,7 +1,7 @@
 //! Organisations that change their cluster without exchanging files, and that have accounts from the start.
 
 use super::{CARDS, Founders, NAMES, adopt, signing_key};
-use crate::harness::{Network, Shell, assert_contains, eventually};
+use crate::harness::{Network, Outcome, Shell, assert_contains, eventually};
 use serde_json::{Value, json};
 
 fn start() -> (Network, Shell) {
@@ -19,6 +19,16 @@ fn post(shell: &Shell, line: &str) -> String {
 /// Returns whether the change is then applied.
 fn approve(shell: &Shell, id: &str, name: &str) -> bool {
     shell.succeed(&format!("proposal approve {id} --home {name}/operator"))["applied"] == true
+}
+
+fn approve_together(shell: &Shell, id: &str, names: [&str; 2]) -> [Outcome; 2] {
+    let lines = names.map(|name| format!("proposal approve {id} --home {name}/operator -o json"));
+    let outcomes = std::thread::scope(|scope| {
+        let threads = lines.map(|line| scope.spawn(move || shell.line(&line)));
+        threads.map(|thread| thread.join().unwrap())
+    });
+    assert!(outcomes.iter().any(|outcome| outcome.json()["applied"] == true), "{outcomes:?}");
+    outcomes
 }
 
 fn pending(shell: &Shell) -> Vec<Value> {
@@ -69,6 +79,13 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
     assert!(!approve(&shell, "offline.toml", "alpha"));
     assert!(approve(&shell, &id, "beta"));
     assert!(pending(&shell).is_empty());
+
+    let removal = shell.succeed("operator remove delta --post");
+    assert_eq!(removal["effects"][0], format!("Remove operator {} (delta).", signing_key(&shell, "delta/operator")));
+    let warning = "all 3 remaining operators must then sign: if one loses its key, no change can be made";
+    assert_eq!(removal["warnings"], json!([warning]));
+    assert_eq!(shell.succeed("operator remove delta --threshold 2 --post")["warnings"], json!([]));
+    shell.fail("operator remove omega --post", 2, "Usage");
 }
 
 #[test]
@@ -86,15 +103,26 @@ fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
     let takeover = post(&shell, "member restore gamma --force --output stolen --address 127.0.0.1:1");
     assert_eq!(post(&shell, "member restore gamma --force --output stolen"), takeover);
     shell.fail("member restore beta --force --output stolen", 6, "Exists");
-    assert_contains(shell.succeed(&format!("proposal show {takeover}"))["warnings"].to_string(), "has not vouched");
+    let warning = "gamma runs this replica, and has not vouched for the new keys: find out who holds them";
+    for command in ["show", "approve"] {
+        assert_eq!(shell.succeed(&format!("proposal {command} {takeover}"))["warnings"], json!([warning]));
+    }
+    assert_eq!(shell.succeed(&format!("proposal approve {takeover} --home gamma/operator"))["warnings"], json!([]));
 
     let config = shell.read("gamma/replica/config.toml");
     network.kill(2);
-    shell.script("rm -r gamma/replica");
+    // A link stands in for a mount, which needs privileges. Both must stay in place.
+    shell.script("mv gamma/replica/data disk; rm -r gamma/replica/*; mkdir disk/lost+found gamma/replica/lost+found");
+    shell.script("ln -s ../../disk gamma/replica/data");
     let id = post(&shell, restore);
+    shell.script("test -L gamma/replica/data; test -d disk/lost+found; test -f disk/replica.old-1/end-of-journal");
     assert_eq!(post(&shell, restore), id);
     assert_contains(shell.line(&format!("proposal show {id}")).text(), "gamma runs this replica, and its operator vouches");
-    assert_eq!(["alpha", "beta", "delta"].map(|name| approve(&shell, &id, name)), [false, true, true]);
+    for outcome in approve_together(&shell, &id, ["alpha", "beta"]) {
+        assert_eq!((outcome.code, &outcome.json()["warnings"]), (0, &json!([])), "{outcome:?}");
+    }
+    assert!(approve(&shell, &id, "delta"));
+    assert_eq!(shell.succeed("member list")["epoch"], 1);
     assert_eq!(shell.succeed(restore)["already_done"], true);
     assert_eq!(shell.read("gamma/replica/config.toml"), config);
     let process = network.start_home("gamma/replica");
@@ -114,6 +142,7 @@ fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
 
     // Keys that have run are never proposed again, whatever is left of their journal.
     network.kill(process);
+    shell.script("rm gamma/replica/data; mv disk gamma/replica/data");
     post(&shell, restore);
     assert_eq!(replicas[2]["signing_key"], signing_key(&shell, "gamma/replica.old-1"));
 }
@@ -121,6 +150,7 @@ fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
 #[test]
 fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys() {
     let (_network, shell) = start();
+    assert_contains(shell.line("ceremony show cluster.toml").text(), "The account alpha starts with about 409 MiB, for");
     for key in ["beta/key", "shared/key"] {
         shell.succeed(&format!("put {key} value --home beta/client"));
     }
@@ -150,6 +180,18 @@ fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys()
         assert_eq!(shell.line(&format!("put shared/key stolen --home {home}")).code, 4);
     }
     let id = post(&shell, "account grant alpha --key alpha/alpha.card --post");
-    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    let revision = shell.succeed("account list")["revision"].as_u64().unwrap();
+    for outcome in approve_together(&shell, &id, ["beta", "gamma"]) {
+        assert!(outcome.code == 0 || outcome.json()["error"]["code"] == "StaleProposal", "{outcome:?}");
+    }
+    assert_eq!(shell.succeed("account list")["revision"], revision + 1);
+
+    let stolen = signing_key(&shell, "stolen");
+    assert_eq!(shell.succeed("account show alpha")["suspended"], json!([stolen]));
+    assert_contains(shell.line("account show alpha").text(), &format!("has client {stolen} (suspended)\n"));
+    let listed = shell.succeed("client list");
+    let row = listed["clients"].as_array().unwrap().iter().find(|row| row["client"] == stolen).unwrap();
+    assert_eq!((&row["role"], &row["suspended"]), (&json!("revoked"), &json!(true)));
+    assert_eq!(shell.line("client list").text().matches("suspended").count(), 2);
     eventually("the readmission", || (shell.line("get shared/key --home alpha/client").text().trim() == "value").then_some(()));
 }
