@@ -59,7 +59,7 @@ class Cluster:
     def add_gateway(self) -> Endpoint:
         """Starts a gateway with a client identity of its own."""
         number, port = len(self.gateways), free_ports()
-        command = [*self._wrapper, "pbft", "gateway", "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
+        command = [*self._wrapper, "pbft-gateway", "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
         # In the environment, because earlier releases have no such option.
         environment = ENVIRONMENT | {"PBFT_SECRET_FILE": str(self._net / "gateway.secret")}
         gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command, env=environment), port)

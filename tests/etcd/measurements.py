@@ -47,6 +47,7 @@ def check_perf(endpoints: list[Endpoint], load: str) -> str:
     done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=600, check=False)
     figures = re.findall(r"(?:Throughput|Slowest request|Stddev|ERROR)[^\r\n]*", done.stdout)
     expect(figures, f"check perf exited with {done.returncode}: {done.stdout[-300:]}{done.stderr[-1000:]}")
+    expect("Cleanup failed" not in done.stdout, f"check perf could not delete its keys: {done.stdout[-300:]}")
     return "; ".join(figures)
 
 
