@@ -15,7 +15,7 @@ use super::entries::StoredEntry;
 use super::state::State;
 use super::table::{EntryRef, LeaseSize};
 use super::work::{Task, Work, charged_key_bytes};
-use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, Range, StoreError, Transaction};
+use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, Range, RangeEnd, StoreError, Transaction};
 use pbft_message::Blob;
 use plan::{Planned, plan};
 use scan::{Pending, View};
@@ -192,7 +192,11 @@ impl<'a> Evaluation<'a> {
 
     fn delete(&mut self, keys: &KeyRange, with_previous: bool) -> Result<Outcome, StoreError> {
         let view = View { state: self.state, pending: &self.pending, work: self.deletions };
-        let deletion = |key_length| Task::Delete(charged_key_bytes(1, key_length, self.state.rules()));
+        let deletion = |key_length| match keys.end {
+            // The command carries this key, so the limit on requests already bounds its bytes.
+            RangeEnd::Start => Task::Delete(key_length),
+            _ => Task::Delete(charged_key_bytes(1, key_length, self.state.rules())),
+        };
         let affordable = view.scan(keys, 0).take_while(|found| view.work.afford(deletion(found.key_length())));
         let found: Vec<EntryRef<'_>> = affordable.filter_map(|found| view.entry(found)).collect();
         self.deletions.check()?;

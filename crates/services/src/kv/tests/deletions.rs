@@ -78,6 +78,20 @@ fn r19_long_keys_cost_more_to_delete_from_version_4_on() {
 }
 
 #[test]
+fn r19_a_client_in_debt_can_delete_any_key_that_it_can_put() {
+    let mut fixture = Fixture::new();
+    set_trust(&mut fixture, false);
+    let costly = transaction((0..5000).map(|number| Action::Put(Put::new(number.to_string(), ""))).collect());
+    fixture.actions(costly.clone());
+    assert_eq!(fixture.run(costly), Err(StoreError::Busy));
+
+    let key = [b'k'; 1500];
+    fixture.run(Put::new(key, "")).unwrap();
+    let deleted = fixture.actions(Command::Action(delete(KeyRange::key(key))));
+    assert_eq!(deleted, [ActionResult::Delete { revision: 4, deleted: 1, previous: Vec::new() }]);
+}
+
+#[test]
 fn r25_a_backlog_of_expiring_leases_is_not_taken_for_an_outage() {
     for (version, first_report, left) in [(3, 11_000, 2), (4, 11_000, 0), (4, 13_000, 3)] {
         let mut fixture = Fixture::of_version(version);
@@ -132,4 +146,17 @@ fn the_limits_on_leases_and_transactions_can_be_reached() {
     let largest = Command::Transaction(vec![Transaction { conditions: vec![is_absent; 32_768], ..Transaction::default() }]);
     assert!(largest.encode().len() < 2_000_000);
     assert_eq!(fixture.actions(largest), [ActionResult::Transaction { succeeded: true, actions: 0 }]);
+}
+
+#[test]
+#[ignore = "fills the store to its limits"]
+fn the_limit_on_a_large_deletion_can_be_reached() {
+    let mut fixture = Fixture::new();
+    fill(&mut fixture, 0, 1_400_000);
+    let all = Command::Action(delete(KeyRange::prefix("0/")));
+    assert_eq!(fixture.run(all).unwrap_err().refusal(), Some(Refusal::Work));
+    (0..13).for_each(|_| repay_debts(&mut fixture));
+    let most = KeyRange { start: b"0/"[..].into(), end: RangeEnd::before(format!("0/{:058}", 1_300_000)) };
+    let deleted = fixture.actions(Command::Action(delete(most)));
+    assert_eq!(deleted, [ActionResult::Delete { revision: 282, deleted: 1_300_000, previous: Vec::new() }]);
 }
