@@ -15,12 +15,12 @@ fn steps(compare: Vec<Compare>, success: Vec<Step>) -> Operation {
     Operation::Transaction { compare, success, failure: Vec::new() }
 }
 
-fn leased_puts(numbers: std::ops::Range<u32>, lease: LeaseId) -> Command {
+pub fn leased_puts(numbers: std::ops::Range<u32>, lease: LeaseId) -> Command {
     transaction(numbers.map(|number| Action::Put(Put { lease: Some(lease), ..Put::new(number.to_be_bytes(), "") })).collect())
 }
 
-pub fn imports() -> Recorder {
-    let mut recorder = recorder(3);
+pub fn imports(version: u32) -> Recorder {
+    let mut recorder = recorder(version);
     let page = |key: &str, mod_revision, lease| {
         let entry =
             Entry { key: key.as_bytes().into(), value: vec![7; 9].into(), create_revision: 5, mod_revision, version: 2, lease };
@@ -41,8 +41,8 @@ pub fn imports() -> Recorder {
     recorder
 }
 
-pub fn sizes_and_work() -> Recorder {
-    let mut recorder = recorder(3);
+pub fn sizes_and_work(version: u32) -> Recorder {
+    let mut recorder = recorder(version);
     let large = Range::new(KeyRange::key("large"));
     let sort = Action::Range(Range { sort: Some(Sort { field: SortField::Value, descending: false }), offset: 1, ..large.clone() });
     for command in [
@@ -101,8 +101,8 @@ pub fn large_leases() -> Recorder {
     recorder
 }
 
-pub fn users_and_joint_writes() -> Recorder {
-    let mut recorder = recorder(3);
+pub fn users_and_joint_writes(version: u32) -> Recorder {
+    let mut recorder = recorder(version);
     recorder.edit_policy(&policy());
     let user = |name: &str, command| Command::Auth(AuthCommand::User(name.to_owned(), command));
     let role = |name: String| Command::Auth(AuthCommand::Role(name, RoleCommand::Add));

@@ -1,156 +1,29 @@
 //! Store version 3 still gives the results and state roots of release 0.1.2, in a workload that reaches every refusal.
 
-use super::recorder::{CLIENTS, Recorder, genesis};
-use super::{accounts, data, limits};
-use crate::kv::tests::version_2::SECOND;
-use crate::kv::*;
+use super::limits;
+use super::recording::Recording;
+use super::workloads::{bulk_writes, migrated, with_accounts, without_accounts};
+use crate::kv::Refusal;
 use pbft_chunkmap::Sizes;
-use pbft_message::Amendment;
-use pbft_random::Rng;
-use std::collections::BTreeSet;
 
-/// The text that [`record`] returns in release 0.1.2.
+/// The recording of release 0.1.2.
 const RELEASED: &str = include_str!("version_3.txt");
-
-/// The forms that `data::operation` lacks.
-fn conditional_write(rng: &mut Rng, revision: u64) -> Vec<u8> {
-    let relation = rng.pick(&[Relation::Equal, Relation::NotEqual, Relation::Less, Relation::Greater]);
-    let number = rng.pick(&[0, 1, revision / 2]);
-    let key = data::key(rng);
-    match rng.below(3) {
-        0 => {
-            let choices = [Expected::Absent, Expected::ModRevision(number), Expected::Value(data::value(rng).into())];
-            Operation::compare_and_swap(key, rng.choose(&choices).unwrap().clone(), "swapped").encode()
-        }
-        1 => {
-            let target = rng.pick(&[Target::Version, Target::CreateRevision, Target::ModRevision])(number);
-            let compare = vec![Compare::new(&key, relation, target)];
-            Operation::Transaction { compare, success: vec![Step::delete(&key)], failure: vec![Step::get(&key)] }.encode()
-        }
-        _ => {
-            let operand = rng.pick(&[Operand::Lease, Operand::CreateRevision, Operand::ModRevision])(number.cast_signed());
-            let conditions = vec![Condition { keys: data::keys(rng), relation, operand }];
-            let inner = Transaction { conditions, success: vec![Action::Put(Put::new(&key, "nested"))], failure: Vec::new() };
-            let read = Action::Range(Range { create_revisions: (number, revision), ..Range::new(KeyRange::prefix(&key)) });
-            Command::Transaction(vec![Transaction { success: vec![Action::Nested(1), read], ..Transaction::default() }, inner])
-                .encode()
-        }
-    }
-}
-
-/// Mostly lets a moment pass. Sometimes there is an outage, or the clocks run far ahead or are set back.
-fn pass_time(recorder: &mut Recorder, rng: &mut Rng) {
-    match rng.below(100) {
-        0 => recorder.time += 500 * SECOND,
-        1..3 => recorder.time -= 500 * SECOND,
-        3..6 => recorder.time += 25 * SECOND,
-        _ => recorder.time += rng.pick(&[1, 1000, SECOND / 2, SECOND]),
-    }
-    if recorder.executor.next_deadline().is_some_and(|deadline| deadline <= recorder.time) {
-        recorder.report_clocks();
-    }
-}
-
-/// Runs random requests. `access_percent` of their commands concern users, authors, joint writes and leases.
-fn run_random(recorder: &mut Recorder, rng: &mut Rng, requests: usize, access_percent: u64) {
-    let mut pending = None;
-    for _ in 0..requests {
-        pass_time(recorder, rng);
-        let client = rng.below(CLIENTS.into()) as u8;
-        let login = accounts::login(rng).filter(|_| recorder.policy_revision > 0);
-        let draw = |_| {
-            let bytes = if rng.percent(access_percent) {
-                accounts::command(rng, pending.as_deref(), recorder.time).encode()
-            } else if rng.percent(10) {
-                conditional_write(rng, recorder.revision)
-            } else {
-                data::operation(rng, recorder.revision, recorder.time)
-            };
-            Command::decode(&bytes).map_or(bytes, |command| command.encode_as(login.as_ref()))
-        };
-        let operations: Vec<Vec<u8>> = (0..20).map(draw).collect();
-        for body in recorder.run(client, &operations) {
-            let cursor = Cursor { revision: recorder.revision.saturating_sub(3), index: 0 };
-            match body {
-                ResponseBody::JointWrite(write) => pending = Some(write),
-                ResponseBody::Rights(rights) => recorder.query(client, Query::EventsUnder(cursor, rights.version)),
-                ResponseBody::Done => recorder.query(client, Query::Events(cursor)),
-                _ => {}
-            }
-        }
-        if recorder.policy_revision > 0 && rng.percent(8) {
-            recorder.edit_policy(&[accounts::policy_edit(rng)]);
-        }
-    }
-}
-
-fn without_accounts(sizes: Sizes, seed: u64) -> Recorder {
-    let mut recorder = Recorder::new(genesis(3, 6 << 20), sizes);
-    run_random(&mut recorder, &mut Rng::new(seed), 150, 5);
-    recorder
-}
-
-fn with_accounts() -> Recorder {
-    let mut genesis = genesis(3, 6 << 20);
-    genesis.require_accounts();
-    let mut recorder = Recorder::new(genesis, Sizes::TINY);
-    recorder.edit_policy(&accounts::policy());
-    run_random(&mut recorder, &mut Rng::new(3), 500, 50);
-    recorder
-}
-
-fn migrated(versions: &[u32]) -> Recorder {
-    let mut rng = Rng::new(4);
-    let mut recorder = Recorder::new(genesis(1, 6 << 20), Sizes::TINY);
-    run_random(&mut recorder, &mut rng, 30, 5);
-    for service in versions {
-        recorder.amend(Amendment::Versions { protocol: 2, service: *service });
-        run_random(&mut recorder, &mut rng, 30, 5);
-    }
-    recorder.edit_policy(&accounts::policy());
-    run_random(&mut recorder, &mut rng, 30, 30);
-    recorder
-}
-
-/// Writes enough for chunks of the standard sizes to be sealed, merged and cleaned.
-fn bulk_writes() -> Recorder {
-    let mut rng = Rng::new(5);
-    let mut recorder = Recorder::new(genesis(3, 64 << 20), Sizes::STANDARD);
-    for _ in 0..60 {
-        recorder.time += SECOND;
-        recorder.commands(0, (0..400).map(|_| Put::new(format!("{:0200}", rng.below(3000)), [1; 4000]).into()));
-    }
-    recorder
-}
-
-fn record() -> String {
-    let mut lines = Vec::new();
-    let mut refusals = BTreeSet::new();
-    let mut add = |name: &str, recorder: Recorder| {
-        lines.push(format!("{name}: {}", recorder.summary()));
-        refusals.extend(recorder.refusals);
-        assert_eq!(recorder.executor.into_service().check_invariants(), Ok(()), "{name}");
-    };
-    add("standard chunks", without_accounts(Sizes::STANDARD, 1));
-    add("tiny chunks", without_accounts(Sizes::TINY, 2));
-    add("bulk writes", bulk_writes());
-    add("accounts", with_accounts());
-    add("from version 1", migrated(&[3]));
-    add("from version 2", migrated(&[2, 3]));
-    add("imports", limits::imports());
-    add("sizes and work", limits::sizes_and_work());
-    add("many leases", limits::many_leases());
-    add("large leases", limits::large_leases());
-    add("users and joint writes", limits::users_and_joint_writes());
-    lines.extend(refusals);
-    lines.join("\n")
-}
 
 #[test]
 fn version_3_gives_the_results_and_state_roots_of_its_release() {
-    let found = record();
-    let missing: Vec<&str> = RELEASED.lines().filter(|line| !found.contains(line)).collect();
-    assert!(found.lines().eq(RELEASED.lines()), "this build gives\n{found}\nand lacks {missing:#?}");
+    let mut recording = Recording::default();
+    recording.add("standard chunks", without_accounts(3, Sizes::STANDARD, 1));
+    recording.add("tiny chunks", without_accounts(3, Sizes::TINY, 2));
+    recording.add("bulk writes", bulk_writes(3));
+    recording.add("accounts", with_accounts(3));
+    recording.add("from version 1", migrated(&[3]));
+    recording.add("from version 2", migrated(&[2, 3]));
+    recording.add("imports", limits::imports(3));
+    recording.add("sizes and work", limits::sizes_and_work(3));
+    recording.add("many leases", limits::many_leases());
+    recording.add("large leases", limits::large_leases());
+    recording.add("users and joint writes", limits::users_and_joint_writes(3));
+    recording.assert_equals(RELEASED);
 }
 
 #[test]
