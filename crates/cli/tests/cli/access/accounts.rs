@@ -81,17 +81,22 @@ fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
 
 #[test]
 #[ignore = "a long scenario"]
-fn r28_a_successor_from_a_backup_keeps_the_policy_and_the_authors() {
+fn r28_a_successor_from_a_backup_keeps_the_policy_and_the_audit_trail() {
     let mut network = with_accounts(None);
+    network.succeed(&format!("account guard shared/ --append --approvals 2 --of alpha,beta {AS_OPERATOR}"));
     network.succeed(&format!("put shared/key 1 {AS_BETA}"));
     let (policy, history) = (network.succeed("account list"), network.succeed("history shared/key"));
+    let version = network.line("history shared/key").text().lines().find(|line| line.contains(", at 20")).unwrap().to_owned();
     network.succeed("status --wait-stable");
     network.succeed("snapshot save net/replica-0 backup");
     network.kill_all();
     network.succeed(&format!("recover backup {} --output successor {AS_OPERATOR}", network.successor_replicas()));
     network.start_successor();
     assert_eq!(network.succeed("account list"), policy);
-    assert_eq!(network.succeed("history shared/key")["versions"], history["versions"]);
+    assert_eq!(network.succeed("history shared/key --receipt proof")["versions"], history["versions"]);
+    assert_contains(network.line("receipt verify proof --genesis successor/genesis.toml").text(), &version);
+    network.refuse("put shared/key 2", "PermissionDenied");
+    network.succeed("put shared/next 2");
     network.refuse("put beta/key 1", "PermissionDenied");
 }
 

@@ -80,3 +80,18 @@ fn a_deletion_in_parts_removes_exactly_its_range() {
     assert_eq!(network.succeed("del a/ --prefix --in-parts"), json!({ "ok": true, "revision": 9, "deleted": 5000, "parts": 2 }));
     assert_eq!(network.succeed("del a --prefix")["deleted"], 1);
 }
+
+#[test]
+#[ignore = "a long scenario"]
+fn a_deletion_in_parts_makes_smaller_parts_of_long_keys() {
+    let network = with_accounts(None);
+    for group in 0..12 {
+        let put = |number| json!({ "op": "put", "key": format!("alpha/{group}/{number}{:4000}", ""), "value": "" });
+        let puts = Vec::from_iter((0..250).map(put));
+        assert_eq!(network.json_with_input(&["txn", "-"], json!({ "success": puts }).to_string().as_bytes()).0, 0);
+    }
+    assert_eq!(
+        network.succeed("del alpha/ --prefix --in-parts"),
+        json!({ "ok": true, "revision": 15, "deleted": 3000, "parts": 2 })
+    );
+}
