@@ -137,6 +137,9 @@ pub trait Service: Send + 'static {
     }
 
     /// Like [`query`](Self::query), for a service whose answer depends on who asks.
+    ///
+    /// The executor also asks the key-value store here whether a client may be suspended (R28). A service that wraps the store must
+    /// therefore pass every question on unchanged.
     fn query_as(&self, _client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
         self.query(question)
     }
