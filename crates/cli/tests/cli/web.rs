@@ -185,8 +185,9 @@ fn the_server_refuses_strangers_and_bad_controls() {
     let keys = shell.succeed("key show --home net/client-1");
     shell.succeed(&format!("client revoke {} --home net/operator", keys["signing_key"].as_str().unwrap()));
     stream.wait_for("the page to blame only its own client", |stream| {
-matches!(list(&stream.state["findings"]), [only] if only["code"] == "RefusesClient" && only["severity"] == "critical")
-});
+        let [only] = list(&stream.state["findings"]) else { return false };
+        only["code"] == "RefusesClient" && only["severity"] == "critical"
+    });
 }
 
 #[test]
