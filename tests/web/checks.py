@@ -1,5 +1,7 @@
 """Checks of the page other than the tour."""
 
+import json
+
 from selenium.webdriver import ActionChains
 from selenium.webdriver.common.keys import Keys
 
@@ -202,6 +204,19 @@ def read_only(page: Page, net: Devnet) -> None:
     wait_until("the notice of the lost connection", lambda: page.visible("#offline"))
     page.screenshot("disconnected")
     page.visit("about:blank")
+
+
+def revoked_client_blames_no_replica(page: Page, net: Devnet) -> None:
+    home = net.home / "client-1"
+    key = json.loads(pbft("key", "show", "--home", home, "-o", "json").stdout)["signing_key"]
+    with serve("web", "--home", home, "--listen", "127.0.0.1:0") as ready:
+        page.open(ready["url"])
+        revocation = pbft("client", "revoke", key, "--home", net.home / "operator")
+        expect(revocation.returncode == 0, revocation.stderr)
+        wait_until("the finding about the client", lambda: "client is not accepted" in page.text("#findings"))
+        wait_equal("roles", lambda: page.texts(".replica .pill"), ["silent"] * 4)
+        expect(not page.visible("#faults"), "the page reports too many faulty replicas")
+        page.visit("about:blank")
 
 
 def token_is_required(page: Page, net: Devnet) -> None:
