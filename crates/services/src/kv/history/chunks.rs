@@ -145,6 +145,7 @@ impl History {
         }
         let count = records.len();
         if count > 0 {
+            records.shrink_to_fit();
             queue.add_segment(slot, format, records.into());
             queue.open_segment()?.source = Some(source);
         }

@@ -24,7 +24,7 @@ impl Segment {
         self.first.saturating_add(self.records.len() as u64)
     }
 
-    /// Stores the segment's chunk, and frees the memory of its large values.
+    /// Stores the segment's chunk, and frees the memory of its large values and its spare capacity.
     pub fn seal(&mut self, store: &dyn ChunkStore, failure: &Failure) {
         let Encoded { bytes, value_starts } = self.format.encode(&self.records);
         let source = Source { chunk: store.store(bytes.into_boxed_slice().into()), failure: failure.clone() };
@@ -36,6 +36,7 @@ impl Segment {
                 record.previous = Some(Previous::in_segment(entry.key(), entry.encoded_metadata(), value, &source));
             }
         }
+        self.records.shrink_to_fit();
         self.source = Some(source);
     }
 
