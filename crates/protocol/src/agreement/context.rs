@@ -115,13 +115,13 @@ impl Context {
         self.config.timing.base_timeout.checked_div(4).unwrap_or_default().saturating_add(self.transmission_time(bytes))
     }
 
-    /// The extra delay before retransmitting a large message: the time for all peers to send `bytes` to one replica, less a status
-    /// period, and at most half the timeout. Earlier copies of view-changes and new-views would congest a large cluster so much
-    /// that it never enters a view (R23).
+    /// The extra delay before retransmitting a view-change or a new-view: the time for all peers to send `bytes` to one replica, less a
+    /// status period. It is at least the overload pause, and at most half the timeout. Earlier copies would congest a large cluster so
+    /// much that it never enters a view (R23).
     pub fn retransmit_pause(&self, bytes: usize) -> Duration {
         let others = self.genesis().replica_count().saturating_sub(1);
         let time = self.transmission_time(bytes.saturating_mul(others)).saturating_sub(self.config.timing.status);
-        time.min(self.timeout().checked_div(2).unwrap_or_default())
+        time.min(self.timeout().checked_div(2).unwrap_or_default()).max(self.overload_pause())
     }
 
     /// The minimum interval between two answers to the same peer.

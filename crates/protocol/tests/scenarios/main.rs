@@ -19,6 +19,7 @@ mod fetches;
 mod large_bodies;
 mod missing_bodies;
 mod normal_case;
+mod overload;
 mod padding;
 mod progress;
 mod reported_votes;

@@ -48,6 +48,10 @@ impl Estimate {
         self.average = moving_average(self.average, delay.min(timing.max_timeout));
     }
 
+    pub const fn average(self) -> Duration {
+        self.average
+    }
+
     pub fn peak(self) -> Duration {
         self.peak.max(self.previous_peak)
     }

@@ -14,6 +14,8 @@ const ROUNDS: u32 = 4;
 const TOLERANCE_DIVISOR: u32 = 8;
 /// Each sequence number in flight may take the timeout divided by this.
 const SLOT_DIVISOR: u32 = 128;
+/// A message is presumed queued for this many average stalls per replica. A factor of 1 is too low for 16 replicas on one core.
+const STALLS_PER_REPLICA: usize = 3;
 const CEILING_TIMEOUTS: u32 = 8;
 /// The number of batches that a request may wait for: the default pipeline, and its own.
 pub(super) const BATCHES_AHEAD: usize = 5;
@@ -44,6 +46,18 @@ impl Context {
 
     pub fn tolerance(&self) -> Duration {
         self.tolerance_under(self.timeout())
+    }
+
+    /// The minimum wait before a retransmission, which is zero unless the core has been running late. On an overloaded processor, a
+    /// missing message probably waits in a queue, and copies from every peer would keep the cluster overloaded (R23).
+    pub fn overload_pause(&self) -> Duration {
+        // Only a voting replica measures its stalls.
+        if !self.is_voting() {
+            return Duration::ZERO;
+        }
+        let stalls = self.genesis().replica_count().saturating_mul(STALLS_PER_REPLICA);
+        let queueing = multiple(self.local_delays.stall.average(), stalls);
+        queueing.saturating_sub(self.config.timing.status).min(fraction(self.timeout(), 2))
     }
 
     /// After a faulty peer has failed to deliver a request, the primary waits for the next reminder (R24).

@@ -52,13 +52,21 @@ impl Replica {
         self.timers.set(Timer::Status, self.context.now.monotonic.saturating_add(self.status_period()));
     }
 
-    /// The interval between statuses. Long for a diverged replica, which would discard the answers until a repair starts (R9).
+    /// The interval between statuses, which overload lengthens. It is long for a diverged replica, which would discard the answers
+    /// until a repair starts (R9).
     pub(crate) fn status_period(&self) -> Duration {
         let timing = &self.context.config.timing;
         if self.context.has_diverged() && self.context.voting.repair == Repair::None {
             return timing.idle_status.saturating_mul(DIVERGED_PERIODS);
         }
-        if self.is_idle() { timing.idle_status } else { timing.status }
+        if self.is_idle() {
+            return timing.idle_status;
+        }
+        // Each status brings a limited number of batches, so a replica that is far behind must not ask less often.
+        if self.log.low().above(self.ordering.executed) >= self.context.genesis().parameters.checkpoint_interval {
+            return timing.status;
+        }
+        self.context.overload_pause().min(timing.idle_status).max(timing.status)
     }
 
     /// Resends watched requests to the primary every half timeout: it may have missed or refused them (R18, R19). During a view

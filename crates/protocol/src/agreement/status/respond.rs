@@ -76,7 +76,7 @@ impl Responder<'_> {
             return self.send_new_view(from);
         }
         let own = self.view_changes.received.get(&self.context.id()).filter(|own| own.view == self.context.view);
-        // A large view-change is retransmitted only by the resend timer.
+        // If the view-change is large or this replica is overloaded, only the resend timer retransmits it.
         if let Some(own) = own.filter(|own| self.context.retransmit_pause(own.size()).is_zero()) {
             self.output.at_once(Action::Send(from, Message::ViewChange((**own).clone())));
         }
@@ -177,16 +177,17 @@ impl Responder<'_> {
     }
 
     /// The time for which a message is presumed in flight, not lost. Slow commits mean long queues, which all-to-all copies would
-    /// lengthen. At most a quarter of the base timeout, which leaves the rest for repairing a loss (R23).
+    /// lengthen. Without overload it is at most a quarter of the base timeout, which leaves the rest for repairing a loss (R23).
     fn retransmit_delay(&self) -> Duration {
         let min = self.context.config.timing.status.checked_div(2).unwrap_or_default();
         let max = self.context.config.timing.base_timeout.checked_div(4).unwrap_or_default();
-        self.monitor.commit_latency.saturating_mul(2).min(max).max(min)
+        let in_flight = self.monitor.commit_latency.saturating_mul(2).min(max).max(min);
+        in_flight.max(self.context.overload_pause())
     }
 
     /// The sequence number after which the next answer starts. It skips batches sent to the peer recently.
     fn serve_from(&self, peer: ReplicaId, executed: SequenceNumber) -> SequenceNumber {
-        let hold_off = self.context.config.timing.status.saturating_mul(4);
+        let hold_off = self.context.config.timing.status.saturating_mul(4).saturating_add(self.context.overload_pause());
         match self.peers.get(&peer).map(|peer| peer.served) {
             Some((served, at)) if self.context.now.monotonic.saturating_sub(at) < hold_off => served.max(executed),
             _ => executed,

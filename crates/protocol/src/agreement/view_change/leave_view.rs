@@ -42,7 +42,8 @@ impl ViewChanger<'_> {
         let jitter = resend.checked_div(32).unwrap_or_default().saturating_mul(u32::try_from(spread).unwrap_or(0));
         let own =
             self.view_changes.own.as_ref().or(self.view_changes.received.get(&self.context.id())).filter(|_| !self.context.active);
-        let pause = self.context.retransmit_pause(own.map_or(0, |own| own.size()));
+        // A SUSPECT gets no pause, because it would expire at the peers.
+        let pause = own.map_or(Duration::ZERO, |own| self.context.retransmit_pause(own.size()));
         self.context.now.monotonic.saturating_add(resend).saturating_add(jitter).saturating_add(pause)
     }
 

@@ -1,0 +1,105 @@
+//! Tests that replicas on overloaded processors do not add to the load with statuses and retransmissions (R23).
+
+use crate::cluster::{Cluster, MS};
+use pbft_message::Parameters;
+
+/// Stalls in milliseconds. The long one gives a pause of 250 ms, which is half of the timeout.
+const SHORT_STALL: u32 = 5;
+const LONG_STALL: u32 = 40;
+
+fn set_average_stall(cluster: &mut Cluster, id: u32, stall: u32) {
+    for _ in 0..50 {
+        cluster.with_replica(id, |replica, now| replica.handle_stall(now, MS * stall));
+    }
+}
+
+fn overloaded() -> Cluster {
+    let mut cluster = Cluster::new(4);
+    for id in 0..4 {
+        set_average_stall(&mut cluster, id, LONG_STALL);
+    }
+    cluster
+}
+
+fn copies(cluster: &Cluster, kind: &str) -> usize {
+    cluster.count_sent(|from, to, message| from == 2 && to == 3 && message.name() == kind)
+}
+
+#[test]
+fn r23_a_replica_sends_fewer_statuses_while_it_is_overloaded() {
+    let mut cluster = Cluster::new(4);
+    // Without a quorum, the request keeps the replicas from being idle.
+    cluster.crash(0);
+    cluster.crash(1);
+    cluster.submit(2, "waiting").unwrap();
+    let statuses_in_a_second = |stall| {
+        set_average_stall(&mut cluster, 2, stall);
+        cluster.run(500);
+        cluster.sent.clear();
+        cluster.run(1_000);
+        copies(&cluster, "status")
+    };
+    assert_eq!([SHORT_STALL, LONG_STALL, SHORT_STALL].map(statuses_in_a_second), [10, 4, 10]);
+}
+
+#[test]
+fn r23_an_overloaded_replica_does_not_repeat_a_vote_that_may_be_queued() {
+    let prepares = |stall| {
+        let mut cluster = Cluster::new(4);
+        // The peer is not overloaded, so its statuses keep showing that it lacks the vote.
+        set_average_stall(&mut cluster, 2, stall);
+        cluster.delay = Box::new(|_, _, message| if message.name() == "prepare" { MS * 230 } else { MS });
+        cluster.submit_to_all("queued");
+        cluster.run_until(400, |cluster| cluster.all_executed(1));
+        copies(&cluster, "prepare")
+    };
+    assert_eq!([SHORT_STALL, LONG_STALL].map(prepares), [3, 1]);
+}
+
+#[test]
+fn r23_overloaded_replicas_do_not_repeat_the_messages_of_a_view_change_that_may_be_queued() {
+    let mut cluster = overloaded();
+    cluster.delay = Box::new(|_, to, message| match message.name() {
+        "view-change" => MS * 300,
+        "new-view" if to == 3 => MS * 120,
+        _ => MS,
+    });
+    cluster.crash(0);
+    cluster.run_until(2_000, |cluster| cluster.entered(1..4, 1));
+    assert_eq!([copies(&cluster, "view-change"), copies(&cluster, "new-view")], [1, 0]);
+}
+
+#[test]
+fn r23_overloaded_replicas_repair_a_lost_vote_in_the_same_view() {
+    let mut cluster = overloaded();
+    cluster.crash(1);
+    let mut is_first = true;
+    cluster
+        .drop_messages(move |from, to, message| (from, to, message.name()) == (2, 3, "prepare") && std::mem::take(&mut is_first));
+    cluster.submit_to_all("lost once");
+    cluster.run_until(600, |cluster| cluster.all_executed(1));
+    assert!(cluster.entered([0, 2, 3], 0), "{}", cluster.describe());
+}
+
+#[test]
+fn r10_overload_does_not_let_a_suspicion_expire() {
+    let mut cluster = Cluster::new(4);
+    set_average_stall(&mut cluster, 2, 500);
+    cluster.drop_messages(|from, to, _| from == 0 && to == 2);
+    cluster.run_until(5_000, |cluster| copies(cluster, "suspect") == 1);
+    cluster.run(750);
+    assert_eq!(copies(&cluster, "suspect"), 4);
+}
+
+#[test]
+fn r23_an_overloaded_replica_that_is_far_behind_keeps_its_status_period() {
+    let mut cluster = Cluster::with(4, Parameters { checkpoint_interval: 8, log_window: 16, ..Parameters::default() });
+    cluster.drop_messages(|_, to, message| to == 2 && !["status", "stable", "heartbeat"].contains(&message.name()));
+    cluster.submit_batches(9);
+    set_average_stall(&mut cluster, 2, LONG_STALL);
+    cluster.run_until(1_000, |cluster| cluster.replica(2).progress().low_watermark.0 == 8);
+    cluster.run(100);
+    cluster.sent.clear();
+    cluster.run(1_000);
+    assert_eq!(copies(&cluster, "status"), 10);
+}
