@@ -1,21 +1,13 @@
 //! The history's index by key, which each replica builds for itself.
 
 use super::record::Record;
+use super::versions::{Version, Versions};
 use crate::kv::bounds::Bounds;
 use pbft_chunkmap::key_prefix;
+use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Version {
-    pub revision: u64,
-    pub position: u64,
-}
-
-/// The records of a key, oldest first. Their positions ascend too, because a key moves only to queues with higher numbers.
-pub(super) type Versions = VecDeque<Version>;
 
 /// A key after its prefix, which makes the index quicker to search.
 type IndexKey = (u128, Arc<[u8]>);
@@ -34,8 +26,8 @@ impl Index {
         let mut by_key: Vec<(IndexKey, Versions)> = Vec::new();
         for (key, version) in sorted {
             match by_key.last_mut() {
-                Some((last, versions)) if *last == key => versions.push_back(version),
-                _ => by_key.push((key, [version].into())),
+                Some((last, versions)) if *last == key => versions.push(version),
+                _ => by_key.push((key, Versions::One(version))),
             }
         }
         Self(by_key.into_iter().collect())
@@ -55,15 +47,14 @@ impl Index {
     }
 
     pub fn insert(&mut self, record: &Record, position: u64) {
-        // Most keys have one record, and a list would otherwise start with space for four.
-        let versions = self.0.entry(index_key(record.key.clone())).or_insert_with(|| Versions::with_capacity(1));
-        versions.push_back(Version { revision: record.at.revision, position });
+        let versions = self.0.entry(index_key(record.key.clone())).or_default();
+        versions.push(Version { revision: record.at.revision, position });
     }
 
     /// Removes the records at some positions for one key.
     pub fn remove(&mut self, key: Arc<[u8]>, positions: &Range<u64>) {
         let Entry::Occupied(mut versions) = self.0.entry(index_key(key)) else { return };
-        remove_positions(versions.get_mut(), positions);
+        versions.get_mut().remove(positions);
         if versions.get().is_empty() {
             versions.remove();
         }
@@ -72,16 +63,10 @@ impl Index {
     /// Removes the records at some positions for all keys.
     pub fn remove_all(&mut self, positions: &Range<u64>) {
         self.0.retain(|_, versions| {
-            remove_positions(versions, positions);
+            versions.remove(positions);
             !versions.is_empty()
         });
     }
-}
-
-fn remove_positions(versions: &mut Versions, positions: &Range<u64>) {
-    let start = versions.partition_point(|version| version.position < positions.start);
-    let end = versions.partition_point(|version| version.position < positions.end);
-    versions.drain(start..end);
 }
 
 fn index_key(key: impl Into<Arc<[u8]>>) -> IndexKey {

@@ -16,6 +16,7 @@ mod segment;
 mod shrink;
 mod slots;
 mod state;
+mod versions;
 mod zones;
 
 pub(super) use budget::{Budget, Kept};

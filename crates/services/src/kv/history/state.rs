@@ -2,12 +2,13 @@
 
 use super::discards::Discards;
 use super::format::Format;
-use super::index::{Index, Versions};
+use super::index::Index;
 use super::previous::{ChunkEntry, Failure, MIN_STORED_VALUE_BYTES, Previous, Source};
 use super::queue::{Queue, queue_at};
 use super::record::{Record, Size};
 use super::segment::Segment;
 use super::slots::Slots;
+use super::versions::Versions;
 use super::zones::{Floor, Zones};
 use crate::kv::Cursor;
 use crate::kv::access::AccountId;
