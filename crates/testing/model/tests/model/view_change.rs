@@ -75,7 +75,7 @@ fn after_second_timeout() -> PbftModel {
 #[test]
 #[ignore = "a long search"]
 fn a_liar_in_two_view_changes() {
-    explore("two view changes", after_second_timeout(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 71_072);
+    explore("two view changes", after_second_timeout(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 72_216);
 }
 
 /// Starts after the NEW-VIEW of view 2. The Byzantine replica then votes for both values.
