@@ -1,11 +1,13 @@
 //! Tests that replicas on overloaded processors do not add to the load with statuses and retransmissions (R23).
 
 use crate::cluster::{Cluster, MS};
-use pbft_message::Parameters;
+use pbft_message::{Message, Parameters, SequenceNumber, Status};
 
 /// Stalls in milliseconds. The long one gives a pause of 250 ms, which is half of the timeout.
 const SHORT_STALL: u32 = 5;
 const LONG_STALL: u32 = 40;
+/// Its pause is longer than the status period of an idle replica.
+const EXTREME_STALL: u32 = 500;
 
 fn set_average_stall(cluster: &mut Cluster, id: u32, stall: u32) {
     for _ in 0..50 {
@@ -25,6 +27,24 @@ fn copies(cluster: &Cluster, kind: &str) -> usize {
     cluster.count_sent(|from, to, message| from == 2 && to == 3 && message.name() == kind)
 }
 
+/// Gives replica 2 the same status of replica 3 every 30 ms, and returns the times at which it answers with a message of `kind`.
+fn answer_times(cluster: &mut Cluster, status: &Status, kind: &str) -> Vec<u64> {
+    // Other statuses, and the batches that pad an idle log, would cause further answers.
+    cluster.drop_messages(|_, to, _| to == 2);
+    // Afterwards, no first copy counts as being in transit.
+    cluster.run(300);
+    let mut times = Vec::new();
+    for time in (0..700).step_by(30) {
+        cluster.sent.clear();
+        cluster.inject(3, 2, Message::Status(status.clone()));
+        cluster.run(30);
+        if copies(cluster, kind) > 0 {
+            times.push(time);
+        }
+    }
+    times
+}
+
 #[test]
 fn r23_a_replica_sends_fewer_statuses_while_it_is_overloaded() {
     let mut cluster = Cluster::new(4);
@@ -39,7 +59,7 @@ fn r23_a_replica_sends_fewer_statuses_while_it_is_overloaded() {
         cluster.run(1_000);
         copies(&cluster, "status")
     };
-    assert_eq!([SHORT_STALL, LONG_STALL, SHORT_STALL].map(statuses_in_a_second), [10, 4, 10]);
+    assert_eq!([SHORT_STALL, LONG_STALL, SHORT_STALL, EXTREME_STALL].map(statuses_in_a_second), [10, 4, 10, 2]);
 }
 
 #[test]
@@ -70,6 +90,37 @@ fn r23_overloaded_replicas_do_not_repeat_the_messages_of_a_view_change_that_may_
 }
 
 #[test]
+fn r23_an_overloaded_replica_pauses_between_copies_of_a_new_view() {
+    let mut cluster = overloaded();
+    let in_old_view = cluster.replica(3).status();
+    cluster.crash(0);
+    cluster.run_until(2_000, |cluster| cluster.entered(1..4, 1));
+    assert_eq!(answer_times(&mut cluster, &in_old_view, "new-view"), [0, 270, 540]);
+}
+
+#[test]
+fn r23_an_overloaded_replica_waits_longer_before_it_serves_a_batch_again() {
+    let served_at = |stall| {
+        let mut cluster = Cluster::new(4);
+        let without_batch = cluster.replica(3).status();
+        cluster.submit_batches(1);
+        set_average_stall(&mut cluster, 2, stall);
+        answer_times(&mut cluster, &without_batch, "committed")
+    };
+    assert_eq!([SHORT_STALL, LONG_STALL].map(served_at), [[0, 420], [0, 660]]);
+}
+
+/// Such a replica no longer measures its stalls, so its pause would never end.
+#[test]
+fn r23_a_replica_that_has_stopped_voting_ignores_its_earlier_overload() {
+    let mut cluster = overloaded();
+    let without_batch = cluster.replica(3).status();
+    cluster.submit_batches(1);
+    cluster.with_replica(2, |replica, now| replica.handle_diverged(now, SequenceNumber(1)));
+    assert_eq!(answer_times(&mut cluster, &without_batch, "committed"), [0, 420]);
+}
+
+#[test]
 fn r23_overloaded_replicas_repair_a_lost_vote_in_the_same_view() {
     let mut cluster = overloaded();
     cluster.crash(1);
@@ -84,7 +135,7 @@ fn r23_overloaded_replicas_repair_a_lost_vote_in_the_same_view() {
 #[test]
 fn r10_overload_does_not_let_a_suspicion_expire() {
     let mut cluster = Cluster::new(4);
-    set_average_stall(&mut cluster, 2, 500);
+    set_average_stall(&mut cluster, 2, EXTREME_STALL);
     cluster.drop_messages(|from, to, _| from == 0 && to == 2);
     cluster.run_until(5_000, |cluster| copies(cluster, "suspect") == 1);
     cluster.run(750);
