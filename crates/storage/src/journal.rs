@@ -158,12 +158,14 @@ impl<D: Disk> Journal<D> {
     ) -> Result<(Self, Option<TornTail>), OpenError> {
         let recovered = recovery::recover(&mut disk, Some(identity), on_record)?;
         let Recovered { oldest, newest, scan, torn, leftovers, recorded_end, is_compacted } = recovered;
-        if let Some(torn) = &torn {
-            disk.write_at(&torn.file, torn.offset, &vec![0; torn.bytes as usize])?;
-        }
+        let file = segment::name(newest.number);
+        // Erase the whole tail, even if it reads as zeros. If an earlier start erased a torn frame and its sync failed, the zeros
+        // are only in the page cache, and a power failure would bring the frame's sectors back behind newer frames.
+        let zeroed = newest.size;
+        let tail_bytes = (zeroed as usize).saturating_sub(scan.end);
+        disk.write_at(&file, scan.end as u64, &vec![0; tail_bytes])?;
         // A process killed before its sync leaves a frame that is readable but not durable, and the replica is about to rely on
         // it. After a failed sync the kernel may even consider the pages clean, so rewrite the last frame before syncing.
-        let file = segment::name(newest.number);
         let last = (scan.last.start as u64, scan.last.len() as u64);
         let frame = disk.read_at(&file, last.0, last.1)?;
         disk.write_at(&file, last.0, &frame)?;
@@ -192,7 +194,7 @@ impl<D: Disk> Journal<D> {
             pending,
             sealed,
             preallocated,
-            zeroed: 0,
+            zeroed,
             mean_frame_bytes: 0,
             poisoned,
             end_file: if recorded_end.is_some() { EndFile::Inherited } else { EndFile::Absent },

@@ -75,3 +75,13 @@ fn a_new_segment_gets_its_zeros_piece_by_piece() {
     assert_eq!((journal.disk.work().written_bytes - before) >> 20, expected);
     assert_eq!(reopened(journal), Some((vec![1, 2, 3, 4], false)));
 }
+
+#[test]
+fn a_commit_does_not_repeat_the_zeros_that_open_wrote() {
+    let folder = tempfile::tempdir().unwrap();
+    let created = Journal::create(FileDisk::open_unlocked(folder.path()).unwrap(), &identity(), &[2; 32], 4 << 20).unwrap();
+    let (mut journal, _) = Journal::open(created.into_disk(), &identity(), |_, _| ()).unwrap();
+    let before = journal.disk.work().written_bytes;
+    journal.commit(&[[1]]).unwrap();
+    assert_eq!((journal.disk.work().written_bytes - before) >> 20, 0);
+}

@@ -34,6 +34,28 @@ fn r15_a_torn_tail_is_discarded_whichever_sectors_were_written_and_acknowledged_
     }
 }
 
+/// After a failed sync, the erased sectors read as zeros although the disk still holds them.
+#[test]
+fn r15_a_torn_tail_does_not_return_after_a_start_that_failed_to_erase_it() {
+    let mut journal = committed(2);
+    let begin = journal.end;
+    fail_after(&mut journal, 1);
+    // The frame takes the last four sectors of the segment.
+    journal.commit(&[vec![3; 1800]]).unwrap_err();
+    for sector in 0..4 {
+        let lost = begin + sector * SECTOR as u64;
+        let mut torn = journal.clone();
+        torn.disk.crash(|unsynced| !matches!(unsynced, Unsynced::Write { offset, .. } if offset == lost));
+        let start = |journal: &mut Journal<MemoryDisk>| open(&mut journal.disk).is_ok();
+        fail_each(&torn, start, |has_started, disk| {
+            assert!(!has_started);
+            let (mut reopened, ..) = open(disk).unwrap();
+            reopened.commit(&group(3)).unwrap();
+            assert_eq!(after_crash(reopened.into_disk(), |_| false).unwrap(), (groups(1..4), None));
+        });
+    }
+}
+
 /// Applies `change` to the last frame with records. Returns true if `open` reports damage at that frame, and false if it discards
 /// the frame as torn.
 fn is_refused(sealed: bool, change: impl Fn(&mut [u8])) -> bool {
