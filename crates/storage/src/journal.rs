@@ -144,20 +144,21 @@ impl<D: Disk> Journal<D> {
         if header.has_end_file {
             End::new(&header, chain.counter).write(&mut disk)?;
         }
-        (oldest..header.number).try_for_each(|number| disk.remove(&segment::name(number)))
+        (oldest.number..header.number).try_for_each(|number| disk.remove(&segment::name(number)))
     }
 
     /// Opens the journal and calls `on_record` for each live record in order.
     ///
-    /// A torn tail is discarded and returned, and files left by interrupted operations are removed. If the journal is refused,
-    /// the disk is unchanged and the caller must discard the records that it has seen.
+    /// The rest of the newest segment is overwritten with zeros, and a torn tail that was found there is returned. Files left by
+    /// interrupted operations are removed. If the journal is refused, the disk is unchanged and the caller must discard the records
+    /// that it has seen.
     pub fn open(
         mut disk: D,
         identity: &Identity,
         on_record: impl FnMut(Location<'_>, &[u8]),
     ) -> Result<(Self, Option<TornTail>), OpenError> {
         let recovered = recovery::recover(&mut disk, Some(identity), on_record)?;
-        let Recovered { oldest, newest, scan, torn, leftovers, recorded_end, is_compacted } = recovered;
+        let Recovered { oldest, newest, last_frame, scan, torn, leftovers, recorded_end, is_compacted } = recovered;
         let file = segment::name(newest.number);
         // Erase the whole tail, even if it reads as zeros. If an earlier start erased a torn frame and its sync failed, the zeros
         // are only in the page cache, and a power failure would bring the frame's sectors back behind newer frames.
@@ -165,15 +166,13 @@ impl<D: Disk> Journal<D> {
         let tail_bytes = (zeroed as usize).saturating_sub(scan.end);
         disk.write_at(&file, scan.end as u64, &vec![0; tail_bytes])?;
         // A process killed before its sync leaves a frame that is readable but not durable, and the replica is about to rely on
-        // it. After a failed sync the kernel may even consider the pages clean, so rewrite the last frame before syncing.
-        let last = (scan.last.start as u64, scan.last.len() as u64);
-        let frame = disk.read_at(&file, last.0, last.1)?;
-        disk.write_at(&file, last.0, &frame)?;
+        // it. After a failed sync the kernel may even consider the pages clean, so rewrite the last frame before syncing. It must not
+        // be read again, because the kernel may have evicted those pages since the scan.
+        disk.write_at(&file, scan.last.start as u64, &last_frame)?;
         disk.sync(&file)?;
         // Do the same for the header that marks the compaction point, before older segments are removed.
-        let first = segment::name(oldest);
-        let header = disk.read_at(&first, 0, segment::HEADER as u64)?;
-        disk.write_at(&first, 0, &header)?;
+        let first = segment::name(oldest.number);
+        disk.write_at(&first, 0, &oldest.encode())?;
         disk.sync(&first)?;
         disk.sync_directory()?;
         for leftover in leftovers {
@@ -181,7 +180,7 @@ impl<D: Disk> Journal<D> {
         }
         let Scan { key, chain, end, bytes_since_compaction, sealed, .. } = scan;
         let (end, pending, preallocated, poisoned) = (end as u64, None, 0, false);
-        let (segment, obsolete) = (newest, oldest..oldest);
+        let (segment, obsolete) = (newest, oldest.number..oldest.number);
         let journal = Self {
             disk,
             segment,

@@ -20,8 +20,10 @@ use std::ops::Range;
 
 /// The result of reading a journal: its live segments, its end, and the files to remove.
 pub struct Recovered {
-    pub oldest: u64,
+    pub oldest: Header,
     pub newest: Header,
+    /// The bytes of the newest segment's last frame; empty if it has none.
+    pub last_frame: Vec<u8>,
     pub scan: Scan,
     pub torn: Option<TornTail>,
     pub leftovers: Vec<String>,
@@ -31,7 +33,7 @@ pub struct Recovered {
 
 impl Recovered {
     pub fn inspection(self) -> Inspection {
-        let segments = self.newest.number.saturating_sub(self.oldest).saturating_add(1);
+        let segments = self.newest.number.saturating_sub(self.oldest.number).saturating_add(1);
         let Scan { frames, records, bytes, .. } = self.scan;
         Inspection {
             summary: Summary { identity: self.newest.identity, segments, frames, records, bytes, torn: self.torn },
@@ -68,6 +70,7 @@ pub fn recover(
     }
     let mut scan = Scan::new(first);
     let mut torn = None;
+    let mut last_frame = Vec::new();
     let mut rest = live.iter();
     while let Some(header) = rest.next() {
         let bytes = read_segment(disk, header)?;
@@ -75,7 +78,10 @@ pub fn recover(
         scan.read_frames(header, &bytes, &mut on_record)?;
         match rest.as_slice().first() {
             Some(next) => scan.check_complete(header, &bytes, next)?,
-            None => torn = scan.torn_tail(header, &bytes)?,
+            None => {
+                torn = scan.torn_tail(header, &bytes)?;
+                last_frame = bytes.get(scan.last.clone()).unwrap_or_default().to_vec();
+            }
         }
     }
     lost.map_or(Ok(()), Err)?;
@@ -85,7 +91,7 @@ pub fn recover(
     }
     let is_leftover = |file: &&String| segment::is_temporary(file) || segment::number(file).is_some_and(|number| number < oldest);
     let leftovers = files.iter().filter(is_leftover).cloned().collect();
-    Ok(Recovered { oldest, newest, scan, torn, leftovers, recorded_end, is_compacted })
+    Ok(Recovered { oldest: first.clone(), newest, last_frame, scan, torn, leftovers, recorded_end, is_compacted })
 }
 
 /// Calls `on_record` for the records at the start of each readable segment, oldest first. Returns the newest one's owner.

@@ -4,6 +4,7 @@
 
 mod damage;
 mod end;
+mod evicted;
 mod full;
 mod large;
 mod obsolete;

@@ -87,6 +87,9 @@ fn r15_a_full_file_system_is_reported_as_full_and_survived() {
     let saved = snapshots.save(9, b"", [vec![1; 300_000]]);
     assert!(matches!(saved, Err(crate::SnapshotError::Full(_))), "{saved:?}");
     assert!(is_full(journal.commit(&group)));
+    // A start writes zeros, but only into reserved space.
+    std::fs::write(&filler, vec![1; 1 << 20]).unwrap_err();
+    let (mut journal, _) = Journal::open(journal.into_disk(), &identity, |_, _| ()).unwrap();
     std::fs::remove_file(&filler).unwrap();
     journal.commit(&group).unwrap();
     snapshots.save(9, b"", [vec![1; 100_000]]).unwrap();
