@@ -6,7 +6,7 @@ use pbft_message::{Message, Parameters, SequenceNumber, Status};
 /// Stalls in milliseconds. The long one gives a pause of 250 ms, which is half of the timeout.
 const SHORT_STALL: u32 = 5;
 const LONG_STALL: u32 = 40;
-/// Its pause is longer than the status period of an idle replica.
+/// This stall gives a pause that is longer than the status period of an idle replica.
 const EXTREME_STALL: u32 = 500;
 
 fn set_average_stall(cluster: &mut Cluster, id: u32, stall: u32) {
@@ -31,7 +31,7 @@ fn copies(cluster: &Cluster, kind: &str) -> usize {
 fn answer_times(cluster: &mut Cluster, status: &Status, kind: &str) -> Vec<u64> {
     // Other statuses, and the batches that pad an idle log, would cause further answers.
     cluster.drop_messages(|_, to, _| to == 2);
-    // Afterwards, no first copy counts as being in transit.
+    // A replica does not repeat a message that may still be in transit, so let that time pass.
     cluster.run(300);
     let mut times = Vec::new();
     for time in (0..700).step_by(30) {
