@@ -94,7 +94,8 @@ impl Exercise<'_> {
 
     fn run_with_accounts(&mut self) {
         if !self.has_policy() {
-            self.oracle.configure(Activities::NONE.store);
+            // Store version 3 is the first with accounts, and checks some rights with other code than version 4.
+            self.oracle.configure(ServiceSettings { version: self.oracle.model.version().max(3), ..Activities::NONE.store });
             self.begin_batch();
             // The model of rights knows only a few keys, and expects an author for each version.
             self.execute(&Command::Action(Action::Put(Put::new("k0", ""))));
@@ -102,7 +103,10 @@ impl Exercise<'_> {
             self.execute(&Command::Compact { revision: self.oracle.model.revision() });
         }
         self.oracle.configure(ServiceSettings { version: self.oracle.model.version(), quota_bytes: TIGHT_QUOTA });
-        for _ in 0..BATCHES {
+        for batch in 0..BATCHES {
+            if batch == BATCHES / 2 {
+                self.oracle.configure(ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: TIGHT_QUOTA });
+            }
             self.begin_batch();
             if !self.has_policy() || self.rng.percent(40) {
                 let edits = draw_policy_edits(&mut self.rng, &self.oracle.model.access, CLIENTS);
