@@ -9,6 +9,9 @@ use pbft_message::{Blob, Message, PrePrepare, Signer, batch_digest, codec};
 use pbft_protocol::{Outbound, Traffic};
 use pbft_random::Rng;
 
+/// The first altered batch stalls the primary's own replica, so it collects requests during this many sequence numbers.
+const HONEST_SEQUENCES: u64 = 8;
+
 /// An encoded request and its signature, as stored in a batch.
 type RawRequest = (Blob, Signature);
 
@@ -59,6 +62,9 @@ impl Reorderer {
             return Message::PrePrepare { header, body };
         }
         self.keep(content(&body).into_iter().flat_map(|(_, requests)| requests));
+        if header.sequence.0 <= HONEST_SEQUENCES {
+            return Message::PrePrepare { header, body };
+        }
         let (rng, received, signer, max_bytes) = (&mut self.rng, &self.received, &self.signer, self.max_bytes);
         let change = || {
             let body = with_repeats(rng, received, &body).filter(|body| body.len() <= max_bytes)?;

@@ -264,7 +264,9 @@ fn r08_a_reorderer_adds_duplicate_requests_to_its_batches() {
     let relayed = world.request(7, 1);
     assert_eq!(liar.receives(id(1), &Message::Request(relayed.clone())), []);
     let batches = proposed(&world, &mut liar);
-    assert!(batches.iter().all(|batch| (2..=4).contains(&batch.requests().len())));
+    let (honest, altered) = batches.split_at(8);
+    assert!(honest.iter().all(|batch| batch.requests().len() == 1));
+    assert!(altered.iter().all(|batch| (2..=4).contains(&batch.requests().len())));
     assert!(batches.iter().filter(|batch| batch.requests().contains(&relayed)).count() > 5);
     let twice = |batch: &&Batch| {
         let requests: BTreeSet<_> = batch.requests().iter().map(|request| (request.client, request.timestamp)).collect();

@@ -2,13 +2,17 @@
 
 use crate::genesis::client_key;
 use crate::world::World;
+use pbft_byzantine::Strategy;
 use pbft_message::{Blob, Blobs, ClientId, ClientMessage, ReplicaId, Request, Signed, Timestamp, sign_request};
 use pbft_services::kv::Operation;
 
 impl World {
     /// Draws a tactic, and sends one or two requests by it.
     pub(super) fn send_lies(&mut self, id: u32) {
-        let (tactic, serial) = (self.rng.below(7), self.clients[id as usize].remaining);
+        // A reordering primary can order two requests with the same timestamp only if a client signs them while it leads.
+        let helps_reorderer = self.plan.liars.values().any(|lie| lie.strategy == Strategy::Reorderer) && self.rng.percent(80);
+        let tactic = if helps_reorderer { 2 } else { self.rng.below(7) };
+        let serial = self.clients[id as usize].remaining;
         let timestamp = Timestamp(match tactic {
             0 => u64::MAX - serial,
             1 => serial,
