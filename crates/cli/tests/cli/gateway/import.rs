@@ -142,7 +142,8 @@ fn r30_an_import_from_a_source_that_has_moved_on_ends_above_its_revision() {
     ["2", "3"].into_iter().for_each(|value| drop(old.put("a", value)));
     (0..4).for_each(|replica| target.restart(replica));
     assert!(import.wait().unwrap().success(), "{}", import.log());
-    let summary: Value = serde_json::from_str(&import.log()).unwrap();
+    // The log includes standard error, where a slow import reports its progress.
+    let summary: Value = serde_json::from_str(import.log().lines().last().unwrap()).unwrap();
     assert_eq!(json!(["source_revision", "missed_revisions", "revision"].map(|name| &summary[name])), json!([2, 2, 5]));
 }
 
