@@ -6,31 +6,53 @@ use pbft_byzantine::Strategy;
 use pbft_message::{Blob, Blobs, ClientId, ClientMessage, ReplicaId, Request, Signed, Timestamp, sign_request};
 use pbft_services::kv::Operation;
 
+/// The ways in which the client breaks the rules.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Tactic {
+    FutureTimestamp,
+    PastTimestamp,
+    /// Signs two different requests with the same timestamp, and sends each to half of the replicas.
+    Equivocate,
+    SkipReplicas,
+    /// Also sends a request in the name of client 0, signed with the wrong key.
+    Impersonate,
+    /// Sends a request without operations, which is invalid.
+    EmptyRequest,
+}
+
+/// Equivocation is listed twice, so that it is drawn twice as often.
+const TACTICS: [Tactic; 7] = [
+    Tactic::FutureTimestamp,
+    Tactic::PastTimestamp,
+    Tactic::Equivocate,
+    Tactic::Equivocate,
+    Tactic::SkipReplicas,
+    Tactic::Impersonate,
+    Tactic::EmptyRequest,
+];
+
 impl World {
     /// Draws a tactic, and sends one or two requests by it.
     pub(super) fn send_lies(&mut self, id: u32) {
         // A reordering primary can order two requests with the same timestamp only if a client signs them while it leads.
         let helps_reorderer = self.plan.liars.values().any(|lie| lie.strategy == Strategy::Reorderer) && self.rng.percent(80);
-        let tactic = if helps_reorderer { 2 } else { self.rng.below(7) };
+        let tactic = if helps_reorderer { Tactic::Equivocate } else { self.rng.pick(&TACTICS) };
         let serial = self.clients[id as usize].remaining;
         let timestamp = Timestamp(match tactic {
-            0 => u64::MAX - serial,
-            1 => serial,
+            Tactic::FutureTimestamp => u64::MAX - serial,
+            Tactic::PastTimestamp => serial,
             _ => self.client_clock() + serial,
         });
-        // A request without operations is invalid.
-        let (first, second) = (self.sign_lie(id, timestamp, tactic == 6), self.sign_lie(id, timestamp, false));
+        let first = self.sign_lie(id, timestamp, tactic == Tactic::EmptyRequest);
+        let second = self.sign_lie(id, timestamp, false);
         for replica in self.clients[id as usize].members().replica_ids() {
-            // Two different requests with the same timestamp.
-            let request = if matches!(tactic, 2 | 3) && replica.0 % 2 == 1 { &second } else { &first };
-            // Skip some replicas.
-            if tactic != 4 || self.rng.percent(40) {
+            let request = if tactic == Tactic::Equivocate && replica.0 % 2 == 1 { &second } else { &first };
+            if tactic != Tactic::SkipReplicas || self.rng.percent(40) {
                 self.history.client_signed(request);
                 self.send_to_replica(id, replica, &ClientMessage::Request(request.clone()));
             }
         }
-        if tactic == 5 {
-            // A request in the name of client 0, signed with the wrong key.
+        if tactic == Tactic::Impersonate {
             let operations = Blobs::new(&[Operation::put("stolen", "goods").encode()]);
             let request = Request { client: ClientId(client_key(0).public()), timestamp, operations };
             let forged = sign_request(request, self.authenticator.domain(), &client_key(id));
