@@ -5,11 +5,13 @@
 
 use crate::support::{Context, ProposalCache, Recent, send_to};
 use pbft_crypto::Signature;
-use pbft_message::{Blob, Message, PrePrepare, Signer, batch_digest, codec};
+use pbft_message::{Blob, Message, PrePrepare, Request, Signer, batch_digest, codec};
 use pbft_protocol::{Outbound, Traffic};
 use pbft_random::Rng;
+use std::collections::BTreeMap;
 
-/// The first altered batch stalls the primary's own replica, so it collects requests during this many sequence numbers.
+/// The number of batches that the primary proposes unchanged, while it collects requests to repeat. It cannot collect them later:
+/// its own replica stalls at the first altered batch, because the backups vote for a digest that the replica did not propose.
 const HONEST_SEQUENCES: u64 = 8;
 
 /// An encoded request and its signature, as stored in a batch.
@@ -81,7 +83,7 @@ fn content(body: &Blob) -> Option<(u64, Vec<RawRequest>)> {
     codec::decode(body).ok()
 }
 
-/// The body with one to three known requests added at the front or the back.
+/// The body with one to three known requests added at the front or the back, followed by a conflicting pair if one is known.
 fn with_repeats(rng: &mut Rng, received: &Recent<Vec<u8>, RawRequest>, body: &Blob) -> Option<Blob> {
     let (time, mut requests) = content(body)?;
     let known: Vec<&RawRequest> = received.iter().map(|(_, request)| request).collect();
@@ -90,5 +92,18 @@ fn with_repeats(rng: &mut Rng, received: &Recent<Vec<u8>, RawRequest>, body: &Bl
         let index = if rng.below(2) == 0 { 0 } else { requests.len() };
         requests.insert(index, again);
     }
+    if let Some(pair) = conflicting_pair(&known) {
+        requests.extend(pair);
+    }
     Some(codec::encode(&(time, requests)).into())
+}
+
+/// Finds two different requests of one client with the same timestamp. A random choice would rarely pick both.
+fn conflicting_pair(known: &[&RawRequest]) -> Option<[RawRequest; 2]> {
+    let mut seen = BTreeMap::new();
+    known.iter().find_map(|&raw| {
+        let request: Request = codec::decode(&raw.0).ok()?;
+        let other = seen.insert((request.client, request.timestamp), raw)?;
+        Some([other.clone(), raw.clone()])
+    })
 }

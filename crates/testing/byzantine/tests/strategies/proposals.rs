@@ -279,6 +279,18 @@ fn r08_a_reorderer_adds_duplicate_requests_to_its_batches() {
 }
 
 #[test]
+fn r08_a_reorderer_orders_both_requests_that_share_a_timestamp() {
+    let (world, mut liar) = setup(4, Strategy::Reorderer, PRIMARY);
+    let pair = [world.request_with(7, 1, b"one"), world.request_with(7, 1, b"two")];
+    for request in &pair {
+        liar.receives(id(1), &Message::Request(request.clone()));
+    }
+    for batch in &proposed(&world, &mut liar)[8..] {
+        assert_eq!(batch.requests().last_chunk(), Some(&pair));
+    }
+}
+
+#[test]
 fn r08_a_stranger_copies_a_request_under_an_unknown_key() {
     let (world, mut liar) = setup(4, Strategy::Stranger, PRIMARY);
     for batch in proposed(&world, &mut liar) {

@@ -62,9 +62,13 @@ impl World {
     }
 
     pub fn request(&self, client: u64, timestamp: u64) -> Signed<Request> {
+        self.request_with(client, timestamp, b"op")
+    }
+
+    pub fn request_with(&self, client: u64, timestamp: u64, operation: &[u8]) -> Signed<Request> {
         let key = key(2000 + client);
         let client = ClientId(key.public());
-        let request = Request { client, timestamp: Timestamp(timestamp), operations: Blobs::new(&[b"op"]) };
+        let request = Request { client, timestamp: Timestamp(timestamp), operations: Blobs::new(&[operation]) };
         sign_request(request, self.authenticator.domain(), &key)
     }
 
