@@ -1,6 +1,7 @@
 //! The [`Disk`] trait, through which this crate does all its I/O.
 
 mod file;
+mod lock;
 mod memory;
 mod overlay;
 mod slow_reads;

@@ -125,8 +125,7 @@ fn a_missing_locked_or_incompatible_journal_gives_a_specific_error() {
     assert_eq!(refused(&folder.path().join("nowhere")).0, 6);
 
     let home = home(folder.path(), &[&[prepare(3, 17)]]);
-    // Retry: a child that another test has just forked inherits the released lock until it calls exec.
-    let running = (0..1_000_000).find_map(|_| FileDisk::open(&home.join("data")).ok()).unwrap();
+    let running = FileDisk::open(&home.join("data")).unwrap();
     let (code, name, message) = refused(&home);
     assert_eq!((code, name.as_str()), (6, "Locked"));
     assert!(message.contains("stop the replica"), "{message}");

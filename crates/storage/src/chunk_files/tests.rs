@@ -338,7 +338,8 @@ fn no_file_is_removed_while_a_backup_keeps_them() {
     snapshots.keep_newest(1, 2).unwrap();
     snapshots.remove_unused_chunks(2).unwrap();
     assert_eq!((files.counts().files, files.may_have_unused()), (2, true));
-    drop(kept);
+    // Closing the file would leave the lock to a child process that another test is starting.
+    kept.unwrap().unlock().unwrap();
     snapshots.remove_unused_chunks(2).unwrap();
     assert_eq!((files.counts().files, files.may_have_unused()), (1, false));
 }

@@ -1,5 +1,6 @@
 //! [`FileDisk`]: the [`Disk`] backed by a real directory, with a lock against other processes.
 
+use super::lock::LockFile;
 use super::slow_reads::SlowReads;
 use super::{DIRECTORY, Disk, DiskError};
 use crate::fail_point::{fail_point, injected_error};
@@ -57,7 +58,7 @@ struct Handle {
 struct Directory {
     path: PathBuf,
     handle: File,
-    _lock: Option<File>,
+    _lock: Option<LockFile>,
     writable: bool,
 }
 
@@ -93,7 +94,7 @@ impl FileDisk {
         let _ = handle.set_permissions(Permissions::from_mode(0o700));
         // Only `holder` reads the process id. Errors are ignored so that a full disk does not prevent a start.
         let _ = lock.set_len(0).and_then(|()| (&lock).write_all(std::process::id().to_string().as_bytes()));
-        let opened = Directory { path: directory.to_owned(), handle, _lock: Some(lock), writable: true };
+        let opened = Directory { path: directory.to_owned(), handle, _lock: Some(LockFile(lock)), writable: true };
         Ok(Self::new(opened))
     }
 
@@ -111,14 +112,14 @@ impl FileDisk {
     /// unknown.
     pub fn holder(directory: &Path) -> Result<Option<u32>, LockError> {
         let io_error = |source| LockError::Io { directory: directory.to_owned(), source };
-        let lock = File::open(directory.join(LOCK)).map_err(io_error)?;
-        match lock_result(lock.try_lock_shared(), directory) {
+        let lock = File::open(directory.join(LOCK)).map(LockFile).map_err(io_error)?;
+        match lock_result(lock.0.try_lock_shared(), directory) {
             Ok(()) => return Ok(None),
             Err(LockError::Locked { .. }) => {}
             Err(error) => return Err(error),
         }
         let mut process = String::new();
-        lock.take(MAX_LOCK_BYTES).read_to_string(&mut process).map_err(io_error)?;
+        (&lock.0).take(MAX_LOCK_BYTES).read_to_string(&mut process).map_err(io_error)?;
         process.parse().map(Some).map_err(|_| LockError::Locked { directory: directory.to_owned() })
     }
 
@@ -134,7 +135,7 @@ impl FileDisk {
         if let Some(lock) = &lock {
             lock_result(lock.try_lock_shared(), directory)?;
         }
-        let opened = Directory { path: directory.to_owned(), handle, _lock: lock, writable: false };
+        let opened = Directory { path: directory.to_owned(), handle, _lock: lock.map(LockFile), writable: false };
         Ok(Self::new(opened))
     }
 
@@ -385,7 +386,8 @@ impl Disk for FileDisk {
     }
 
     fn is_being_copied(&self) -> bool {
-        File::open(self.location()).is_ok_and(|directory| matches!(directory.try_lock(), Err(TryLockError::WouldBlock)))
+        let directory = File::open(self.location()).map(LockFile);
+        directory.is_ok_and(|directory| matches!(directory.0.try_lock(), Err(TryLockError::WouldBlock)))
     }
 }
 
@@ -404,6 +406,30 @@ mod tests {
         assert!(error.to_string().contains(folder.path().to_str().unwrap()));
         drop(shared);
         FileDisk::open(folder.path()).unwrap();
+    }
+
+    #[test]
+    fn a_descriptor_that_a_child_process_inherits_does_not_keep_the_lock() {
+        let folder = tempfile::tempdir().unwrap();
+        for open in [FileDisk::open, FileDisk::open_to_read] {
+            let disk = open(folder.path()).unwrap();
+            let Directory { _lock: lock, .. } = &*disk.directory;
+            // A clone shares the lock in the same way as the copy that `fork` makes.
+            let _inherited = lock.as_ref().unwrap().0.try_clone().unwrap();
+            drop(disk);
+            assert_eq!(FileDisk::holder(folder.path()).unwrap(), None);
+            FileDisk::open(folder.path()).unwrap();
+        }
+    }
+
+    #[test]
+    fn a_query_or_a_refused_open_leaves_the_holder_its_lock() {
+        let folder = tempfile::tempdir().unwrap();
+        let _disk = FileDisk::open(folder.path()).unwrap();
+        for _ in 0..2 {
+            assert_eq!(FileDisk::holder(folder.path()).unwrap(), Some(std::process::id()));
+            assert!(matches!(FileDisk::open(folder.path()), Err(LockError::Locked { .. })));
+        }
     }
 
     #[test]
