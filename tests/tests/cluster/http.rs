@@ -194,7 +194,7 @@ pub fn rewrite_config(network: &Network, id: ReplicaId, change: impl FnOnce(&mut
 async fn an_occupied_address_is_refused_in_one_line() {
     let network = Network::new(&Plan::of(4)).await;
     let id = replica(0);
-    let _occupant = TcpListener::bind(network.address(id)).unwrap();
+    let _occupant = eventually("the port is free", async || TcpListener::bind(network.address(id)).ok()).await;
     let words = format!(
         "TCP address {} (http) is already in use: stop what listens there, or set http in config.toml",
         network.address(id)

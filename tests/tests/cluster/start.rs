@@ -4,7 +4,7 @@ use crate::replica;
 use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_message::{Genesis, ReplicaId};
 use pbft_node::{Home, ReplicaConfig, initialise_data};
-use pbft_tests::{Keys, MAX_WAIT, Network, Plan, pbft, pbftd, put_command, write_toml};
+use pbft_tests::{Keys, MAX_WAIT, Network, Plan, eventually, pbft, pbftd, put_command, write_toml};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -292,7 +292,7 @@ async fn an_unreadable_data_directory_is_not_treated_as_a_lost_journal() {
 #[tokio::test]
 async fn an_occupied_port_is_refused() {
     let (network, home) = home().await;
-    let _occupant = std::net::UdpSocket::bind(network.address(replica(0))).unwrap();
+    let _occupant = eventually("the port is free", async || std::net::UdpSocket::bind(network.address(replica(0))).ok()).await;
     assert_exits(&home, &["start"], IO, &["already in use", "listen, listen_clients in config.toml"]).await;
     assert_exits(&home, &["check"], 0, &["warning", "already in use"]).await;
 }

@@ -8,9 +8,13 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
 
 const PORTS: Range<u16> = 10_000..32_000;
 const BLOCK_SIZE: u16 = 100;
+const MAX_BIND_WAIT: Duration = Duration::from_secs(5);
+const BIND_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Checks that `address` is free for both UDP and TCP. A replica uses one port number for QUIC and HTTP.
 pub fn check_port(address: SocketAddr) -> io::Result<()> {
@@ -23,6 +27,20 @@ pub fn free_ports(count: u32) -> io::Result<Vec<SocketAddr>> {
     static ALLOCATOR: Mutex<Allocator> = Mutex::new(Allocator::new());
     let mut allocator = ALLOCATOR.lock().unwrap_or_else(PoisonError::into_inner);
     (0..count).map(|_| allocator.allocate()).collect()
+}
+
+/// Binds a port that has just been checked, and waits if it is in use.
+///
+/// If another thread started a child process during the check, the child holds a copy of the check's socket until it calls `exec`.
+pub fn bind_checked_port(address: SocketAddr) -> io::Result<UdpSocket> {
+    let began = Instant::now();
+    loop {
+        match UdpSocket::bind(address) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse && began.elapsed() < MAX_BIND_WAIT => {}
+            bound => return bound.map_err(|error| io::Error::new(error.kind(), format!("port {address}: {error}"))),
+        }
+        thread::sleep(BIND_INTERVAL);
+    }
 }
 
 struct Allocator {

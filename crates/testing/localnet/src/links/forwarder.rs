@@ -51,9 +51,8 @@ impl Forwarder {
         Self { directions, proxies: BTreeMap::new(), in_transit: BTreeMap::new(), serial: 0 }
     }
 
-    /// Opens a proxy at the address `proxy` for the replica or client at `real`.
-    pub fn open(&mut self, site: Site, real: SocketAddr, proxy: SocketAddr) -> io::Result<()> {
-        let socket = UdpSocket::bind(proxy).map_err(|error| io::Error::new(error.kind(), format!("port {proxy}: {error}")))?;
+    /// Opens a proxy on `socket` for the replica or client at `real`.
+    pub fn open(&mut self, site: Site, real: SocketAddr, socket: UdpSocket) -> io::Result<()> {
         socket.set_nonblocking(true)?;
         let _ = SockRef::from(&socket).set_recv_buffer_size(SOCKET_BUFFER);
         self.proxies.insert(real, Proxy { socket, site, last_sent: Instant::now() });
@@ -124,6 +123,6 @@ impl Forwarder {
             self.proxies.remove(&oldest);
         }
         // Without a proxy the client's datagram is lost, and its next one tries again.
-        let _ = self.open(Site::Clients, client, (Ipv4Addr::LOCALHOST, 0).into());
+        let _ = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| self.open(Site::Clients, client, socket));
     }
 }

@@ -9,6 +9,7 @@ mod link;
 
 pub use link::Link;
 
+use crate::ports::bind_checked_port;
 use directions::{Directions, Site};
 use forwarder::Forwarder;
 use link::Direction;
@@ -45,7 +46,7 @@ impl Links {
         let directions = Directions(Arc::new(Mutex::new(pairs.map(|pair| (pair, Direction::new(random.fork()))).collect())));
         let mut forwarder = Forwarder::new(directions.clone());
         for ((site, address), proxy) in replicas.iter().zip(proxies) {
-            forwarder.open(*site, *address, *proxy)?;
+            forwarder.open(*site, *address, bind_checked_port(*proxy)?)?;
         }
         let (stop, stopped) = UnixStream::pair()?;
         thread::Builder::new().name(Self::THREAD.to_owned()).spawn(move || forwarder.run(&stopped))?;
@@ -129,6 +130,29 @@ mod tests {
         let replicas = [socket(), socket()];
         let addresses = replicas.each_ref().map(|replica| replica.local_addr().unwrap());
         (Links::start(&addresses, &free_ports(2).unwrap(), 1).unwrap(), replicas)
+    }
+
+    #[test]
+    fn a_proxy_waits_for_a_port_that_is_briefly_in_use() {
+        let proxies = free_ports(1).unwrap();
+        let inherited = bind_checked_port(proxies[0]).unwrap();
+        thread::spawn(move || {
+            thread::sleep(Duration::from_millis(100));
+            drop(inherited);
+        });
+        let replica = socket();
+        let _links = Links::start(&[replica.local_addr().unwrap()], &proxies, 1).unwrap();
+        socket().send_to(b"request", proxies[0]).unwrap();
+        assert_eq!(receive(&replica).0, b"request");
+    }
+
+    #[test]
+    fn a_proxy_port_that_stays_in_use_is_named_in_the_error() {
+        let occupant = socket();
+        let proxy = occupant.local_addr().unwrap();
+        let error = Links::start(&free_ports(1).unwrap(), &[proxy], 1).err().unwrap();
+        assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
+        assert!(error.to_string().starts_with(&format!("port {proxy}: ")), "{error}");
     }
 
     #[test]
