@@ -83,7 +83,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
-          action: "Check its log for the cause and restart it. Exit code 3 means a configuration error, 6 a disk or port error."
+          action: "Check its log for the cause and restart it. Exit code 3 means a configuration error, 6 a disk or port error. If its disk was lost, run pbft member restore."
       - alert: PbftReplicaNotReady
         expr: pbft_unready == 1
         for: 2m

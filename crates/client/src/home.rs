@@ -45,7 +45,7 @@ pub enum HomeError {
     #[error(transparent)]
     Key(#[from] KeyFileError),
     /// A published development key is used outside a test network.
-    #[error("{} is a public development key, which only test networks accept: create keys with pbft keygen", .0.display())]
+    #[error("{} is a public development key, which only test networks accept: create keys with pbft ceremony card", .0.display())]
     DevelopmentKey(PathBuf),
     /// The home is valid, but the client could not be started.
     #[error(transparent)]

@@ -162,4 +162,13 @@ mod tests {
         let message = toml_mistake(text, &toml::from_str::<ReplicaConfig>(text).unwrap_err());
         assert!(message.starts_with("line 2, column 10: ") && message.contains("such as 0.0.0.0:7100"), "{message}");
     }
+
+    #[test]
+    fn the_error_for_an_empty_or_missing_home_names_the_command_that_restores_it() {
+        let disk = tempfile::tempdir().unwrap();
+        for path in [disk.path(), &disk.path().join("replica")] {
+            let message = Home::load(path).err().unwrap().to_string();
+            assert!(message.ends_with("If the disk was lost, run pbft member restore"), "{message}");
+        }
+    }
 }

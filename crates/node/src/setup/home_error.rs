@@ -55,7 +55,7 @@ pub enum HomeError {
         replica: ReplicaId,
     },
     /// A published development key is used outside a test network.
-    #[error("{path} is a published development key, but this genesis is not a test network: create keys with pbft keygen")]
+    #[error("{path} is a published development key, but this genesis is not a test network: create keys with pbft ceremony card")]
     DevelopmentKey {
         /// The key file.
         path: PathBuf,
@@ -65,7 +65,7 @@ pub enum HomeError {
         "{path} holds no journal, and a replica must not vote without its journal. Check that this is the right home. \
          If the disk was lost, run pbft member restore, or start with --rejoin: it then follows the cluster but \
          never votes. If too few journals are left for a quorum, run pbft recover instead. \
-         For a new replica, pbft keygen --replica creates the key and the journal together"
+         For a new replica, pbft ceremony card creates the key and the journal together"
     )]
     NoJournal {
         /// The data directory.
@@ -93,7 +93,7 @@ fn hint(error: &io::Error) -> &'static str {
         io::ErrorKind::PermissionDenied => "; make the user that runs the replica its owner (chown)",
         io::ErrorKind::NotFound => {
             "; is this a replica's home? pbftd keeps config.toml, genesis.toml, keys/ and data/ there. \
-             pbft ceremony adopt completes a new home"
+             pbft ceremony adopt completes a new home. If the disk was lost, run pbft member restore"
         }
         _ => "",
     }
