@@ -19,7 +19,7 @@ pub struct ChangeCommand {
 #[derive(clap::Subcommand)]
 enum ChangeSubcommand {
     /// Change any of the genesis's parameters, except requests_in_flight.
-    #[command(after_help = "Example:\n  pbft change parameters max_clients=20000 max_batch_bytes=8MiB --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change parameters max_clients=20000 max_batch_bytes=8MiB --post --home net/operator")]
     Parameters {
         /// The new values. `pbft member list -o json` shows the current ones.
         #[arg(required = true, value_name = "NAME=VALUE")]
@@ -28,7 +28,7 @@ enum ChangeSubcommand {
         options: ProposeOptions,
     },
     /// Raise the protocol version or the service version, once the replicas run a build that has it.
-    #[command(after_help = "Example:\n  pbft change version --service-version 4 --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change version --service-version 4 --post --home net/operator")]
     Version {
         /// The new protocol version.
         #[arg(long = "protocol-version", alias = "protocol", value_name = "NUMBER", required_unless_present = "service")]
@@ -42,7 +42,7 @@ enum ChangeSubcommand {
     /// Set the quota on the key-value store.
     ///
     /// A quota below the present usage deletes nothing: writes that grow the store are refused until it fits.
-    #[command(after_help = "Example:\n  pbft change quota 4GiB --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change quota 4GiB --post --home net/operator")]
     Quota {
         /// The new quota, such as 512MiB: from 1 KiB to 1 TiB.
         #[arg(value_name = "SIZE", value_parser = parse_quota)]
@@ -51,7 +51,7 @@ enum ChangeSubcommand {
         options: ProposeOptions,
     },
     /// Set the number of operators that must sign a change.
-    #[command(after_help = "Example:\n  pbft change threshold 2 --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change threshold 2 --post --home net/operator")]
     Threshold {
         /// The new number, k.
         #[arg(value_name = "K")]

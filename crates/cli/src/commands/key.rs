@@ -35,14 +35,14 @@ enum KeySubcommand {
     /// old ones and keeps its data. Repeating this command before that prints the same keys.
     #[command(after_help = "Example:\
             \n  pbft key rotate --home net/replica-2 > next.toml\
-            \n  pbft member rotate 2 --with next.toml --home net/operator")]
+            \n  pbft member rotate 2 --with next.toml --post --home net/operator")]
     Rotate(Show),
     RotateTransport(RotateTransport),
 }
 
 /// Print the public keys of a replica, client or operator, as `pbft keygen` did.
 ///
-/// The output is the input for `pbft genesis add` and `pbft client add`. The home needs only keys/.
+/// The output is the input for `pbft account grant --key`, `pbft client add` and `pbft genesis add`. The home needs only keys/.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft key show --home replica > alpha.toml\n  pbft key show --home net/client-0 -o json")]
 struct Show {
@@ -63,17 +63,18 @@ struct Shown {
 /// Generate a new transport key for a client or operator, or switch to it.
 ///
 /// Without --finish, this creates keys/transport.next.key and prints the public keys. An operator then submits them with
-/// `pbft client rotate`, after which only the new key can connect. With --finish, this tests the new key against the cluster
-/// and replaces keys/transport.key with it. The signing key, which identifies the client, does not change.
+/// `pbft account grant ACCOUNT --key FILE --post`, or with `pbft client rotate` in a cluster without accounts. After that, only the
+/// new key can connect. With --finish, this tests the new key against the cluster and replaces keys/transport.key with it. The signing
+/// key, which identifies the client, does not change.
 ///
-/// For a replica, use `pbft key rotate`.
+/// For a replica, use `pbft key rotate`. With accounts and a threshold above 1, replace an operator instead: see `pbft operator`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft key rotate-transport --home net/client-0 > new.toml\
         \n  pbft client rotate new.toml --home net/operator\
         \n  pbft key rotate-transport --home net/client-0 --finish")]
 struct RotateTransport {
-    /// Switch to the new key, after an operator has run `pbft client rotate`.
+    /// Switch to the new key, after the operators have admitted it.
     #[arg(long)]
     finish: bool,
     #[command(flatten)]
@@ -202,5 +203,9 @@ fn show(output: &Output) {
     }
     print_text(&output.keys.to_string());
     print_stderr(&format!("The secret key is in {}: keep it private.", escape_path(&output.file)));
-    print_stderr("Send these lines to an operator to submit with `pbft client rotate`, then run this command again with --finish.");
+    print_stderr(
+        "Send these lines to an operator, to submit with `pbft account grant ACCOUNT --key FILE --post` (and the client's --user, if it \
+         has one), or with `pbft client rotate` in a cluster without accounts. Then run this command again with --finish.",
+    );
+    print_stderr("In a cluster with accounts and a threshold above 1, an operator is replaced instead: see `pbft operator`.");
 }

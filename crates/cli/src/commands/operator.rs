@@ -23,7 +23,7 @@ pub struct OperatorCommand {
 #[derive(clap::Subcommand)]
 enum OperatorSubcommand {
     /// Add an operator.
-    #[command(after_help = "Example:\n  pbft keygen --output new > new.toml\n  pbft operator add new.toml --home net/operator")]
+    #[command(after_help = "Example:\n  pbft operator add epsilon.card --post --home alpha/operator")]
     Add {
         /// The operator's card, or its public keys as printed by `pbft keygen`; `-` is standard input.
         keys: PathBuf,
@@ -31,7 +31,7 @@ enum OperatorSubcommand {
         options: Options,
     },
     /// Remove an operator for good.
-    #[command(after_help = "Example:\n  pbft operator remove SIGNING-KEY --home net/operator")]
+    #[command(after_help = "Example:\n  pbft operator remove SIGNING-KEY --post --home net/operator")]
     Remove {
         /// The operator's signing key, a unique prefix of at least 8 digits, or its organisation's name.
         signing_key: OperatorArgument,

@@ -296,6 +296,17 @@ fn every_command_has_help_with_examples() {
 }
 
 #[test]
+fn the_examples_of_changes_use_cards_and_post_their_proposals() {
+    for [group, command] in
+        [["member", "add"], ["member", "replace"], ["operator", "add"], ["change", "quota"], ["account", "grant"]]
+    {
+        let help = pbft(&[group, command, "--help"]);
+        let (_, examples) = help.text().split_once("Example").unwrap();
+        assert!(examples.contains("--post") && !examples.contains("keygen"), "{examples}");
+    }
+}
+
+#[test]
 fn a_range_with_a_comma_causes_a_warning() {
     let warnings = |range| {
         let outcome = pbft(&["account", "create", "shop", "--read-write", range, "--home", "missing"]);

@@ -22,7 +22,7 @@ use propose::PolicyOptions;
 /// Give each organisation its own keys, ranges and quota.
 ///
 /// The replicas enforce accounts, and enough operators must sign every change. Clients that no account lists belong to the account
-/// `default`, which may do everything until `pbft account revoke default --all`.
+/// `default`. Unless the cluster was founded with accounts, it may do everything until `pbft account revoke default --all`.
 #[derive(clap::Args)]
 pub struct AccountCommand {
     #[command(subcommand)]
@@ -48,7 +48,7 @@ enum AccountSubcommand {
 /// Create an account.
 #[derive(clap::Args)]
 #[command(
-    after_help = "Example:\n  pbft account create alpha --key alpha.toml --read-write alpha/ --read shared/ --home net/operator"
+    after_help = "Example:\n  pbft account create alpha --key alpha.toml --read-write alpha/ --read shared/ --post --home net/operator"
 )]
 struct Create {
     #[command(flatten)]
@@ -64,8 +64,8 @@ struct Create {
 /// Give an account more clients or rights.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
-        \n  pbft account grant alpha --read beta/public/ --home net/operator\
-        \n  pbft account grant alpha --key admin.toml --user root --home net/operator")]
+        \n  pbft account grant alpha --read beta/public/ --post --home net/operator\
+        \n  pbft account grant alpha --key admin.toml --user root --post --home net/operator")]
 struct Grant {
     /// The account: up to 64 ASCII letters, digits and characters from -_.@
     name: String,
@@ -80,8 +80,8 @@ struct Grant {
 /// Take clients or rights from an account. Its data stays.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
-        \n  pbft account revoke default --all --home net/operator\
-        \n  pbft account revoke alpha --write shared/ --key SIGNING-KEY --home net/operator")]
+        \n  pbft account revoke default --all --post --home net/operator\
+        \n  pbft account revoke alpha --write shared/ --key SIGNING-KEY --post --home net/operator")]
 struct Revoke {
     /// The account.
     name: String,
@@ -99,7 +99,7 @@ struct Revoke {
 
 /// Set an account's quota or its limit on leases. Above a limit, only growth is refused.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  pbft account quota alpha 1GiB --leases 500 --home net/operator")]
+#[command(after_help = "Example:\n  pbft account quota alpha 1GiB --leases 500 --post --home net/operator")]
 struct Quota {
     /// The account.
     name: String,
@@ -115,7 +115,7 @@ struct Quota {
 
 /// Let a range change only with the approval of several accounts; see `pbft joint`.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  pbft account guard registry/ --threshold 2 --of alpha,beta,gamma --home net/operator")]
+#[command(after_help = "Example:\n  pbft account guard registry/ --threshold 2 --of alpha,beta,gamma --post --home net/operator")]
 struct AddGuard {
     /// A prefix, =KEY for one key, or START..END. A guard on exactly this range is replaced.
     #[arg(value_parser = parse_range)]
@@ -135,7 +135,7 @@ struct AddGuard {
 
 /// Remove a guard.
 #[derive(clap::Args)]
-#[command(after_help = "Example:\n  pbft account unguard registry/ --home net/operator")]
+#[command(after_help = "Example:\n  pbft account unguard registry/ --post --home net/operator")]
 struct Unguard {
     /// The guard's range, exactly.
     #[arg(value_parser = parse_range)]

@@ -41,9 +41,11 @@ enum MemberSubcommand {
 /// Add a replica. Start its home afterwards.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
-        \n  pbft keygen --replica --output new --join net/replica-0 --listen 127.0.0.1:7104 > new.toml\
-        \n  pbft member add new.toml --address 127.0.0.1:7104 --home net/operator\
-        \n  pbftd start --home new")]
+        \n  pbft ceremony card epsilon --address epsilon.example.org:7100\
+        \n  pbft ceremony combine epsilon/epsilon.card --join alpha/operator\
+        \n  pbft ceremony adopt cluster.toml epsilon   # every organisation, with its own directory\
+        \n  pbft member add epsilon/epsilon.card --post --home alpha/operator\
+        \n  pbftd start --home epsilon/replica   # once the others have approved")]
 struct Add {
     /// The replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     keys: PathBuf,
@@ -58,7 +60,7 @@ struct Add {
 /// A key always names the same replica. An id does not, so a command that may repeat an earlier removal removes nothing.
 #[derive(clap::Args)]
 #[command(
-    after_help = "Examples:\n  pbft member remove SIGNING-KEY --home net/operator\n  pbft member remove 4 --home net/operator"
+    after_help = "Examples:\n  pbft member remove SIGNING-KEY --post --home net/operator\n  pbft member remove 4 --post --home net/operator"
 )]
 struct Remove {
     /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
@@ -72,9 +74,11 @@ struct Remove {
 /// The new replica takes over the id and, without a card or --address, the address. For a lost disk, use `pbft member restore`.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
-        \n  pbft keygen --replica --output new --join net/replica-3 > new.toml\
-        \n  pbft member replace 3 --with new.toml --home net/operator\
-        \n  pbftd start --home new")]
+        \n  pbft ceremony card epsilon --address epsilon.example.org:7100\
+        \n  pbft ceremony combine epsilon/epsilon.card --join alpha/operator\
+        \n  pbft ceremony adopt cluster.toml epsilon   # every organisation, with its own directory\
+        \n  pbft member replace delta --with epsilon/epsilon.card --post --home alpha/operator\
+        \n  pbftd start --home epsilon/replica   # once the others have approved")]
 struct Replace {
     /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
     replica: ReplicaArgument,
@@ -91,7 +95,7 @@ struct Replace {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
         \n  pbft key rotate --home net/replica-2 > next.toml\
-        \n  pbft member rotate 2 --with next.toml --home net/operator")]
+        \n  pbft member rotate 2 --with next.toml --post --home net/operator")]
 struct Rotate {
     /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
     replica: ReplicaArgument,

@@ -219,7 +219,10 @@ impl Recover {
             print_text(&format!("Revisions and fencing tokens MAY REPEAT if the cluster is recovered more than once: {reason}."));
         }
         for client in &output.read_only_clients {
-            print_text(&format!("Add the read-only client {client} to the successor with pbft client add --role read."));
+            print_text(&format!(
+                "Add the read-only client {client} to the successor: give it an account with only --read, or run \
+                 pbft client add --role read in a cluster without accounts."
+            ));
         }
         let (folder, proposal) = (escape_path(&self.output), escape_path(&output.proposal));
         print_text(&format!("\nThe successor is cluster {}. Next:", output.cluster_id));
