@@ -20,6 +20,7 @@ use pbft_toolkit::output::{FormatOption, escape_path, print_text};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::testnet::random_key;
 use serde_json::json;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use toml::Table;
 
@@ -30,6 +31,12 @@ const WAITING_PREFIX: &str = "data.waiting-";
 /// With the volume's id, the name of the journal that was given up.
 const MOVED_PREFIX: &str = "data.moved-";
 const ID_DIGITS: usize = 32;
+
+/// Whether an entry of a home is a journal that waits for a grant, or that a grant has given up.
+pub fn is_unused_journal(name: &OsStr) -> bool {
+    let name = name.to_string_lossy();
+    name.starts_with(WAITING_PREFIX) || name.starts_with(MOVED_PREFIX)
+}
 
 /// Set up a home on a container's volume. The Helm chart uses these commands.
 #[derive(clap::Args)]

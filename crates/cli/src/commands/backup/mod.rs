@@ -7,6 +7,9 @@ mod staging;
 
 use pbft_node::ExitCode;
 
+/// The default staging directory, in the replica's home.
+pub const STAGING_DIRECTORY: &str = "backup-staging";
+
 /// Keep scheduled backups in a directory or in S3-compatible storage.
 ///
 /// To restore, give the repository to `pbft snapshot restore` or to `pbft recover`. For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID,

@@ -1,5 +1,6 @@
 //! `pbft backup run`: saves a backup, verifies it, stores it in a repository and removes the expired ones.
 
+use super::STAGING_DIRECTORY;
 use super::metrics;
 use super::staging::Staging;
 use crate::commands::snapshot::{invalid, open, save};
@@ -90,7 +91,7 @@ impl Run {
         let recipients = recipients.map_err(|problem| Failure::new(ExitCode::Usage, "Usage", problem))?;
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
         let repository = Repository::create(&self.repository)?;
-        let staging = self.staging.clone().unwrap_or_else(|| self.home.join("backup-staging"));
+        let staging = self.staging.clone().unwrap_or_else(|| self.home.join(STAGING_DIRECTORY));
         let staging = Staging::lock(&staging, genesis.cluster_id())?;
         let http = self.http.as_ref().map(ToSocketAddrs::to_socket_addrs).transpose();
         let http = http.map_err(|error| Failure::configuration(format!("--http: {error}")))?.into_iter().flatten().min();

@@ -4,9 +4,9 @@ use super::new_home::ADMISSION_FILE;
 use crate::commands::ceremony::check_stopped;
 use crate::commands::keygen::create_journal;
 use pbft_crypto::PublicKey;
-use pbft_files::parent_directory;
+use pbft_files::{Kind, parent_directory};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{path_failure, rename, temporary_directory};
+use pbft_toolkit::files::{copy_file, path_failure, rename, temporary_directory};
 use pbft_toolkit::output::{escape_path, print_stderr};
 use pbft_toolkit::testnet::make_folder;
 use std::ffi::OsStr;
@@ -15,6 +15,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 const OLD_PREFIX: &str = "replica.old-";
+const OLD_SETTINGS: Kind = Kind { name: "a copy of the settings", private: false, replaces: None };
 
 pub fn has_own_disk(home: &Path) -> bool {
     let data = home.join("data");
@@ -49,8 +50,8 @@ pub fn replace_contents(home: &Path, new: &Path, signing_key: PublicKey) -> Resu
     let journal = temporary_directory(&data)?;
     create_journal(journal.path(), signing_key)?;
 
-    // The old keys leave before their journal. The settings stay, for a repeated command.
-    set_aside(home, &["data", "config.toml"])?;
+    // The old keys leave before their journal.
+    set_aside(home, &["data"])?;
     set_aside(&data, &[])?;
     move_into(&data, &entries(&journal.path().join("data"), &[])?)?;
     move_into(home, &entries(new, &[ADMISSION_FILE])?)?;
@@ -68,7 +69,15 @@ fn set_aside(folder: &Path, except: &[&str]) -> Result<(), Failure> {
     let mut candidates = (1..u32::MAX).map(|number| folder.join(format!("{OLD_PREFIX}{number}")));
     let old = candidates.find(|old| !old.exists()).unwrap_or_default();
     make_folder(&old)?;
-    move_into(&old, &remains)?;
+    for path in remains {
+        let target = old.join(path.file_name().unwrap_or_default());
+        if path.ends_with("config.toml") {
+            // The original stays until it is replaced, so that a repeated command still finds the settings.
+            copy_file(OLD_SETTINGS, &path, &target)?;
+        } else {
+            rename(&path, &target)?;
+        }
+    }
     print_stderr(&format!("The old contents of {} are now in {}.", escape_path(folder), escape_path(&old)));
     Ok(())
 }

@@ -1,32 +1,47 @@
 //! Creates the home of a restored replica, in the place of what is left of its old one.
 
 use super::mounted;
+use crate::commands::backup::STAGING_DIRECTORY;
 use crate::commands::ceremony::{listen_settings, set_replica_aside, settings};
 use crate::commands::genesis::finalised;
 use crate::commands::join::HomeFiles;
 use crate::commands::keygen::{create_journal, write_keys};
+use crate::commands::volume::is_unused_journal;
 use crate::membership::proposal::{Proposal, Subject};
 use pbft_crypto::Digest;
 use pbft_files::{Limit, parent_directory};
 use pbft_message::{Address, Amendment, Chain, Change, ChangeError, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
-use pbft_replica::read_hand_offs;
+use pbft_replica::{INITIAL_STATE_FILE, read_hand_offs};
 use pbft_storage::FileDisk;
 use pbft_toolkit::ceremony::ClusterFile;
 use pbft_toolkit::client_home::{known_chain, read_toml};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{rename, temporary_directory};
+use pbft_toolkit::files::{path_failure, rename, temporary_directory};
+use pbft_toolkit::output::print_warning;
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
 use pbft_toolkit::testnet::{make_folder, random_key};
 use std::ffi::OsStr;
+use std::io::ErrorKind;
 use std::path::Path;
 use toml::Table;
 
 /// The proposal for the home's keys, from which a repeated command learns what the first one asked for.
 pub const ADMISSION_FILE: &str = "admission.toml";
 /// The names in a replica's home.
-const CONTENTS: [&str; 7] = ["data", "keys", "config.toml", "genesis.toml", ClusterFile::FILE, Chain::FILE, ADMISSION_FILE];
+const CONTENTS: [&str; 10] = [
+    "data",
+    "keys",
+    "config.toml",
+    "genesis.toml",
+    "replica.log",
+    ClusterFile::FILE,
+    Chain::FILE,
+    ADMISSION_FILE,
+    INITIAL_STATE_FILE,
+    STAGING_DIRECTORY,
+];
 
 pub struct NewHome<'a> {
     pub path: &'a Path,
@@ -48,8 +63,9 @@ pub fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
 impl NewHome<'_> {
     /// Returns the amendment that admits the home. Unless it has a disk of its own, it appears whole or not at all.
     pub fn create(&self) -> Result<Amendment, Failure> {
-        self.check_remains()?;
-        let files = self.files()?;
+        let old_settings = self.old_settings();
+        self.check_remains(old_settings.as_ref())?;
+        let files = self.files(old_settings)?;
         let signing = random_key()?;
         let transport = random_key()?;
         let keys = ReplicaEntry { signing_key: signing.public(), transport_key: transport.public() };
@@ -82,13 +98,22 @@ impl NewHome<'_> {
     }
 
     fn old_settings(&self) -> Option<Table> {
-        read_toml(&self.path.join("config.toml"), Limit::CONFIG).ok().filter(|config: &Table| !config.is_empty())
+        let path = self.path.join("config.toml");
+        match read_toml::<Table>(&path, Limit::CONFIG) {
+            Ok(config) => Some(config).filter(|config| !config.is_empty()),
+            Err(failure) => {
+                if path.exists() {
+                    print_warning(&format!("the new home cannot take over the old settings: {}", failure.message));
+                }
+                None
+            }
+        }
     }
 
-    fn files(&self) -> Result<HomeFiles, Failure> {
+    fn files(&self, old_settings: Option<Table>) -> Result<HomeFiles, Failure> {
         let Self { file, replica, .. } = *self;
         let old = file.chain.head().amended().replica(replica).ok_or_else(|| refusal(&ChangeError::UnknownReplica(replica)))?;
-        let mut config = self.old_settings().unwrap_or_else(|| {
+        let mut config = old_settings.unwrap_or_else(|| {
             let mut config = settings(file, Some(old.signing_key));
             config.extend(file.addresses_of(old.signing_key).map(listen_settings).unwrap_or_default());
             config
@@ -106,18 +131,20 @@ impl NewHome<'_> {
     }
 
     /// Refuses to rename anything but the remains of this replica's home.
-    fn check_remains(&self) -> Result<(), Failure> {
-        if !self.path.exists() {
-            return Ok(());
-        }
+    fn check_remains(&self, old_settings: Option<&Table>) -> Result<(), Failure> {
+        let entries = match self.path.read_dir() {
+            Ok(entries) => entries,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
+            Err(_) if self.path.is_file() => return Err(self.not_its_home()),
+            Err(error) => return Err(path_failure("list", self.path, &error)),
+        };
         let data = self.path.join("data");
         if data.is_symlink() && !data.exists() {
             return Err(self.occupied("links to a data directory that is missing: mount its disk, and create the directory"));
         }
-        let is_expected = |name: &OsStr| mounted::is_ignored(name) || CONTENTS.iter().any(|known| name == *known);
-        let is_replicas = match self.old_settings() {
+        let is_replicas = match old_settings {
             Some(config) => config.contains_key("listen") && config.contains_key("replicas"),
-            None => self.path.read_dir().is_ok_and(|all| all.flatten().all(|entry| is_expected(&entry.file_name()))),
+            None => entries.flatten().all(|entry| belongs_in_home(&entry.file_name())),
         };
         let chain = &self.file.chain;
         let is_foreign = known_chain(None, Some(self.path)).is_ok_and(|its| its.cluster_id() != chain.cluster_id());
@@ -126,4 +153,8 @@ impl NewHome<'_> {
         let is_anothers = is_member && key.and_then(|key| chain.head().replica_with(key)) != Some(self.replica);
         if is_replicas && !is_foreign && !is_anothers { Ok(()) } else { Err(self.not_its_home()) }
     }
+}
+
+fn belongs_in_home(name: &OsStr) -> bool {
+    CONTENTS.iter().any(|known| name == *known) || mounted::is_ignored(name) || is_unused_journal(name)
 }

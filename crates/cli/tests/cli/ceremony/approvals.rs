@@ -65,6 +65,7 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
     shell.succeed("put alpha/key value --home alpha/client");
     shell.fail("get alpha/key --home beta/client", 4, "PermissionDenied");
     assert!(approve(&shell, &id, "gamma"));
+    shell.fail(&format!("proposal approve {id} --home delta/operator"), 4, "UnknownProposal");
     shell.succeed("get alpha/key --home beta/client");
     wait_for_count(&network, 0);
 
@@ -145,6 +146,58 @@ fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
     shell.script("rm gamma/replica/data; mv disk gamma/replica/data");
     post(&shell, restore);
     assert_eq!(replicas[2]["signing_key"], signing_key(&shell, "gamma/replica.old-1"));
+}
+
+#[test]
+fn a_home_without_its_settings_is_restored_with_offline_keys() {
+    let (mut network, shell) = start();
+    network.kill(2);
+    shell.write("gamma/replica/config.toml", "");
+    shell.script("cd gamma/replica; mkdir backup-staging data.moved-1 data.waiting-2; touch initial-state replica.log notes");
+    let restore = "member restore --proposal restore.toml --home gamma/client";
+    shell.fail(restore, 6, "Exists");
+    shell.script("rm gamma/replica/notes");
+
+    // Unlike a directory without permissions, a link to itself is unreadable even for root.
+    shell.script("ln -s unreadable unreadable");
+    assert_contains(shell.fail(&format!("{restore} --output unreadable"), 6, "Io"), "cannot list");
+
+    assert_eq!(shell.succeed(restore)["proposal"], "restore.toml");
+    shell.script("test -d gamma/replica.old-1/backup-staging");
+    assert!(pending(&shell).is_empty());
+    shell.succeed("proposal sign restore.toml --home gamma/operator");
+    assert_eq!(["alpha", "beta"].map(|name| approve(&shell, "restore.toml", name)), [false, true]);
+    network.start_home("gamma/replica");
+    eventually("the replica to vote", || (shell.line("doctor").code == 0).then_some(()));
+}
+
+#[test]
+fn a_home_that_is_restored_in_place_keeps_a_copy_of_its_damaged_settings() {
+    let (mut network, shell) = start();
+    network.kill(2);
+    let damaged = "# tuned for this host\nlisten = ";
+    shell.write("gamma/replica/config.toml", damaged);
+    shell.script("rm -r gamma/replica/data; mkdir disk; ln -s ../../disk gamma/replica/data");
+    let outcome = shell.line("member restore --home gamma/operator");
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    assert_contains(&outcome.stderr, "warning: the new home cannot take over the old settings");
+    assert_eq!(shell.read("gamma/replica/replica.old-1/config.toml"), damaged);
+    assert_contains(shell.read("gamma/replica/config.toml"), "replicas = [");
+}
+
+#[test]
+fn a_founders_client_rotates_its_transport_key_as_the_command_advises() {
+    let (_network, shell) = start();
+    let rotation = shell.line("key rotate-transport --home alpha/client");
+    assert_contains(&rotation.stderr, "pbft account grant ACCOUNT --key FILE --post");
+    shell.write("next.toml", rotation.text());
+    let id = post(&shell, "account grant alpha --key next.toml --post");
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    shell.succeed("key rotate-transport --finish --home alpha/client");
+    shell.succeed("put alpha/key value --home alpha/client");
+
+    let rotation = shell.line("key rotate-transport --home alpha/operator");
+    assert_contains(&rotation.stderr, "is replaced instead");
 }
 
 #[test]
