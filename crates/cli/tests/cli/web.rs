@@ -191,6 +191,21 @@ fn the_server_refuses_strangers_and_bad_controls() {
 }
 
 #[test]
+fn r36_the_page_shows_a_proposal_until_it_is_withdrawn() {
+    let (folder, server) = devnet();
+    let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/operator");
+    shell.write("second.toml", shell.line("keygen --output second").text());
+    shell.succeed("operator add second.toml --threshold 2");
+    let posted = shell.succeed("change quota 4GiB --post");
+    let id = posted["digest"].as_str().unwrap();
+    let is_shown = |stream: &Stream| stream.state["findings"].to_string().contains(id);
+    let mut stream = server.stream();
+    stream.wait_for("the proposal", is_shown);
+    shell.succeed(&format!("proposal withdraw {id}"));
+    stream.wait_for("its withdrawal", |stream| !is_shown(stream));
+}
+
+#[test]
 fn a_put_is_traced_and_an_equivocating_primary_leaves_evidence() {
     let (folder, server) = devnet();
     let mut stream = server.stream();
