@@ -23,7 +23,7 @@ pub struct OperatorCommand {
 #[derive(clap::Subcommand)]
 enum OperatorSubcommand {
     /// Add an operator.
-    #[command(after_help = "Example:\n  pbft operator add epsilon.card --post --home alpha/operator")]
+    #[command(after_help = "Example:\n  pbft operator add epsilon/epsilon.card --post --home alpha/operator")]
     Add {
         /// The operator's card, or its public keys as printed by `pbft keygen`; `-` is standard input.
         keys: PathBuf,

@@ -4,7 +4,7 @@ use pbft_crypto::Digest;
 use pbft_message::{Approval, ChangeError, PostedChange};
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
+use pbft_toolkit::output::{print_text, print_warning};
 use pbft_toolkit::postings::Postings;
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
@@ -40,6 +40,12 @@ pub async fn approve(cluster: &Cluster, home: &Path, change: PostedChange, offli
     }
     // Counting after the posting is saved ensures that one of two simultaneous approvers sees the other.
     let postings = Postings::post(&cluster.client, &key, change, approvals, cluster.timeout).await?;
+    if postings.confirmed(&configuration).iter().any(|id| *id != digest) {
+        print_warning(
+            "another proposal is pending: see pbft proposal list. The first change to take effect can make the others stale, and they \
+             must then be posted again",
+        );
+    }
     let all = postings.pending(&configuration).remove(&digest).map(|pending| pending.approvals).unwrap_or_default();
     if all.len() >= configuration.threshold() as usize {
         return Ok(Approved::Fully(all));

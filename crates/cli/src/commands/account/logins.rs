@@ -1,4 +1,4 @@
-//! Checks what a change of the policy does to the protection that the policy does not show: passwords, and the roles of clients (R28).
+//! Checks what a change of the policy does to the protection that the policy does not show: passwords, and the clients' roles and keys (R28).
 
 use crate::membership::policy_warnings::{UNKNOWN_LOGINS, is_strict};
 use pbft_message::{ClientId, ClientRole, ClientStatus, Configuration, MembershipOperation, MembershipResult};
@@ -81,6 +81,7 @@ impl Logins {
         let protected: Vec<&Account> = accounts.filter(|(id, _)| is_protected(id)).map(|(_, account)| account).collect();
         warnings.extend(transition.edits.iter().filter_map(|edit| bypassed_passwords(edit, &protected)));
         warnings.extend(transition.edits.iter().filter_map(|edit| self.lifted_role(edit)));
+        warnings.extend(transition.edits.iter().filter_map(|edit| self.replaced_transport_key(edit)));
         Ok(warnings)
     }
 
@@ -93,6 +94,17 @@ impl Logins {
             _ => return None,
         };
         Some(format!("client {client} is {state} at present, and can then write whatever {name} may"))
+    }
+
+    /// A card that was made before a rotation would bring back a key that the client no longer has.
+    fn replaced_transport_key(&self, edit: &PolicyEdit) -> Option<String> {
+        let PolicyEdit::Account(_, AccountEdit::AddKey { keys, .. }) = edit else { return None };
+        let client = keys.signing_key;
+        let ClientStatus::Client { transport_key, .. } = self.clients.as_ref()?.get(&client)? else { return None };
+        if *transport_key == keys.transport_key {
+            return None;
+        }
+        Some(format!("client {client} can then no longer connect with its present transport key: check that it holds the new one"))
     }
 }
 

@@ -90,6 +90,23 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
 }
 
 #[test]
+fn r36_an_operator_is_warned_that_a_change_can_make_another_proposal_stale() {
+    let (_network, shell) = start();
+    let is_warned = |line: &str| {
+        let outcome = shell.line(line);
+        assert_eq!(outcome.code, 0, "{outcome:?}");
+        outcome.stderr.contains("warning: another proposal is pending")
+    };
+    assert!(!is_warned("change quota 4GiB --post"));
+    let [quota] = &pending(&shell)[..] else { panic!("not one proposal") };
+    let id = quota["digest"].as_str().unwrap();
+    assert!(!is_warned(&format!("proposal approve {id} --home beta/operator")));
+    assert!(is_warned("account grant beta --read alpha/ --post"));
+    assert!(is_warned(&format!("proposal approve {id} --home gamma/operator")));
+    assert!(pending(&shell).is_empty());
+}
+
+#[test]
 fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
     let (mut network, shell) = start();
     shell.succeed("put gamma/key kept --home gamma/client");
@@ -195,6 +212,14 @@ fn a_founders_client_rotates_its_transport_key_as_the_command_advises() {
     assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
     shell.succeed("key rotate-transport --finish --home alpha/client");
     shell.succeed("put alpha/key value --home alpha/client");
+
+    // The card still holds the old transport key.
+    assert_eq!(shell.succeed("account grant alpha --key next.toml --proposal same.toml")["warnings"], json!([]));
+    let rollback = post(&shell, "account grant alpha --key alpha/alpha.card --post");
+    let client = signing_key(&shell, "alpha/client");
+    let warning =
+        format!("client {client} can then no longer connect with its present transport key: check that it holds the new one");
+    assert_eq!(shell.succeed(&format!("proposal show {rollback} --home beta/operator"))["warnings"], json!([warning]));
 
     let rotation = shell.line("key rotate-transport --home alpha/operator");
     assert_contains(&rotation.stderr, "is replaced instead");
