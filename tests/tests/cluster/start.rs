@@ -223,7 +223,7 @@ async fn a_development_key_is_refused_outside_of_test_networks() {
         genesis.replicas[0].signing_key = development.public();
         genesis.test_network = false;
     });
-    assert_invalid_config(&home, &["development key", "not a test network", "pbft keygen"]).await;
+    assert_invalid_config(&home, &["development key", "not a test network", "pbft ceremony card"]).await;
 
     // A test network accepts the key.
     let genesis = rewrite_genesis(&home, |genesis| genesis.test_network = true);
