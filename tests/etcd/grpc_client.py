@@ -72,8 +72,8 @@ class _Stream:
 
 
 class Connection:
-    def __init__(self, port: int) -> None:
-        self._socket = socket.create_connection((HOST, port), TIMEOUT)
+    def __init__(self, port: int, host: str = HOST) -> None:
+        self._socket = socket.create_connection((host, port), TIMEOUT)
         self._socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._streams: dict[int, _Stream] = {}
         # The streams with unsent data, oldest first.
@@ -93,13 +93,14 @@ class Connection:
         self._socket.close()
 
     def call(self, method: str, request: bytes, handler: Handler) -> None:
-        """Starts a unary call, such as KV/Put."""
+        """Starts a unary call, such as KV/Put. A method outside the package etcdserverpb needs its package's name."""
         self.send(self.open(method, handler, is_unary=True), request)
 
     def open(self, method: str, handler: Handler, is_unary: bool = False) -> int:
         stream, self._next_stream = self._next_stream, self._next_stream + 2
         self._streams[stream] = _Stream(handler, is_unary, self._initial_window)
-        headers = {":method": "POST", ":scheme": "http", ":path": f"/etcdserverpb.{method}", ":authority": HOST}
+        path = f"/{method}" if "." in method else f"/etcdserverpb.{method}"
+        headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": HOST}
         headers |= {"content-type": "application/grpc", "te": "trailers"}
         # HPACK literals without indexing; every length is below 127.
         block = "".join(f"\0{chr(len(name))}{name}{chr(len(value))}{value}" for name, value in headers.items())

@@ -125,6 +125,10 @@ class Process:
     def log(self) -> str:
         return self._log.read_text(errors="replace")
 
+    def cpu_seconds(self) -> float:
+        user, system = Path(f"/proc/{self.pid}/stat").read_text().rpartition(")")[2].split()[11:13]
+        return (int(user) + int(system)) / os.sysconf("SC_CLK_TCK")
+
     def memory(self, field: str) -> int:
         """A size from /proc/PID/status, in bytes: VmRSS is the resident memory and VmHWM its peak."""
         lines = Path(f"/proc/{self._child.pid}/status").read_text().splitlines()
@@ -136,6 +140,8 @@ class Workspace:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
+        # The milliseconds of a round trip between its sites, if it has any: see sites.py.
+        self.round_trip: float | None = None
         self.processes: list[Process] = []
 
     def spawn(self, name: str, *command: object, **options: Any) -> Process:

@@ -1,7 +1,8 @@
-"""The benchmark's part for a kube-apiserver with many objects, beside a writer and a health probe."""
+"""A kube-apiserver with many objects, beside a writer: a part of the benchmark, and a check."""
 
 import contextlib
 import http.client
+import json
 import os
 import random
 import threading
@@ -14,6 +15,7 @@ from grpc_client import fields_of, message, parse
 from harness import HOST, expect, expect_equal, free_ports, http_get, wait_until, workspace
 from kube_server import Server
 from lists import PAGE, fill, timed
+from scenarios import Scenario
 
 NAMESPACES = 8
 # One object in this many has the label that the selector asks for.
@@ -22,6 +24,9 @@ STEP_TIMEOUT = 600
 # The start of an object in Kubernetes' protobuf encoding.
 MAGIC = b"k8s\0"
 ALL = "/api/v1/configmaps"
+CHECKED_OBJECTS = 20_000
+FOLLOWED_WRITES = 400
+WRITES_IN_FLIGHT = 16
 
 
 def measure(endpoint: Endpoint, objects: int) -> str:
@@ -37,6 +42,47 @@ def measure(endpoint: Endpoint, objects: int) -> str:
                 figures = _lists(server, objects)
             server.stop()
             return ", ".join([*figures, timed("restart until the cache is warm", lambda: _warm_cache(server, objects))])
+
+
+def list_and_follow(scenario: Scenario) -> str:
+    """A server starts during a fault, lists all objects and follows a writer: straight from the store, and then with its cache."""
+    fill(scenario.endpoint, map(_stored_object, range(CHECKED_OBJECTS)))
+    server = Server(scenario.endpoint.url, free_ports(), str(scenario.space.folder), "/registry", 300)
+    scenario.inject()
+    try:
+        server.start("configmaps", STEP_TIMEOUT)
+        _check_server(server, "direct")
+        server.stop()
+        _warm_cache(server, CHECKED_OBJECTS)
+        _check_server(server, "cached")
+    finally:
+        server.stop()
+    return f"listed {CHECKED_OBJECTS} objects and followed {FOLLOWED_WRITES} writes, without the watch cache and with it"
+
+
+def _check_server(server: Server, namespace: str) -> None:
+    for limit in (PAGE, 0):
+        expect_equal(f"the objects with limit={limit}", _count(server, f"{ALL}?labelSelector=shard&limit={limit}"), CHECKED_OBJECTS)
+    _follow_writer(server, namespace)
+    counters = ("etcd_request_errors_total", "apiserver_terminated_watchers_total")
+    samples = server.open("GET", "/metrics").read().decode().splitlines()
+    # While it starts, the server closes one of its own clients, and counts the reads in flight as errors of service accounts.
+    samples = [line for line in samples if 'resource="serviceaccounts"' not in line]
+    expect_equal("the server's errors", [line for line in samples if line.startswith(counters) and float(line.split()[-1])], [])
+
+
+def _follow_writer(server: Server, namespace: str) -> None:
+    server.call("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
+    path = f"/api/v1/namespaces/{namespace}/configmaps"
+    start = server.call("GET", path)["metadata"]["resourceVersion"]
+    objects = [{"metadata": {"name": f"new-{number}"}, "data": {"v": os.urandom(1024).hex()}} for number in range(FOLLOWED_WRITES)]
+    with server.open("GET", f"{path}?watch=1&resourceVersion={start}") as stream, ThreadPoolExecutor(WRITES_IN_FLIGHT) as pool:
+        answers = pool.map(lambda body: server.call("POST", path, body), objects)
+        lines = [stream.readline() for _ in objects]
+        written = sorted(answers, key=lambda answer: int(answer["metadata"]["resourceVersion"]))
+    for line, answer in zip(lines, written):
+        expect(line, "the watch ended early")
+        expect_equal("an event", json.loads(line), {"type": "ADDED", "object": answer})
 
 
 def _stored_object(number: int) -> tuple[bytes, bytes]:

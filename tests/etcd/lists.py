@@ -28,7 +28,7 @@ def call_all(connection: Connection, method: str, requests: list[bytes]) -> list
 def fill(endpoint: Endpoint, entries: Iterable[tuple[bytes, bytes]]) -> None:
     puts = (message({2: message({2: message({1: key, 2: value})})}) for key, value in entries)
     transactions = iter(lambda: b"".join(itertools.islice(puts, PUTS_PER_TRANSACTION)), b"")
-    with contextlib.closing(Connection(endpoint.port)) as connection:
+    with contextlib.closing(Connection(endpoint.port, endpoint.host)) as connection:
         while group := list(itertools.islice(transactions, CONCURRENT_TRANSACTIONS)):
             call_all(connection, "KV/Txn", group)
 
@@ -41,11 +41,11 @@ def timed(name: str, work: Callable[[], object]) -> str:
 
 def measure(endpoint: Endpoint, keys: int) -> str:
     fill(endpoint, ((b"/items/%040d" % number, os.urandom(100)) for number in range(keys)))
-    with contextlib.closing(Connection(endpoint.port)) as connection:
+    with contextlib.closing(Connection(endpoint.port, endpoint.host)) as connection:
         return ", ".join([
             timed("paged", lambda: _list(connection, keys, PAGE)),
             timed("unpaged", lambda: _list(connection, keys, 0)),
-            timed(f"{WATCHERS} watchers", lambda: _create_watchers(connection)),
+            timed(f"{WATCHERS} watchers", lambda: create_watchers(connection, range(WATCHERS))),
         ])
 
 
@@ -65,10 +65,10 @@ def _list(connection: Connection, remaining: int, limit: int) -> None:
             call_all(connection, "KV/Put", [message({1: b"/other"})])
 
 
-def _create_watchers(connection: Connection) -> None:
+def create_watchers(connection: Connection, keys: range) -> None:
     responses: list[bytes | None] = []
     stream = connection.open("Watch/Watch", responses.append)
-    for number in range(WATCHERS):
+    for number in keys:
         connection.send(stream, message({1: message({1: b"/watched/%d" % number})}))
-    poll_until("the watchers are created", [connection], lambda: len(responses) == WATCHERS)
+    poll_until("the watchers are created", [connection], lambda: len(responses) == len(keys))
     expect(all(response and 4 not in parse(response) for response in responses), "a watcher was refused")
