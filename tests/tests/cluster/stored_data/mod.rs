@@ -1,5 +1,6 @@
 //! Data written by each release opens whole. `tests/fixtures/write` says what the archives hold.
 
+mod founders;
 mod networks;
 mod organisations;
 

@@ -6,12 +6,19 @@ use pbft_tests::{eventually, pbft, pbftd};
 use serde_json::json;
 use std::fs;
 
-const RELEASES: [&str; 3] = ["a0b3830", "89946c9", "d2c7fe8"];
+const RELEASES: [&str; 4] = ["a0b3830", "89946c9", "d2c7fe8", "d33dcdb"];
 /// The releases whose archives have the directories `later` and `successor`.
-const WITH_EPOCHS: [&str; 2] = ["89946c9", "d2c7fe8"];
+const WITH_EPOCHS: [&str; 3] = ["89946c9", "d2c7fe8", "d33dcdb"];
 /// The release and the directory of each network that has a backup and evidence.
-const NETWORKS: [(&str, &str); 5] =
-    [("a0b3830", "."), ("89946c9", "."), ("89946c9", "later"), ("d2c7fe8", "."), ("d2c7fe8", "later")];
+const NETWORKS: [(&str, &str); 7] = [
+    ("a0b3830", "."),
+    ("89946c9", "."),
+    ("89946c9", "later"),
+    ("d2c7fe8", "."),
+    ("d2c7fe8", "later"),
+    ("d33dcdb", "."),
+    ("d33dcdb", "later"),
+];
 
 #[test]
 fn the_genesis_journals_and_evidence_read_as_they_did() {
