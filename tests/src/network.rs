@@ -87,11 +87,19 @@ impl Network {
         network
     }
 
-    /// Writes the files and starts all replicas.
+    /// Writes the files, starts all replicas, and waits until they are connected to each other.
     pub async fn started(plan: &Plan) -> Self {
         let mut network = Self::new(plan).await;
         network.start_all();
+        network.wait_for_connections().await;
         network
+    }
+
+    /// Waits until the started replicas are all connected to each other.
+    pub async fn wait_for_connections(&mut self) {
+        let operator = self.client_with(self.operator_keys.clone());
+        self.wait_until_connected(&operator, MAX_WAIT).await.unwrap();
+        operator.close().await;
     }
 
     /// The IDs of all replicas.

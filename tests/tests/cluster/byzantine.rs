@@ -6,7 +6,7 @@ use crate::{
     OBSERVER, assert_healthy_among, highest_view, replica, report_of, start_under_load, wait_for_event, wait_for_view_above,
 };
 use pbft_client::Client;
-use pbft_message::{EvidenceKind, ReplicaId, ReplicaReport, Request, Signed, View};
+use pbft_message::{EvidenceKind, ReplicaId, Request, Signed, View};
 use pbft_tests::{Load, MAX_WAIT, Network, Plan, eventually, eventually_within, get_command};
 
 /// Starts a network in which one replica follows a Byzantine strategy.
@@ -19,6 +19,7 @@ async fn network_with_faulty(plan: &Plan, faulty: ReplicaId, strategy: &str) -> 
             network.start(id);
         }
     }
+    network.wait_for_connections().await;
     network
 }
 
@@ -38,11 +39,10 @@ async fn wait_for_evidence(network: &Network, observer: &Client, faulty: Replica
     }
 }
 
-/// Waits until a replica is active and connected to all peers. Evidence is sent only once, so a disconnected replica misses it.
-async fn wait_until_connected(network: &Network, observer: &Client, id: ReplicaId) {
-    let others = network.genesis.replica_count() - 1;
-    let condition = |report: &ReplicaReport| (report.active && report.peers_up.len() == others).then_some(());
-    network.wait_for_report(observer, id, "is active and connected", condition).await;
+/// Waits until a restarted replica is active and connected to all peers, so that it sees the next lie.
+async fn wait_until_back(network: &mut Network, observer: &Client, id: ReplicaId) {
+    network.wait_for_connections().await;
+    network.wait_for_report(observer, id, "is active", |report| report.active.then_some(())).await;
 }
 
 /// Forces a view change by restarting the primary of `view`, unless that is the faulty replica.
@@ -55,7 +55,7 @@ async fn rotate_primary(network: &mut Network, observer: &Client, faulty: Replic
     let survivor = *network.others(faulty).iter().find(|id| **id != primary).expect("more than one is honest");
     network.wait_for_report(observer, survivor, "a higher view", |report| (report.view > view).then_some(())).await;
     network.start(primary);
-    wait_until_connected(network, observer, primary).await;
+    wait_until_back(network, observer, primary).await;
 }
 
 /// Makes the faulty replica primary until all honest replicas hold evidence against it. One turn may not suffice: on a slow
@@ -116,7 +116,7 @@ async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_o
     let faulty = network.genesis.primary(view.next());
     network.kill(faulty);
     network.start_byzantine(faulty, "equivocate");
-    wait_until_connected(&network, &observer, faulty).await;
+    wait_until_back(&mut network, &observer, faulty).await;
     rotate_until_caught(&mut network, &observer, faulty, EvidenceKind::TwoPrePrepares).await;
     load.wait_for_answers(100).await;
     // Evidence survives restarts.
@@ -198,9 +198,6 @@ async fn r18_a_primary_that_delays_proposals_by_half_of_the_timeout_is_replaced_
     let faulty = replica(0);
     let mut network = network_with_faulty(&Plan::of(4), faulty, "slow-primary").await;
     let (observer, honest) = (network.client(OBSERVER), network.others(faulty));
-    for id in &honest {
-        wait_until_connected(&network, &observer, *id).await;
-    }
     // Send one request at a time. Under load, a request waits for two delays in a row, and its ordinary timeout expires first.
     let sending = tokio::spawn(broadcast_requests(network.client(EXTRA_CLIENT), requests_of(&network, EXTRA_CLIENT)));
     // On a slow machine it may lose its view to an ordinary timeout instead. Then make it primary again.

@@ -381,6 +381,7 @@ async fn a_byzantine_replica() {
     let faulty = replica(2);
     [0, 1, 3].into_iter().for_each(|id| network.start(replica(id)));
     network.start_byzantine(faulty, "double-vote");
+    network.wait_for_connections().await;
     let home = network.client_home(DOCTOR);
     let mut load = Load::start(&network, 93);
     load.wait_for_answers(50).await;

@@ -3,10 +3,28 @@
 use crate::{OBSERVER, assert_healthy, highest_view, replica, start_under_load, wait_for_view_above};
 use pbft_client::{Client, ClientConfig};
 use pbft_tests::{Keys, Link, Links, Load, MAX_WAIT, Network, Plan, Samples, eventually, get_command, test_rng};
+use std::io::ErrorKind;
 use std::time::Duration;
 
 fn links(network: &Network) -> &Links {
     network.links.as_ref().expect("the plan has links")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_wait_for_connections_outlasts_one_missing_link_although_requests_are_served() {
+    let mut network = Network::new(&Plan::of(4).with_links(47)).await;
+    links(&network).set(replica(0), replica(2), Link::CUT);
+    network.start_all();
+    let observer = network.client(OBSERVER);
+    observer.request(vec![get_command("a key")]).await.unwrap();
+    eventually("the missing link is named", async || {
+        let error = network.wait_until_connected(&observer, Duration::ZERO).await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::TimedOut, "{error}");
+        error.to_string().ends_with("replica 0 is not connected to replica 2").then_some(())
+    })
+    .await;
+    links(&network).heal();
+    network.wait_for_connections().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

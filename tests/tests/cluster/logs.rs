@@ -26,6 +26,7 @@ async fn every_line_is_a_json_object_with_an_event_name() {
     for id in network.ids() {
         network.start_with(id, &[("PBFT_LOG_FORMAT", "json")]);
     }
+    network.wait_for_connections().await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 91);
     load.wait_for_answers(50).await;
@@ -54,6 +55,7 @@ async fn trace_logs_identify_requests_but_contain_no_secret_key_or_value() {
             &[("PBFT_LOG_FORMAT", "json"), ("PBFT_LOG", "info,pbft_node=trace,pbft_network=trace,quinn=debug,rustls=trace")],
         );
     }
+    network.wait_for_connections().await;
     let client = network.client(0);
     client.request(vec![put_command("colour", SECRET)]).await.unwrap();
     let name = network.client_keys(0).signing.public().to_string();

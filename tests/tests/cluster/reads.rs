@@ -27,6 +27,8 @@ async fn read_unordered(client: &Client) -> (u64, u64) {
 async fn r21_reads_are_not_ordered_and_need_a_quorum_and_a_client() {
     let mut network = Network::started(&plan_with_timeout(NEVER)).await;
     let (writer, reader) = (network.client(0), network.client(1));
+    // A quorum could answer every read without replica 0, whose metrics are checked below.
+    eventually("the reader is connected", async || (reader.connected().len() == 4).then_some(())).await;
     put(&writer, 7).await;
     for _ in 0..20 {
         assert_eq!(read_unordered(&reader).await, (7, 2));
@@ -57,6 +59,7 @@ async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_repl
     let mut network = Network::new(&Plan::of(4)).await;
     network.others(replica(3)).into_iter().for_each(|id| network.start(id));
     network.start_byzantine(replica(3), "wrong-replier");
+    network.wait_for_connections().await;
     let (writer, reader) = (network.client(0), network.client(1));
     for number in 1..=60 {
         match number % 20 {

@@ -18,6 +18,7 @@ async fn a_rolling_restart_needs_no_timeout() {
         assert!(log.contains("the primary hands over before it stops"), "replica {id} must have been the primary: {log}");
         load.wait_for_answers(30).await;
         network.start_and_wait(&observer, id).await;
+        network.wait_for_connections().await;
         load.wait_for_answers(30).await;
     }
     assert_healthy(&network, &observer, load.finish().await).await;
@@ -63,6 +64,7 @@ async fn no_client_sees_an_error_during_a_rolling_restart() {
     for id in network.ids() {
         assert_eq!(network.drain(id), Some(0));
         network.start_and_wait(&observer, id).await;
+        network.wait_for_connections().await;
     }
     writers.finish().await;
 }
@@ -99,8 +101,6 @@ async fn no_client_sees_an_error_during_an_upgrade_that_adds_a_message() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_primary_without_a_quorum_still_stops() {
     let mut network = Network::started(&Plan::of(4)).await;
-    let observer = network.client(OBSERVER);
-    network.wait_for_report(&observer, replica(0), "runs and handles signals", |_| Some(())).await;
     network.kill(replica(2));
     network.kill(replica(3));
     assert_eq!(network.stop(replica(0)), Some(0), "it must stop although no replica can take over");

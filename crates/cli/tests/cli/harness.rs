@@ -1,5 +1,6 @@
 //! Runs `pbft` commands, and starts a cluster the way a user does: with `pbft testnet` and `pbft replica`.
 
+use pbft_client::Client;
 use pbft_localnet::{Cluster, free_ports, wait_until};
 use pbft_message::ReplicaId;
 use pbft_node::ReplicaConfig;
@@ -12,6 +13,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
+
+/// The limit for every wait. Only a hung test should reach it.
+const MAX_WAIT: Duration = Duration::from_secs(60);
 
 /// The exit code and output of a command.
 #[derive(Debug)]
@@ -154,7 +158,7 @@ pub struct Network {
 }
 
 impl Network {
-    /// Creates a network and starts its replicas. If `strategy` is given, replica 0 is Byzantine.
+    /// Creates a network, starts its replicas and waits until they are connected. If `strategy` is given, replica 0 is Byzantine.
     pub fn start(strategy: Option<&str>) -> Self {
         Self::start_with(strategy, &[])
     }
@@ -175,24 +179,40 @@ impl Network {
         match strategy {
             Some(strategy) => {
                 (0..4).for_each(|replica| network.raise_timeouts(replica));
-                network.restart_as(0, strategy);
+                network.cluster.start_byzantine(id(0), strategy).unwrap();
             }
             None => network.restart(0),
         }
         (1..4).for_each(|replica| network.restart(replica));
+        network.wait_for_connections();
         let stable = network.pbft(&["status", "--wait-stable", "--timeout", "60s"]);
         assert_eq!(stable.code, 0, "{stable:?}");
         network
     }
 
-    /// Starts the replicas whose complete homes are in `folder`.
-    pub fn of_homes(folder: TempDir, homes: &[String], addresses: Vec<SocketAddr>) -> Self {
+    /// Starts the replicas whose complete homes are in `folder`, and waits until they are connected. `client` is a client's home.
+    pub fn of_homes(folder: TempDir, homes: &[String], client: &str, addresses: Vec<SocketAddr>) -> Self {
         let homes: Vec<PathBuf> = homes.iter().map(|home| folder.path().join(home)).collect();
         let genesis = toml::from_str(&fs::read_to_string(homes[0].join("genesis.toml")).unwrap()).unwrap();
         let mut network = Self { cluster: Cluster::new(folder.path(), genesis, addresses, None).unwrap(), folder };
         (network.cluster.program, network.cluster.homes) = (env!("CARGO_BIN_EXE_pbft").into(), homes);
-        (0..4).for_each(|replica| network.restart(replica));
+        network.cluster.client_homes = vec![network.folder().join(client)];
+        network.restart_all();
         network
+    }
+
+    /// Waits until the started replicas are all connected to each other. `status --wait-stable` waits only for a quorum.
+    pub fn wait_for_connections(&mut self) {
+        let wait = || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            runtime.block_on(async {
+                let client = Client::open(self.cluster.client_home(0).unwrap()).unwrap();
+                self.cluster.wait_until_connected(&client, MAX_WAIT).await.unwrap();
+                client.close().await;
+            });
+        };
+        // The caller may be an async test, whose thread cannot start another runtime.
+        std::thread::scope(|scope| scope.spawn(wait).join().unwrap());
     }
 
     /// Keeps a slow machine from replacing the Byzantine primary before it has lied.
@@ -218,8 +238,8 @@ impl Network {
         self.kill_all();
         for replica in 0..4 {
             self.configure(replica, |config| config.limits.journal_bytes = 2 << 20);
-            self.restart(replica);
         }
+        self.restart_all();
     }
 
     /// A replica's `/metrics`. It is empty if the replica does not answer.
@@ -251,6 +271,7 @@ impl Network {
             self.start_home(&home);
         }
         copy("successor", "net/client-0", "genesis.toml");
+        self.wait_for_connections();
     }
 
     /// Starts a replica in the folder `name`. Returns the number under which it can be killed.
@@ -313,10 +334,17 @@ impl Network {
         self.cluster.start(id(replica)).unwrap();
     }
 
-    /// Kills a replica, and starts it again as a Byzantine one.
+    /// Restarts the four replicas of the genesis, and waits until they are connected.
+    pub fn restart_all(&mut self) {
+        (0..4).for_each(|replica| self.restart(replica));
+        self.wait_for_connections();
+    }
+
+    /// Kills a replica, starts it again as a Byzantine one, and waits until it is connected.
     pub fn restart_as(&mut self, replica: usize, strategy: &str) {
         self.kill(replica);
         self.cluster.start_byzantine(id(replica), strategy).unwrap();
+        self.wait_for_connections();
     }
 
     /// The home of client 0.
@@ -382,6 +410,6 @@ impl Network {
 /// Calls `poll` until it returns a value, for at most a minute.
 pub fn eventually<T>(condition: &str, mut poll: impl FnMut() -> Option<T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
-    let value = runtime.block_on(wait_until(Duration::from_secs(60), async || poll()));
+    let value = runtime.block_on(wait_until(MAX_WAIT, async || poll()));
     value.unwrap_or_else(|| panic!("timed out waiting for {condition}"))
 }

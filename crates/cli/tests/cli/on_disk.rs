@@ -111,7 +111,7 @@ fn r14_a_replica_that_was_away_fetches_only_the_values_that_it_missed() {
     wait_until_saved(&network, 0..3, 12);
     // The peers forget the batches that they kept in memory, so replica 3 must fetch a state.
     network.kill_all();
-    (0..4).for_each(|replica| network.restart(replica));
+    network.restart_all();
     let fetched = eventually("the transfer", || metric(&network, 3, "pbft_state_fetched_bytes_total").filter(|bytes| *bytes > 0));
     assert_eq!(fetched / VALUE_BYTES as u64, 3);
     network.kill(2);
@@ -264,7 +264,7 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
         revisions.push(network.succeed(&format!("put w/{round} 1"))["revision"].clone());
     }
     network.kill_all();
-    (0..4).for_each(|replica| network.restart(replica));
+    network.restart_all();
     revisions.push(network.succeed(&format!("lease revoke {lease}"))["revision"].clone());
 
     assert_eq!(revisions, (62..68).map(|revision| json!(revision)).collect::<Vec<_>>());

@@ -186,6 +186,6 @@ fn compacted_data_leaves_the_snapshots_of_version_2_without_further_writes() {
         eventually(&format!("replica {replica} to free its disk"), || is_small().then_some(()));
     }
     network.kill_all();
-    (0..4).for_each(|replica| network.restart(replica));
+    network.restart_all();
     assert_eq!(network.succeed("put after 1")["revision"], revision.as_u64().unwrap() + 1);
 }

@@ -3,7 +3,7 @@
 use crate::home::Keys;
 use crate::links::Links;
 use crate::process::{Process, Signal};
-use crate::wait::ClusterStatus;
+use crate::wait::{ClusterStatus, wait_until};
 use pbft_client::{Client, ClientConfig};
 use pbft_crypto::read_secret_key;
 use pbft_message::{Genesis, ReplicaId};
@@ -185,6 +185,49 @@ impl Cluster {
                 return Err(io::Error::other(format!("no response within {timeout:?} from replica {}", down.join(", replica "))));
             }
         }
+    }
+
+    /// Waits until every started replica, honest or not, has loaded its state and is connected to all the other started ones. Fails
+    /// if one exits or `timeout` passes.
+    ///
+    /// A quorum serves requests before that. A replica that connects later misses the first proposals, so a lie may go unseen.
+    pub async fn wait_until_connected(&mut self, client: &Client, timeout: Duration) -> io::Result<()> {
+        let mut missing = String::new();
+        let outcome = wait_until(timeout, async || {
+            if let Some((replica, why)) = self.take_exited() {
+                return Some(Err(io::Error::other(format!("replica {replica} {why}"))));
+            }
+            let status = ClusterStatus::query(client, QUERY_TIMEOUT).await;
+            let Some(problem) = self.missing_connection(&status) else { return Some(Ok(())) };
+            missing = problem;
+            None
+        });
+        let outcome = outcome.await;
+        outcome.unwrap_or_else(|| Err(io::Error::new(io::ErrorKind::TimedOut, format!("after {timeout:?}, {missing}"))))
+    }
+
+    /// Describes the first thing that [`wait_until_connected`](Self::wait_until_connected) still waits for.
+    fn missing_connection(&self, status: &ClusterStatus) -> Option<String> {
+        let mut reports = Vec::new();
+        for (replica, process) in &self.running {
+            // A change of the members may have given the replica another ID.
+            let Some(report) = status.reports.values().find(|report| report.pid == process.pid()) else {
+                return Some(format!("replica {replica} does not respond"));
+            };
+            if matches!(&report.condition.unready, Some((reason, _)) if reason == "starting") {
+                return Some(format!("replica {replica} is still starting"));
+            }
+            reports.push(report);
+        }
+        // Both ends must report a connection, because one may still count that to an earlier process.
+        for report in &reports {
+            for peer in &reports {
+                if peer.replica != report.replica && !report.peers_up.contains(&peer.replica) {
+                    return Some(format!("replica {} is not connected to replica {}", report.replica, peer.replica));
+                }
+            }
+        }
+        None
     }
 
     /// The home of a genesis client.

@@ -50,7 +50,7 @@ impl Context {
             writers.push(Writer::new(client, number.into(), history.clone()));
         }
         let observer = direct_client(&cluster, 0)?;
-        cluster.wait_until_up(&observer, WAIT_TIMEOUT).await.map_err(Failure::io)?;
+        cluster.wait_until_connected(&observer, WAIT_TIMEOUT).await.map_err(Failure::io)?;
         let context = Self { cluster, writers, history, checks: Checks::default(), narrator, liar: None, observer };
         let all: Vec<ReplicaId> = context.cluster.replicas().collect();
         context.wait_for_view(&all, None).await?;

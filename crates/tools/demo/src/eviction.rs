@@ -36,7 +36,7 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
     context.check("survives_after_eviction", outcome, None);
     load.stop().await?;
     start_replica(&mut context.cluster, victim, None)?;
-    context.cluster.wait_until_up(&context.observer, WAIT_TIMEOUT).await.map_err(Failure::io)
+    context.cluster.wait_until_connected(&context.observer, WAIT_TIMEOUT).await.map_err(Failure::io)
 }
 
 /// Does what `pbft member replace` does, starts the new home in the liar's place, and waits until it votes.

@@ -50,11 +50,11 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Restarts a replica on the same home, and waits until it responds.
+/// Restarts a replica on the same home, and waits until all replicas are connected again.
 async fn restart(context: &mut Context, replica: ReplicaId, lie: Option<Lie>) -> Result<(), Failure> {
     context.cluster.stop(replica).await;
     start_replica(&mut context.cluster, replica, lie.map(|lie| lie.to_string()))?;
-    context.cluster.wait_until_up(&context.observer, WAIT_TIMEOUT).await.map_err(Failure::io)
+    context.cluster.wait_until_connected(&context.observer, WAIT_TIMEOUT).await.map_err(Failure::io)
 }
 
 /// Forces a view change unless the liar is already primary, and waits until all honest replicas hold evidence against it. Returns

@@ -2,6 +2,7 @@
 
 use crate::client_home::{connect, load_client_home};
 use crate::failure::Failure;
+use crate::output::print_warning;
 use crate::profile::Tuning;
 use crate::service_options::ServiceOptions;
 use crate::signals::exit_signal;
@@ -11,6 +12,7 @@ use pbft_localnet::{Cluster, ClusterStatus, Links, QUERY_TIMEOUT, wait_until};
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -80,8 +82,9 @@ pub fn start_replica(cluster: &mut Cluster, replica: ReplicaId, lie: Option<Stri
     started.map_err(Failure::io)
 }
 
-/// Starts all replicas and waits until they respond. Then waits up to `timeout` for the honest ones to connect to all their
-/// peers; it is not an error if they do not. Returns the connection of client 0, which made the queries.
+/// Starts all replicas and waits until they respond. Then waits up to `timeout` for all to connect to each other, and as long
+/// for the honest ones to enter a view; it is not an error if they do not. Returns the connection of client 0, which made the
+/// queries and bypasses the emulated links.
 pub async fn start_all(
     cluster: &mut Cluster,
     liars: &BTreeMap<ReplicaId, impl ToString>,
@@ -92,13 +95,21 @@ pub async fn start_all(
     }
     let client = direct_client(cluster, 0)?;
     cluster.wait_until_up(&client, timeout).await.map_err(Failure::io)?;
-    let peers = cluster.replicas().count().saturating_sub(1);
-    let connected = async || {
+    match cluster.wait_until_connected(&client, timeout).await {
+        Ok(()) => {}
+        // Emulated links may be too poor for every handshake to succeed in time.
+        Err(error) if error.kind() == ErrorKind::TimedOut => {
+            print_warning(&error.to_string());
+            return Ok(client);
+        }
+        Err(error) => return Err(Failure::io(error)),
+    }
+    let active = async || {
         let reports = ClusterStatus::query(&client, QUERY_TIMEOUT).await.reports;
-        let mut honest = reports.iter().filter(|(id, _)| !liars.contains_key(id));
-        honest.all(|(_, report)| report.active && report.peers_up.len() >= peers).then_some(())
+        let mut honest = cluster.replicas().filter(|id| !liars.contains_key(id));
+        honest.all(|id| reports.get(&id).is_some_and(|report| report.active)).then_some(())
     };
-    wait_until(timeout, connected).await;
+    wait_until(timeout, active).await;
     Ok(client)
 }
 

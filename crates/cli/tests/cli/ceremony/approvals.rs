@@ -50,7 +50,7 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
     wait_for_count(&network, 1);
     network.kill_all();
     shell.write("delta/replica/data/postings", "damaged");
-    (0..4).for_each(|replica| network.restart(replica));
+    network.restart_all();
 
     let [listed] = &pending(&shell)[..] else { panic!("not one proposal") };
     assert_eq!((&listed["digest"], &listed["signed_by"]), (&json!(id), &json!([signing_key(&shell, "alpha/operator")])));

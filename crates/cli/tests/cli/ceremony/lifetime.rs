@@ -137,7 +137,7 @@ fn r22_a_cluster_file_whose_changes_contradict_the_homes_is_refused() {
     shell.script("cp -a net original");
     // Rolling back every replica makes the cluster certify two different first changes.
     for clients in [50, 60] {
-        (0..4).for_each(|replica| network.restart(replica));
+        network.restart_all();
         shell.succeed(&format!("change parameters max_clients={clients} --home net/operator --timeout 60s"));
         eventually("the addresses", || (shell.line("ceremony combine beta/beta.card --join net/operator").code == 0).then_some(()));
         network.kill_all();

@@ -33,7 +33,7 @@ impl Founders {
     /// Has all adopt `cluster.toml`, and starts their replicas.
     fn start(self, shell: &Shell) -> Network {
         NAMES.iter().for_each(|name| drop(shell.succeed(&adopt(shell, "cluster.toml", name))));
-        Network::of_homes(self.folder, &NAMES.map(|name| format!("{name}/replica")), self.addresses)
+        Network::of_homes(self.folder, &NAMES.map(|name| format!("{name}/replica")), "delta/client", self.addresses)
     }
 }
 
