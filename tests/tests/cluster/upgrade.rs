@@ -24,7 +24,8 @@ fn released_plan() -> Plan {
     match versions["wire_versions"][1].as_u64().unwrap() {
         ..4 => Plan { store_version: 1, protocol_version: 1, ..Plan::of(4) },
         4..6 => Plan { store_version: 2, protocol_version: 1, ..Plan::of(4) },
-        6.. => Plan { store_version: 3, protocol_version: 2, ..Plan::of(4) },
+        6 => Plan { store_version: 3, protocol_version: 2, ..Plan::of(4) },
+        7.. => Plan { store_version: 4, protocol_version: 2, ..Plan::of(4) },
     }
 }
 
@@ -87,6 +88,7 @@ async fn r22_a_change_waits_until_every_replica_can_run_it() {
     let last = network.ids()[3];
     network.others(last).into_iter().for_each(|id| network.start(id));
     network.spawn(last, released("pbftd").arg("start"));
+    network.wait_for_connections().await;
     let (operator, client) = (network.operator_home(), network.client_home(0));
     let next_version = (plan.store_version + 1).to_string();
     let change = |timeout: &str| {
