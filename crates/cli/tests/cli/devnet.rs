@@ -1,9 +1,13 @@
-//! Tests that `pbft devnet` restarts the network in its directory, and how it handles SIGHUP.
+//! Tests that `pbft devnet` restarts the network in its directory, that its gateway uses the emulated links, and how it handles
+//! SIGHUP.
 
+use crate::gateway::http::{Gateway, base64};
 use crate::harness::{assert_error, command, eventually, path, pbft, pbft_json};
 use pbft_localnet::{Process, Signal};
+use serde_json::json;
 use std::fs;
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 #[test]
 fn devnet_restarts_its_network_with_the_data_and_the_links() {
@@ -26,6 +30,21 @@ fn devnet_restarts_its_network_with_the_data_and_the_links() {
     }
     assert_error(pbft_json(&[&devnet[..3], &["--profile", "lan"]].concat()), 6, "Exists");
     assert_error(pbft_json(&[&devnet[..], &["--replicas", "7"]].concat()), 6, "Exists");
+}
+
+#[test]
+fn the_gateway_of_a_devnet_is_a_round_trip_away_from_the_replicas() {
+    let folder = tempfile::tempdir().unwrap();
+    let gateway = Gateway::of_devnet(folder.path(), &["--profile", "wan", "--latency", "150ms", "--byzantine", "3=wrong-replier"]);
+    gateway.put("a", "1");
+    // A read needs no message between replicas (R21), so only the gateway's links delay it. A busy machine cannot make it faster.
+    for _ in 0..5 {
+        let began = Instant::now();
+        let found = gateway.call("kv/range", json!({ "key": base64("a") }));
+        let time = began.elapsed();
+        assert_eq!(found["kvs"][0]["value"], base64("1"));
+        assert!(time >= Duration::from_millis(150), "{time:?}");
+    }
 }
 
 #[test]

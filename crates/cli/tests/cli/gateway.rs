@@ -11,9 +11,9 @@ mod options;
 mod outages;
 mod state;
 
-use crate::harness::{Network, assert_error, command, eventually, path, pbft_json};
+use crate::harness::{Network, assert_error, eventually, path, pbft_json};
 use http::{Gateway, base64};
-use pbft_localnet::{Process, Signal};
+use pbft_localnet::Signal;
 use serde_json::{Value, json};
 use std::fs;
 
@@ -133,9 +133,7 @@ fn refusals_have_etcds_codes_and_texts() {
 fn devnet_starts_a_gateway_and_unsafe_settings_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path().join("net");
-    let devnet = ["devnet", "--home", path(&home), "--base-port", "0", "--etcd", "127.0.0.1:0"];
-    let process = Process::spawn(command().args(devnet), folder.path().join("log")).unwrap();
-    let mut gateway = Gateway::wait_for(process, "The etcd API is at ");
+    let mut gateway = Gateway::of_devnet(folder.path(), &[]);
     assert_eq!(gateway.put("a", "1"), json!({ "header": "2" }));
 
     let start = |options: &[&str]| pbft_json(&[&["gateway", "--home", path(&home.join("client-0")), "--listen"], options].concat());

@@ -21,7 +21,7 @@ use pbft_live_view::trace::Collector;
 use pbft_localnet::{Cluster, ClusterStatus, Link, QUERY_TIMEOUT};
 use pbft_message::{Chain, ReplicaId};
 use pbft_node::{ExitCode, escape};
-use pbft_toolkit::cluster::{direct_client, free_ports, keep_logs, make_cluster, start_all};
+use pbft_toolkit::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_json, print_text};
 use pbft_toolkit::signals::exit_signal;
@@ -114,7 +114,7 @@ impl Devnet {
         let (format, etcd, web) = (self.format.format, gateway.as_ref().map(Gateway::url), server.as_ref().map(Server::url));
         if let Some(gateway) = gateway {
             // The example commands use the first client, and each user of an identity takes from its window of timestamps.
-            let client = direct_client(cluster, cluster.client_homes.len().saturating_sub(1))?;
+            let client = configured_client(cluster, cluster.client_homes.len().saturating_sub(1))?;
             tokio::spawn(gateway.serve(client, std::future::pending()));
         }
         match format {

@@ -7,6 +7,7 @@ use pbft_localnet::Process;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::path::Path;
 use std::time::Duration;
 
 /// A running `pbft gateway`.
@@ -31,6 +32,16 @@ impl Gateway {
         command.args(["gateway", "--listen", "127.0.0.1:0", "--home", path(&home)]).args(options).env("PBFT_TIMEOUT", "60s");
         let log = tempfile::NamedTempFile::new_in(network.folder()).unwrap().keep().unwrap().1;
         Self::wait_for(Process::spawn(&mut command, log).unwrap(), "Serving the etcd v3 API at ")
+    }
+
+    /// Starts `pbft devnet --etcd` with further options, such as `--latency` and `--byzantine`. The homes are in `folder/net`.
+    pub fn of_devnet(folder: &Path, options: &[&str]) -> Self {
+        let mut command = command();
+        command.args(["devnet", "--base-port", "0", "--etcd", "127.0.0.1:0", "--home"]).arg(folder.join("net")).args(options);
+        let process = Process::spawn(&mut command, folder.join("log")).unwrap();
+        let gateway = Self::wait_for(process, "The etcd API is at ");
+        eventually("the gateway to be ready", || (gateway.get("/readyz").0 == 200).then_some(()));
+        gateway
     }
 
     /// Waits until a process prints `announcement`, followed by a URL.
