@@ -271,6 +271,8 @@ impl Network {
             self.start_home(&home);
         }
         copy("successor", "net/client-0", "genesis.toml");
+        // The client has this file only if the lost cluster has changed.
+        let _ = fs::remove_file(self.client().join("hand-offs"));
         self.wait_for_connections();
     }
 

@@ -143,7 +143,6 @@ fn backups_and_a_successor_keep_the_version_and_the_quota() {
     assert_eq!(settings(&network.succeed("genesis show successor/genesis.toml")), json!([2, 2048]));
 
     network.start_successor();
-    fs::remove_file(network.client().join("hand-offs")).unwrap();
     assert_eq!(network.line("get a").text().trim(), "2");
     network.refuse("get a --rev 2", "Compacted");
     assert_eq!(network.succeed("put b 1")["revision"], 1005);
