@@ -8,6 +8,7 @@ use crate::inbound::Inbound;
 use crate::lane::Lane;
 use crate::shared::Shared;
 use crate::table::Link;
+use crate::window::Window;
 use crate::{incumbent, tls, transfer};
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
@@ -35,6 +36,8 @@ struct Session {
     connection: quinn::Connection,
     link: Arc<Link>,
     budget: Budget,
+    send_window: Mutex<Window>,
+    receive_window: Mutex<Window>,
     /// Set when the peer's hello is accepted.
     hello_accepted: SetOnce<()>,
     /// Set when `Up` has been delivered, after which frames may follow.
@@ -64,6 +67,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     connection.set_receive_window(VarInt::from_u32(window));
     connection.set_send_window(u64::from(window));
 
+    let new_window = || Mutex::new(Window::new(shared.windows.clone(), shared.directory.party(&peer), window));
     let id = shared.table.next_id();
     let link = Link::new(id, connection.clone(), (peer, class), &shared.limits(class), &slot.budget);
     let session = Arc::new(Session {
@@ -71,6 +75,8 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
         connection,
         link: Arc::new(link),
         budget: slot.budget.clone(),
+        send_window: new_window(),
+        receive_window: new_window(),
         hello_accepted: SetOnce::new(),
         up: SetOnce::new(),
         opened: Mutex::default(),
@@ -161,6 +167,9 @@ impl Session {
         stream.write_all(&[lane.tag()]).await?;
         loop {
             let mut batch = self.link.queue(lane).next_batch().await;
+            if let Some(size) = self.widen(&self.send_window, batch.frames.iter().map(Bytes::len).sum()) {
+                self.connection.set_send_window(size.into());
+            }
             let mut pieces = coalesce(std::mem::take(&mut batch.frames));
             stream.write_all_chunks(&mut pieces).await?;
         }
@@ -226,7 +235,17 @@ impl Session {
 
     async fn deliver_frame(&self, reader: &mut ChunkReader, assembler: &mut Assembler, lane: Lane) -> Result<(), Fault> {
         let (bytes, _permit) = reader.frame(assembler, &self.budget, self.shared.min_bandwidth()).await?;
+        if let Some(size) = self.widen(&self.receive_window, bytes.len()) {
+            self.connection.set_receive_window(VarInt::from_u32(size));
+        }
         self.deliver(Inbound::Frame { peer: self.link.peer, connection: self.link.id, lane, bytes }).await
+    }
+
+    fn widen(&self, window: &Mutex<Window>, bytes: usize) -> Option<u32> {
+        if self.link.class == Class::Replica {
+            return None;
+        }
+        window.lock().unwrap_or_else(PoisonError::into_inner).record(bytes, || self.connection.min_rtt())
     }
 
     fn open_once(&self, lane: Lane) -> Result<(), Fault> {

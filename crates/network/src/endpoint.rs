@@ -125,6 +125,7 @@ impl Endpoint {
             channels,
             table: Arc::default(),
             client_budget,
+            windows: Arc::default(),
             min_bandwidth: AtomicU32::new(u32::MAX),
             counters: Counters::default(),
             problems: DialProblems::default(),

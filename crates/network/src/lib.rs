@@ -43,6 +43,7 @@ mod tests;
 mod tls;
 mod transfer;
 mod usage;
+mod window;
 
 #[allow(deprecated)]
 pub use compat::*;

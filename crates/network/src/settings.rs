@@ -1,6 +1,7 @@
 //! Endpoint settings and the memory bound that follows from them.
 
 use crate::directory::Class;
+use crate::window::POOL_BYTES;
 use pbft_crypto::SecretKey;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -38,7 +39,8 @@ pub struct Settings {
 pub struct ClassSettings {
     /// Maximum size of a received frame, in bytes.
     pub max_frame: u32,
-    /// Flow control window: the limit on bytes received but not read, and on bytes sent but not acknowledged.
+    /// Flow control window: the limit on bytes received but not read, and on bytes sent but not acknowledged. That of a
+    /// distant, busy client grows to at most 8 MiB.
     pub window: u32,
     /// Maximum bytes queued for sending, per lane.
     pub queue_bytes: usize,
@@ -81,7 +83,7 @@ impl Settings {
         let client = self.clients.windows().saturating_add(small_frames);
         let clients = client.saturating_mul(self.max_client_connections as u64);
         // The client budget counts once inbound and at most twice outbound.
-        let shared = (CLIENT_BUDGET_BYTES as u64).saturating_mul(3);
+        let shared = (CLIENT_BUDGET_BYTES as u64).saturating_mul(3).saturating_add(POOL_BYTES);
         self.replicas.memory_bound().saturating_mul(replicas).saturating_add(clients).saturating_add(shared)
     }
 

@@ -8,6 +8,7 @@ use crate::directory::{Class, Directory};
 use crate::inbound::{Channels, Handshake};
 use crate::settings::{ClassSettings, Settings};
 use crate::table::Table;
+use crate::window::WindowPool;
 use pbft_crypto::PublicKey;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -25,6 +26,7 @@ pub(crate) struct Shared {
     pub channels: Channels,
     pub table: Arc<Table>,
     pub client_budget: Arc<TotalBudget>,
+    pub windows: Arc<WindowPool>,
     pub(crate) min_bandwidth: AtomicU32,
     pub counters: Counters,
     pub problems: DialProblems,

@@ -62,6 +62,7 @@ impl<S: Service> ExecutionThread<S> {
     pub fn run(mut self) -> Result<(), ExecutionError> {
         let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
         let mut turns = QuestionTurns::default();
+        self.publish_accounts();
         let mut accounts_due = Duration::ZERO;
         let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
         loop {
@@ -114,7 +115,10 @@ impl<S: Service> ExecutionThread<S> {
             }
             self.report_disk_space();
             self.report_usage();
-            self.shared.postings.policy_revision.store(self.execution.policy_revision(), Ordering::Relaxed);
+            let policy = self.execution.policy_revision();
+            if self.shared.postings.policy_revision.swap(policy, Ordering::Relaxed) != policy {
+                self.publish_accounts();
+            }
             if now.monotonic >= accounts_due {
                 accounts_due = now.monotonic.saturating_add(ACCOUNTS_INTERVAL);
                 self.report_accounts();
@@ -140,6 +144,10 @@ impl<S: Service> ExecutionThread<S> {
         if self.shared.meters.unmigrated_entries.swap(unmigrated, Ordering::Relaxed) > 0 && unmigrated == 0 {
             tracing::info!(event = "migrated", "all entries have moved to the format of the new store version");
         }
+    }
+
+    fn publish_accounts(&self) {
+        self.sender.set_accounts(|peer| self.execution.account_of_peer(peer));
     }
 
     fn report_accounts(&self) {
@@ -221,7 +229,10 @@ impl<S: Service> ExecutionThread<S> {
                 self.attestations.attest(self.clock.now().monotonic, &replies, &self.execution, &self.sender);
                 self.sender.reply(replies);
             }
-            ExecutionEffect::Authorise(clients) => self.sender.authorise(clients),
+            ExecutionEffect::Authorise(clients) => {
+                self.sender.authorise(clients);
+                self.publish_accounts();
+            }
             ExecutionEffect::Send(to, message) => self.sender.send(to, message),
             ExecutionEffect::Tell(message) => {
                 if let FromExecutor::Executed { sequence, checkpoint: Some(_) } | FromExecutor::Installed { sequence, .. } =

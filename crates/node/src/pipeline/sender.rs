@@ -78,6 +78,12 @@ impl MessageSender {
         }
     }
 
+    /// Tells the network the account of each authorised client's transport key.
+    pub fn set_accounts(&self, account_of: impl Fn(PublicKey) -> Option<u8>) {
+        let clients = self.inner.clients.read().unwrap_or_else(PoisonError::into_inner);
+        self.inner.directory.set_accounts(clients.values().filter_map(|key| Some((*key, account_of(*key)?))).collect());
+    }
+
     /// Admits connections from the current replicas and the authorised clients.
     pub fn update_directory(&self) {
         // The lock orders concurrent updates.
