@@ -51,7 +51,7 @@ pub enum FetchState {
         sequence: SequenceNumber,
         /// The part that the chunks belong to.
         part: StatePart,
-        /// The chunk indices, in ascending order.
+        /// The chunk indices, in ascending order. A last one of `u32::MAX` asks for a longer reply.
         indices: Vec<u32>,
         /// The byte offset at which to start in the first chunk.
         offset: u64,

@@ -9,6 +9,10 @@ use pbft_message::{Blob, ChunkPiece, FetchState, Genesis, SequenceNumber, StateP
 
 /// The maximum bytes of chunk data in one reply.
 pub(super) const MAX_ANSWER_BYTES: usize = 1 << 20;
+/// The same for a request that ends with [`LONG_ANSWER`]. It is below the limit on messages of every cluster.
+pub(super) const LONG_ANSWER_BYTES: usize = 3 << 20;
+/// The index with which a distant peer asks for a long reply. No chunk has it, so builds before wire version 8 ignore it.
+pub(super) const LONG_ANSWER: u32 = u32::MAX;
 
 /// The overhead charged for each piece, which also bounds the number of pieces in a reply.
 const PIECE_OVERHEAD: usize = 128;
@@ -77,7 +81,7 @@ impl Server {
     fn pieces(&mut self, frozen: &FrozenState, part: StatePart, indices: &[u32], mut offset: u64) -> Vec<ChunkPiece> {
         let snapshot = frozen.snapshot(part);
         let mut pieces = Vec::new();
-        let mut budget = self.max_answer_bytes;
+        let mut budget = if indices.last() == Some(&LONG_ANSWER) { LONG_ANSWER_BYTES } else { self.max_answer_bytes };
         let mut min_index = 0;
         for index in indices.iter().copied() {
             if index < min_index || index >= snapshot.chunk_count() || budget <= PIECE_OVERHEAD {

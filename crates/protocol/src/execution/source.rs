@@ -2,7 +2,7 @@
 
 use super::MAX_CHUNK_BYTES;
 use super::poison::Poison;
-use super::server::MAX_ANSWER_BYTES;
+use super::server::{LONG_ANSWER_BYTES, MAX_ANSWER_BYTES};
 use crate::Bandwidth;
 use pbft_chunkmap::chunk_digest;
 use pbft_crypto::Digest;
@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// The time allowed for a reply, besides its transmission time.
 const ROUND_TRIP: Duration = Duration::from_millis(500);
+/// With quicker replies, the rate at which peers serve is the limit, and not the round trips.
+const SLOW_ANSWER: Duration = Duration::from_millis(50);
 /// The limit on the timeout, in base timeouts.
 const MAX_TIMEOUTS: u32 = 16;
 /// A chunk that takes longer than this many base timeouts is also requested from another peer.
@@ -34,6 +36,9 @@ pub(super) struct Source {
     pub failures: u32,
     /// The serial number of the last request to this peer, for round-robin order.
     pub last_request: u64,
+    /// Whether the peer is distant, and its link wide enough for a long reply.
+    pub wants_long_answer: bool,
+    asked_at: Duration,
     backoff_until: Duration,
     pending: Option<PendingRequest>,
     /// The received part of a chunk that spans several replies. It is kept per peer, so that a bad chunk has exactly one culprit.
@@ -80,6 +85,16 @@ impl Source {
     /// Records a request for a share of the state's chunks or, if `share` is empty, for its outline.
     pub fn ask(&mut self, now: Duration, sequence: SequenceNumber, share: ChunkSet) {
         self.pending = Some(PendingRequest { sequence, until: now.saturating_add(self.timeout()), share });
+        self.asked_at = now;
+        self.wants_long_answer = false;
+    }
+
+    /// Learns from a reply with chunks. A long reply gets no more time than another, so it must fit at the same speed.
+    pub fn measure(&mut self, now: Duration, pieces: &[ChunkPiece]) {
+        let took = now.saturating_sub(self.asked_at);
+        let bytes: usize = pieces.iter().map(|piece| piece.bytes.len()).sum();
+        let expected = took.saturating_mul(LONG_ANSWER_BYTES as u32).checked_div(bytes as u32).unwrap_or(Duration::MAX);
+        self.wants_long_answer = took >= SLOW_ANSWER && expected < self.base_timeout();
     }
 
     /// Removes the pending request if it is for this state, and returns its share. Each request therefore accepts one reply.

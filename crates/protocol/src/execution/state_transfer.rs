@@ -4,6 +4,7 @@ use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part, in_memory};
 use super::outline::{Outline, Pages};
 use super::poison::Poison;
+use super::server::LONG_ANSWER;
 use super::source::{ChunkSet, Source};
 use crate::Bandwidth;
 use pbft_chunkmap::Chunk;
@@ -196,7 +197,7 @@ impl Transfer {
         let mut share: ChunkSet = positions.map(|(position, digest)| (*position, *digest)).collect();
         self.missing.retain(|position, _| !share.contains_key(position));
         share.extend(unfinished.map(|(position, digest, _)| (position, digest)));
-        let indices = share.keys().map(|(_, index)| *index).collect();
+        let indices = share.keys().map(|(_, index)| *index).chain(peer.wants_long_answer.then_some(LONG_ANSWER)).collect();
         let offset = unfinished.map_or(0, |(.., offset)| offset);
         peer.ask(now, sequence, share);
         Some((id, FetchState::Chunks { sequence, part, indices, offset }))
@@ -269,6 +270,7 @@ impl Transfer {
         chunks: &mut Vec<(Digest, Vec<u8>)>,
     ) -> Result<bool, Poison> {
         let Some(peer) = self.peers.get_mut(&from) else { return Ok(false) };
+        peer.measure(now, &pieces);
         let mut progress = false;
         let (mut poison, mut whole) = (None, Vec::new());
         for piece in pieces {

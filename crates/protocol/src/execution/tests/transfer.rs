@@ -1,5 +1,6 @@
 //! Tests of the fetching side of state transfer (R14), with correct, slow and Byzantine peers.
 
+mod long_answers;
 mod newer_target;
 mod paged_outline;
 
