@@ -459,3 +459,22 @@ fn r19_beside_small_requests_a_bulk_load_has_one_unexecuted_batch_and_alone_it_h
         assert_eq!((cluster.requests_executed(1) - before, cluster.views()), (5, vec![0; 4]));
     }
 }
+
+#[test]
+fn r19_on_long_links_a_bulk_load_need_not_wait_for_a_batch_that_may_still_be_travelling() {
+    let ordered = [0, 60].map(|millis| {
+        let mut cluster = Cluster::with(4, Parameters::default());
+        for peer in 1..4 {
+            cluster.with_replica(0, |replica, _| replica.handle_round_trip(ReplicaId(peer), millis * MS));
+        }
+        cluster.submit_spaced(1, 5, "");
+        let before = cluster.requests_executed(1);
+        cluster.nodes[0].executor.stalled = true;
+        cluster.submit_as(1, [0], &"x".repeat(300_000));
+        cluster.run(11);
+        cluster.submit_as(1, [0], &"x".repeat(300_000));
+        cluster.run(10);
+        cluster.requests_executed(1) - before
+    });
+    assert_eq!(ordered, [1, 2]);
+}

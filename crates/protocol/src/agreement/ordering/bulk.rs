@@ -16,6 +16,11 @@ const MAX_SMALL_WEIGHT: usize = 16 << 10;
 const SHARE: usize = 256 << 10;
 /// The weight per microsecond that a bulk load gets even if batches are slow, as on distant links. Backups expect progress (R18).
 const MIN_RATE: usize = 4;
+/// The weight per microsecond on long links without a queue. A batch is unexecuted there mostly because it travels.
+const OPEN_RATE: usize = 32;
+const MIN_LONG_ROUND_TRIP: Duration = Duration::from_millis(5);
+/// A batch that is unexecuted after this many rounds of votes has met a queue.
+const ROUNDS_WITHOUT_QUEUE: u32 = 2;
 /// The time for which a client's small requests are expected to go on.
 const MEMORY: Duration = Duration::from_secs(60);
 /// A client whose last large turn is more recent than this is part of the load, also if it sends a small request.
@@ -37,12 +42,19 @@ struct BulkBatch {
     proposed_at: Duration,
     /// The time at which the next may follow, even if this one is not executed.
     due: Duration,
+    rate: usize,
     /// The clients that have had a request in it or since. Another would be unfair to those that wait (R18).
     served: BTreeSet<ClientId>,
 }
 
 fn weight(request: &Signed<Request>) -> usize {
     request.operations.len().saturating_mul(OPERATION_WEIGHT).saturating_add(request.size())
+}
+
+fn rate(context: &Context, oldest_age: Duration) -> usize {
+    let delays = &context.local_delays;
+    let has_queue = oldest_age > delays.usual().saturating_mul(ROUNDS_WITHOUT_QUEUE);
+    if delays.round_trip >= MIN_LONG_ROUND_TRIP && !has_queue { OPEN_RATE } else { MIN_RATE }
 }
 
 fn is_recent(time: Duration, now: Duration) -> bool {
@@ -72,16 +84,17 @@ impl BulkPacer {
         match self.unexecuted(executed) {
             None => SHARE,
             Some(batch) if now < batch.due => 0,
-            Some(batch) => (now.saturating_sub(batch.proposed_at).as_micros() as usize).saturating_mul(MIN_RATE).max(SHARE),
+            Some(batch) => (now.saturating_sub(batch.proposed_at).as_micros() as usize).saturating_mul(batch.rate).max(SHARE),
         }
     }
 
-    /// Follows a proposal.
+    /// Follows a proposal. `oldest_age` is the time since the oldest unexecuted batch was proposed.
     pub fn record(
         &mut self,
         context: &Context,
         sequence: SequenceNumber,
         executed: SequenceNumber,
+        oldest_age: Duration,
         requests: &[Verified<Signed<Request>>],
     ) {
         let now = context.now.monotonic;
@@ -94,11 +107,16 @@ impl BulkPacer {
         if large_weight >= SHARE {
             self.bulk_clients.retain(|_, last| is_recent(*last, now));
             self.small_clients.retain(|_, last| is_recent(*last, now));
-            let at_min_rate = Duration::from_micros((large_weight / MIN_RATE) as u64);
-            let pause =
-                at_min_rate.min(context.transmission_time(large_weight)).min(fraction(context.config.timing.base_timeout, 2));
-            let batch =
-                BulkBatch { sequence, proposed_at: now, due: now.saturating_add(pause), served: weights.into_keys().collect() };
+            let rate = rate(context, oldest_age);
+            let at_rate = Duration::from_micros(large_weight.div_ceil(rate) as u64);
+            let pause = at_rate.min(context.transmission_time(large_weight)).min(fraction(context.config.timing.base_timeout, 2));
+            let batch = BulkBatch {
+                sequence,
+                proposed_at: now,
+                due: now.saturating_add(pause),
+                rate,
+                served: weights.into_keys().collect(),
+            };
             self.last_bulk = (!self.small_clients.is_empty()).then_some(batch);
         } else if let Some(batch) = self.last_bulk.as_mut().filter(|batch| batch.sequence > executed) {
             batch.served.extend(weights.into_keys());

@@ -75,7 +75,9 @@ impl Primary<'_> {
             if requests.is_empty() {
                 return;
             }
-            bulk.record(self.context, self.proposer.next_sequence, executed, &requests);
+            let oldest = self.log.slot(executed.next()).filter(|slot| slot.accepted().is_some());
+            let oldest_age = oldest.map_or(Duration::ZERO, |slot| now.saturating_sub(slot.accepted_at));
+            bulk.record(self.context, self.proposer.next_sequence, executed, oldest_age, &requests);
             // The time may be lower than an earlier batch's: the executor keeps it monotonic (R3).
             self.propose_body(Some(Batch::of_verified(self.context.now.wall, requests)));
         }
