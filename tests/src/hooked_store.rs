@@ -100,6 +100,10 @@ impl<F: FnMut(&mut KeyValueStore, &Context, u32) + Send + 'static> Service for H
         self.store.extra_replay_bytes()
     }
 
+    fn resume_query(&self, client: ClientId, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.store.resume_query(client, question, bookmark)
+    }
+
     fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
         self.store.query_as(client, question)
     }

@@ -1,6 +1,6 @@
 //! Messages between clients and replicas.
 
-use crate::versions::POSTING_VERSION;
+use crate::versions::{LONG_QUESTION_VERSION, POSTING_VERSION, SHORT_QUESTION_BYTES};
 use crate::{
     ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence,
     FAST_PATH_VERSION, FETCH_VERSION, FastPathReport, Fetch, FetchAnswer, HandOff, LinkReport, Posting, QUERY_VERSION,
@@ -119,6 +119,7 @@ impl ClientMessage {
         match self {
             Self::TimestampFloor { .. } | Self::Links { .. } => 2,
             Self::HandOffs { .. } | Self::Ready { .. } | Self::PastEvidence { .. } => EPOCH_VERSION,
+            Self::ServiceQuery { question, .. } if question.0.len() > SHORT_QUESTION_BYTES => LONG_QUESTION_VERSION,
             Self::ServiceQuery { .. } => QUERY_VERSION,
             Self::Attest { .. } => RECEIPT_VERSION,
             Self::Read(_) => READ_VERSION,

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 8 } else { 7 };
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 1..=if cfg!(pbft_next_wire) { 9 } else { 8 };
 
 /// The wire version that introduced notices and transfers.
 pub const TRANSFER_VERSION: u16 = 2;
@@ -32,3 +32,6 @@ pub const NEWEST_PROTOCOL: u16 = FAST_PATH_PROTOCOL;
 pub const FETCH_VERSION: u16 = 7;
 /// The wire version that adds posted proposals (R36).
 pub(crate) const POSTING_VERSION: u16 = 7;
+/// The wire version that adds service queries above [`SHORT_QUESTION_BYTES`] (R26). An earlier replica would close the connection.
+pub(crate) const LONG_QUESTION_VERSION: u16 = 8;
+pub(crate) const SHORT_QUESTION_BYTES: usize = 1024;

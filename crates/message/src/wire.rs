@@ -92,7 +92,7 @@ impl Message {
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
-            Self::Note => 8,
+            Self::Note => 9,
             Self::HandOffs(_) | Self::FetchHandOffs => EPOCH_VERSION,
             Self::Notice(_) | Self::Certified(_) => TRANSFER_VERSION,
             Self::FetchState(FetchState::File { .. }) | Self::State(StateReply::File { .. }) => FILE_VERSION,

@@ -144,6 +144,12 @@ pub trait Service: Send + 'static {
         self.query(question)
     }
 
+    /// Like [`query_as`](Self::query_as), for a service that saves work on a waiting question. `bookmark` is 0 at first, and keeps
+    /// its value until the question is asked again.
+    fn resume_query(&self, client: ClientId, question: &[u8], _bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.query_as(client, question)
+    }
+
     /// Does a short step of the work on a page, which must depend only on the question (R34). Batches may run between two steps.
     /// `progress` is empty at first, and keeps what the service puts there. The default declines.
     fn fetch(&self, _client: ClientId, _question: &[u8], _progress: &mut FetchProgress) -> FetchStep {

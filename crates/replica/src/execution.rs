@@ -203,6 +203,12 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.query_from(peer, question)
     }
 
+    /// Like [`query_from`](Self::query_from), with the bookmark of a waiting question.
+    #[doc(hidden)]
+    pub fn resume_query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.executor.resume_query_from(peer, question, bookmark)
+    }
+
     /// Does one step of a fetch for the holder of the transport key `peer` (R34).
     #[doc(hidden)]
     pub fn fetch_from(&self, peer: PublicKey, question: &[u8], progress: &mut FetchProgress) -> FetchStep {

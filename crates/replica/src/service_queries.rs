@@ -5,10 +5,10 @@ use pbft_message::{Blob, ReplicaMessage, SequenceNumber};
 use std::time::Duration;
 
 /// The size limit of a question, in bytes.
-pub const MAX_QUESTION_BYTES: usize = 1024;
+pub const MAX_QUESTION_BYTES: usize = 16 << 10;
 /// The most questions that wait, in all and per asker. A further one displaces the oldest, whose client asks again.
 pub const MAX_WAITING_QUERIES: usize = 4096;
-const MAX_PER_ASKER: usize = 32;
+const MAX_PER_ASKER: usize = 512;
 /// A question is dropped after this time. Clients repeat theirs sooner.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 /// One poll stops answering after this many bytes, so that execution goes on in between (R19).
@@ -31,9 +31,10 @@ struct Waiting<A> {
     party: Party<A>,
     /// The last executed sequence number when the service last had no answer.
     asked_at: Option<SequenceNumber>,
+    bookmark: u64,
 }
 
-/// The waiting questions, oldest first.
+/// The waiting questions.
 #[derive(Debug)]
 pub struct ServiceQueries<A> {
     waiting: WaitingList<A, Waiting<A>>,
@@ -57,7 +58,7 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
     pub fn push_for(&mut self, now: Duration, account: Option<u8>, query: ServiceQuery<A>) {
         let party = Party::of(query.asker, account);
         self.waiting.retain(now, |asker, waiting| asker != query.asker || waiting.query.query != query.query);
-        self.waiting.push(now, query.asker, account, Waiting { query, party, asked_at: None });
+        self.waiting.push(now, query.asker, account, Waiting { query, party, asked_at: None, bookmark: 0 });
     }
 
     /// Whether [`poll`](Self::poll) has questions left to ask in the state after `executed`.
@@ -75,7 +76,7 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
         self.poll_while(now, executed, |_, question| ask(question), || true)
     }
 
-    /// Like [`poll`](Self::poll), but stops once `has_time` returns `false` after an answer. Askers take turns, also from one call
+    /// Like [`poll`](Self::poll), but stops once `has_time` returns `false` after a question. Askers take turns, also from one call
     /// to the next, so one with many questions does not hold up the others.
     pub fn poll_while(
         &mut self,
@@ -84,23 +85,48 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
         ask: impl Fn(A, &[u8]) -> Option<Vec<u8>>,
         has_time: impl Fn() -> bool,
     ) -> Vec<(A, ReplicaMessage)> {
+        self.resume_while(now, executed, |asker, question, _| ask(asker, question), has_time)
+    }
+
+    /// Like [`poll_while`](Self::poll_while), and keeps a bookmark for each question.
+    #[doc(hidden)]
+    pub fn resume_while(
+        &mut self,
+        now: Duration,
+        executed: SequenceNumber,
+        ask: impl Fn(A, &[u8], &mut u64) -> Option<Vec<u8>>,
+        has_time: impl Fn() -> bool,
+    ) -> Vec<(A, ReplicaMessage)> {
         let (mut answers, mut bytes, mut may_continue) = (Vec::new(), 0_usize, true);
         while may_continue {
-            self.waiting.retain(now, |asker, Waiting { query: ServiceQuery { query, question, .. }, party, asked_at }| {
-                if !may_continue || *asked_at == Some(executed) || self.served.contains(party) {
-                    return true;
-                }
-                *asked_at = Some(executed);
-                let Some(answer) = ask(asker, question) else { return true };
-                self.served.push(*party);
-                bytes = bytes.saturating_add(answer.len());
-                may_continue = bytes < MAX_BYTES_PER_POLL && has_time();
-                answers.push((asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
-                false
-            });
+            self.waiting.retain(
+                now,
+                |asker, Waiting { query: ServiceQuery { query, question, .. }, party, asked_at, bookmark }| {
+                    if !may_continue || *asked_at == Some(executed) || self.served.contains(party) {
+                        return true;
+                    }
+                    *asked_at = Some(executed);
+                    let Some(answer) = ask(asker, question, bookmark) else {
+                        // A search that finds nothing takes time too. The party that uses up the slice has had its turn.
+                        may_continue = has_time();
+                        if !may_continue {
+                            self.served.push(*party);
+                        }
+                        return true;
+                    };
+                    self.served.push(*party);
+                    bytes = bytes.saturating_add(answer.len());
+                    may_continue = bytes < MAX_BYTES_PER_POLL && has_time();
+                    answers.push((asker, ReplicaMessage::ServiceAnswer { query: *query, answer: answer.into() }));
+                    false
+                },
+            );
             if may_continue {
                 self.served.clear();
                 may_continue = self.has_unasked(executed);
+            } else {
+                // Otherwise the same questions would go first after every batch.
+                self.waiting.sort_by_key(|waiting| waiting.asked_at);
             }
         }
         answers
@@ -143,6 +169,26 @@ mod tests {
     }
 
     #[test]
+    fn r26_questions_without_answers_take_turns_too_and_keep_their_bookmarks() {
+        let mut waiting = queries([1, 1, 2]);
+        let asked = std::cell::RefCell::new(Vec::new());
+        for batch in 1..=6 {
+            let ask = |asker, _: &[u8], bookmark: &mut u64| {
+                asked.borrow_mut().push((asker, std::mem::replace(bookmark, batch)));
+                None
+            };
+            waiting.resume_while(Duration::ZERO, SequenceNumber(batch), ask, || false);
+        }
+        assert_eq!(asked.into_inner(), [(1, 0), (2, 0), (1, 0), (2, 2), (1, 1), (2, 4)]);
+    }
+
+    #[test]
+    fn r26_in_a_full_list_an_asker_with_many_questions_displaces_its_own() {
+        let mut waiting = queries([99].into_iter().chain((0..5000).map(|number| number % 16)));
+        assert_eq!(answered(&mut waiting, 0, 1, Some(2 << 20)), [0]);
+    }
+
+    #[test]
     fn r28_an_account_with_many_connections_neither_displaces_nor_outruns_another() {
         let mut waiting = ServiceQueries::default();
         for query in 0..=4200 {
@@ -154,8 +200,8 @@ mod tests {
 
     #[test]
     fn r26_waiting_questions_and_the_bytes_per_poll_are_bounded() {
-        let expected: Vec<u64> = [0].into_iter().chain(9..=40).collect();
-        assert_eq!(answered(&mut queries([1].into_iter().chain([2; 40])), 0, 1, Some(1)), expected);
+        let expected: Vec<u64> = [0].into_iter().chain(9..=520).collect();
+        assert_eq!(answered(&mut queries([1].into_iter().chain([2; 520])), 0, 1, Some(1)), expected);
         assert_eq!(answered(&mut queries(0..4100), 0, 1, Some(1)), (4..4100).collect::<Vec<_>>());
         let mut waiting = queries(0..3);
         assert_eq!(answered(&mut waiting, 0, 1, Some(1 << 20)), [0, 1]);

@@ -3,6 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+/// In a full list, an asker with this many items displaces none of its fellows'.
+const SHARE_OF_FULL_LIST: usize = 32;
+
 /// Those who share a turn: all askers of an account, or one asker if there is no policy (R28).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Party<A> {
@@ -24,7 +27,7 @@ struct Entry<A, T> {
     item: T,
 }
 
-/// Items with their askers, oldest first. In a full list, a new item displaces the oldest of the account that has the most (R28).
+/// Items with their askers, oldest first unless they are sorted. In a full list, a new item displaces the oldest of the account that has the most (R28).
 #[derive(Debug)]
 pub(crate) struct WaitingList<A, T> {
     entries: VecDeque<Entry<A, T>>,
@@ -41,11 +44,13 @@ impl<A, T> WaitingList<A, T> {
 
 impl<A: Copy + PartialEq, T> WaitingList<A, T> {
     pub fn push(&mut self, now: Duration, asker: A, account: Option<u8>, item: T) {
-        if self.entries.iter().filter(|entry| entry.asker == asker).count() >= self.max_per_asker {
-            self.remove_oldest(|entry| entry.asker == asker);
+        let own = self.entries.iter().filter(|entry| entry.asker == asker).count();
+        if own >= self.max_per_asker {
+            self.displace(|entry| entry.asker == asker);
         } else if self.entries.len() >= self.max_items {
             let largest = self.largest_account();
-            self.remove_oldest(|entry| entry.account == largest);
+            let exceeds_share = account == largest && own >= SHARE_OF_FULL_LIST;
+            self.displace(|entry| if exceeds_share { entry.asker == asker } else { entry.account == largest });
         }
         self.entries.push_back(Entry { arrival: now, asker, account, item });
     }
@@ -63,6 +68,16 @@ impl<A: Copy + PartialEq, T> WaitingList<A, T> {
     pub fn take_first(&mut self, now: Duration, is_ready: impl Fn(&T) -> bool) -> Option<(A, T)> {
         while self.entries.pop_front_if(|entry| now.saturating_sub(entry.arrival) >= self.max_wait).is_some() {}
         self.remove_oldest(|entry| is_ready(&entry.item)).map(|entry| (entry.asker, entry.item))
+    }
+
+    /// Changes the order in which the items are visited.
+    pub fn sort_by_key<K: Ord>(&mut self, key: impl Fn(&T) -> K) {
+        self.entries.make_contiguous().sort_by_key(|entry| key(&entry.item));
+    }
+
+    fn displace(&mut self, is_candidate: impl Fn(&Entry<A, T>) -> bool) {
+        let oldest = self.entries.iter().filter(|entry| is_candidate(entry)).map(|entry| entry.arrival).min();
+        self.remove_oldest(|entry| is_candidate(entry) && Some(entry.arrival) == oldest);
     }
 
     fn remove_oldest(&mut self, is_wanted: impl Fn(&Entry<A, T>) -> bool) -> Option<Entry<A, T>> {

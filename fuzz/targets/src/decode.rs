@@ -9,7 +9,7 @@ use pbft_message::{
     batch_digest, codec,
 };
 use pbft_protocol::agreement::Record;
-use pbft_services::kv::{Command, EventPage, KvResult, Operation, Query, Response, StoreError};
+use pbft_services::kv::{Command, EventPage, KvResult, Operation, PageQuestion, Query, Response, StoreError, WatchAnswer};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Memory allowed for any input. A decoder may preallocate 1 MiB for a list from its claimed length, and lists nest.
@@ -18,7 +18,7 @@ const BASE_MEMORY: usize = 4 << 20;
 const MEMORY_PER_BYTE: usize = 64;
 
 pub fn run(data: &[u8]) {
-    let decoders: [fn(&[u8]); 34] = [
+    let decoders: [fn(&[u8]); 36] = [
         canonical::<Message>,
         canonical::<ClientMessage>,
         canonical::<ReplicaMessage>,
@@ -46,6 +46,8 @@ pub fn run(data: &[u8]) {
         canonical::<Receipt>,
         canonical::<Query>,
         canonical::<EventPage>,
+        canonical::<PageQuestion>,
+        canonical::<WatchAnswer>,
         canonical::<Result<Response, StoreError>>,
         envelope,
         cluster_operation,

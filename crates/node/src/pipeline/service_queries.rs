@@ -35,8 +35,10 @@ impl QueryServer {
                 sender.answer(connection, &ReplicaMessage::ServiceAnswer { query: query.query, answer: Blob::default() });
             }
         }
-        let ask = |(_, peer): (ConnectionId, PublicKey), question: &[u8]| execution.query_from(peer, question);
-        for ((connection, _), answer) in self.waiting.poll_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
+        let ask = |(_, peer): (ConnectionId, PublicKey), question: &[u8], bookmark: &mut u64| {
+            execution.resume_query_from(peer, question, bookmark)
+        };
+        for ((connection, _), answer) in self.waiting.resume_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
             sender.answer(connection, &answer);
         }
         self.waiting.has_unasked(execution.executed())

@@ -4,6 +4,9 @@ use crate::setup::home::Home;
 use pbft_message::{Configuration, alpn};
 use pbft_network::Settings;
 
+/// Room for all the pages that a distant client fetches at once (R34).
+const MIN_CLIENT_QUEUE_BYTES: usize = 20 << 20;
+
 /// The settings for the epoch of `configuration`.
 pub fn settings(home: &Home, configuration: &Configuration) -> Settings {
     let members = configuration.amended();
@@ -17,7 +20,8 @@ pub fn settings(home: &Home, configuration: &Configuration) -> Settings {
     // of a request that an earlier epoch allowed must arrive too (R2).
     let ever_allowed = configuration.history().map(|epoch| epoch.amended().parameters.max_request_bytes).fold(0, usize::max);
     settings.clients.max_frame = frame(members.parameters.max_request_bytes.saturating_mul(2).max(ever_allowed));
-    settings.clients.queue_bytes = members.service.max_result_bytes.saturating_mul(2).max(members.max_message_bytes());
+    settings.clients.queue_bytes =
+        members.service.max_result_bytes.saturating_mul(2).max(members.max_message_bytes()).max(MIN_CLIENT_QUEUE_BYTES);
     settings.max_client_connections = home.config.limits.client_connections;
     settings
 }

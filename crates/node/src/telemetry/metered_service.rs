@@ -117,6 +117,10 @@ impl<S: Service> Service for Metered<S> {
         self.service.extra_replay_bytes()
     }
 
+    fn resume_query(&self, client: ClientId, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.service.resume_query(client, question, bookmark)
+    }
+
     fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
         self.service.query_as(client, question)
     }

@@ -43,6 +43,14 @@ impl FetchSources {
         Self { preferred: vec![first], usual: Duration::ZERO, recent: Duration::ZERO, until_measurement: FETCHES_PER_MEASUREMENT }
     }
 
+    /// Prefers these replicas in this order, unless a page has arrived already.
+    #[doc(hidden)]
+    pub fn suggest(&mut self, nearest: Vec<ReplicaId>) {
+        if self.preferred.len() == 1 {
+            self.preferred = nearest;
+        }
+    }
+
     /// Plans the next fetch.
     pub fn plan(&mut self, members: &Genesis) -> FetchPlan {
         let mut order: Vec<ReplicaId> = members.replica_ids().collect();

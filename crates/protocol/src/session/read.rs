@@ -43,12 +43,21 @@ impl ReadTally {
     /// The revision is the lowest that a quorum's reports do not exceed, so the fresh replica's is not above it. It counts only if
     /// f + 1 replicas report exactly that revision, so that a correct one was there.
     pub fn result_with_revision(&self, operation: usize) -> Option<(&Blob, u64)> {
+        self.result_between_reports(operation, |_| false)
+    }
+
+    /// Like [`result_with_revision`](Self::result_with_revision). If the result `holds_in_between` any two revisions that have it,
+    /// later revisions count too: one correct replica had it at or before the accepted one, and one at or after it.
+    #[doc(hidden)]
+    pub fn result_between_reports(&self, operation: usize, holds_in_between: impl FnOnce(&[u8]) -> bool) -> Option<(&Blob, u64)> {
         let result = self.result(operation)?;
         let agreeing = self.answers.values().filter(|(_, results)| results.get(operation) == Some(result));
         let mut revisions: Vec<u64> = agreeing.map(|(revision, _)| *revision).collect();
         revisions.sort_unstable();
         let revision = *revisions.get(self.quorum.saturating_sub(1))?;
-        (revisions.iter().filter(|other| **other == revision).count() >= self.weak_quorum).then_some((result, revision))
+        let is_exact = revisions.iter().filter(|other| **other == revision).count() >= self.weak_quorum;
+        let is_reached = revisions.iter().filter(|other| **other >= revision).count() >= self.weak_quorum;
+        (is_exact || (is_reached && holds_in_between(result))).then_some((result, revision))
     }
 }
 
@@ -77,6 +86,15 @@ mod tests {
         assert_eq!(third((1, 1, 7, &["a", "b"])), [false, false], "a repeated sender");
         assert_eq!(third((2, 0, 7, &["a", "b"])), [false, false], "another epoch");
         assert_eq!(third((2, 1, 7, &["a", "b", "c"])), [false, false], "too many results");
+    }
+
+    #[test]
+    fn r21_a_lasting_result_needs_only_a_revision_that_a_correct_replica_has_reached() {
+        let revision = |reports: &[u64]| {
+            let answers: Vec<_> = (0..).zip(reports).map(|(from, revision)| (from, 1, *revision, &["a"][..])).collect();
+            tally(&answers).result_between_reports(0, |_| true).map(|(_, revision)| revision)
+        };
+        assert_eq!([revision(&[5, 6, 7]), revision(&[5, 6, 7, 8]), revision(&[5, 6, 7, u64::MAX])], [None, Some(7), Some(7)]);
     }
 
     #[test]

@@ -62,7 +62,7 @@ impl State {
         }
 
         if kept == Kept::Nothing {
-            self.history.omit(&key, at.revision, stamp.account);
+            self.history.omit(&key, at, stamp.account);
         } else if self.rules().has_commands {
             let stamps = Stamps::new(&previous_stamp.unwrap_or_default(), if entry.is_none() { &stamp.bytes } else { &[] });
             self.history.push(Record { at, key, previous, stamps }, stamp.account, self.entries.map.as_ref());

@@ -1,4 +1,4 @@
-//! The client's side of a watch: accepts the events that f + 1 replicas report alike (R26).
+//! Whole revisions, and the client's side of the feed of all keys, which replicas before wire version 8 serve (R26).
 
 use super::{Cursor, Event, EventPage};
 
@@ -40,7 +40,7 @@ pub fn agreed_page(pages: &[EventPage], weak_quorum: usize) -> Option<EventPage>
 }
 
 /// The `rank`-th highest value, counting from 1.
-fn nth_highest<T: Ord>(mut values: Vec<T>, rank: usize) -> Option<T> {
+pub(super) fn nth_highest<T: Ord>(mut values: Vec<T>, rank: usize) -> Option<T> {
     values.sort_unstable();
     values.into_iter().rev().nth(rank.saturating_sub(1))
 }

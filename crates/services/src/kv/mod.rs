@@ -50,6 +50,7 @@ mod table;
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;
 mod version;
+mod watch;
 mod work;
 
 pub use access::{
@@ -64,7 +65,7 @@ pub use command::{
 };
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
-pub use fetch::{EventsQuestion, PageQuestion, RangeEvents};
+pub use fetch::{EventsQuestion, Outline, PageQuestion, RangeEvents, Rank};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
 pub use limits::MAX_TRANSACTION_STEPS;
@@ -80,3 +81,5 @@ pub use result::{Entry, KvError, KvResult, StepResult};
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
 pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION};
+#[doc(hidden)]
+pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};

@@ -14,6 +14,7 @@ mod prefetch;
 mod provenance;
 mod queries;
 mod reads;
+mod watches;
 
 use super::changes::Change;
 use super::fetch::Counts;
@@ -214,11 +215,15 @@ impl Service for KeyValueStore {
     }
 
     fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        self.answer(None, question)
+        self.answer(None, question, &mut 0)
     }
 
     fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
-        self.answer(Some(client), question)
+        self.answer(Some(client), question, &mut 0)
+    }
+
+    fn resume_query(&self, client: ClientId, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.answer(Some(client), question, bookmark)
     }
 
     fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
@@ -275,6 +280,7 @@ impl Service for KeyValueStore {
         let quota = self.state.quota;
         self.state = snapshot::restore(chunks, self.state.entries.buckets.buckets().count(), &self.storage)?;
         self.state.quota = quota;
+        self.state.history.forget_dropped_keys();
         Ok(())
     }
 

@@ -17,6 +17,7 @@ mod quota;
 mod reads;
 mod released;
 mod version_2;
+mod watches;
 mod work;
 
 use super::{KeyValueStore, KvResult, Operation};

@@ -61,6 +61,7 @@ impl Service for TestService {
         fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout;
         fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep;
         fn extra_replay_bytes(&self) -> u64;
+        fn resume_query(&self, client: ClientId, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>>;
         fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>>;
         fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout;
         fn is_open_to_operators(&self, question: &[u8]) -> bool;

@@ -43,9 +43,20 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The service's answer to the holder of the transport key `peer`, or `None` if it has none yet (R26).
     pub fn query_from(&self, peer: PublicKey, question: &[u8]) -> Option<Vec<u8>> {
+        self.resume_query_from(peer, question, &mut 0)
+    }
+
+    /// Like [`query_from`](Self::query_from), with the bookmark of [`Service::resume_query`].
+    #[doc(hidden)]
+    pub fn resume_query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
         // The client may have been revoked while its question waited.
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
-        self.service.query_as(client, question).filter(|_| self.storage_failure().is_none())
+        let answer = self.service.resume_query(client, question, bookmark);
+        if self.storage_failure().is_some() {
+            *bookmark = 0;
+            return None;
+        }
+        answer
     }
 
     /// Does one step of a fetch for the holder of the transport key `peer` (R34). Operators may not read the service's data.

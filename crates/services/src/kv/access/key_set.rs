@@ -52,7 +52,8 @@ impl Interval {
     }
 
     /// Whether all its keys are below `key`.
-    pub(super) fn ends_by(&self, key: &[u8]) -> bool {
+    #[doc(hidden)]
+    pub fn ends_by(&self, key: &[u8]) -> bool {
         self.end.as_deref().is_some_and(|end| end <= key)
     }
 

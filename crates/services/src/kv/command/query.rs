@@ -69,6 +69,14 @@ pub enum EventPage {
     },
 }
 
+impl Cursor {
+    /// The position of a revision's first event.
+    #[doc(hidden)]
+    pub const fn start_of(revision: u64) -> Self {
+        Self { revision, index: 0 }
+    }
+}
+
 impl Event {
     /// Whether it only holds the position of an event that the asker may not read.
     pub fn is_placeholder(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Finds the past events of a range of keys, for a watcher that is catching up.
+//! Finds the past events of a range of keys, as the clients of release 0.1.3 ask for them.
 
 use super::{Budget, EventsQuestion, RangeEvents};
 use crate::kv::bounds::Bounds;
@@ -8,7 +8,7 @@ use crate::kv::{Cursor, Event, KeyRange};
 use pbft_message::codec;
 
 /// For a range with at most this many changed keys, the history's index leads from one event to the next.
-const MAX_INDEXED_KEYS: usize = 64;
+pub(in crate::kv) const MAX_INDEXED_KEYS: usize = 64;
 
 /// The work on one page of events.
 pub(in crate::kv) struct EventsJob {
@@ -37,7 +37,7 @@ impl EventsJob {
                 return None;
             }
             if self.keys.contains(&record.key) {
-                let event = event_of(state, record, self.compacted);
+                let event = event_of(state, record, record.at.revision > self.compacted);
                 let bytes = codec::encoded_size(&event);
                 if !budget.has_room(self.bytes, bytes) {
                     return Some(&self.page);
@@ -53,8 +53,12 @@ impl EventsJob {
 }
 
 /// The values are copied, because the job outlives the step and must not hold whole chunks.
-fn event_of(state: &State, Record { at: Cursor { revision, .. }, key, previous, .. }: &Record, compacted: u64) -> Event {
+pub(in crate::kv) fn event_of(
+    state: &State,
+    Record { at: Cursor { revision, .. }, key, previous, .. }: &Record,
+    with_previous: bool,
+) -> Event {
     let entry = state.entry_at(key, *revision).map(|entry| entry.load().to_entry());
-    let previous = previous.as_ref().filter(|_| *revision > compacted).map(|previous| previous.as_entry().to_entry());
+    let previous = previous.as_ref().filter(|_| with_previous).map(|previous| previous.as_entry().to_entry());
     Event { revision: *revision, key: (**key).into(), entry, previous, ends_revision: false }
 }

@@ -5,13 +5,20 @@
 
 mod counts;
 mod events;
+mod first;
+mod outline;
 mod question;
 mod range;
+mod rank;
 
 pub(super) use counts::Counts;
-pub(super) use events::EventsJob;
+pub(super) use events::{EventsJob, MAX_INDEXED_KEYS, event_of};
+pub(super) use first::FirstJob;
+pub use outline::Outline;
+pub(super) use outline::OutlineJob;
 pub use question::{EventsQuestion, PageQuestion, RangeEvents};
 pub(super) use range::RangeJob;
+pub use rank::Rank;
 
 use pbft_chunkmap::Sizes;
 
@@ -21,13 +28,13 @@ pub(super) struct Budget {
     /// A page exceeds this only if it has a single entry or event. All replicas must use the same.
     page_bytes: usize,
     /// A step ends after this many keys, or once it has read this many bytes.
-    step_keys: usize,
-    step_bytes: usize,
+    pub step_keys: usize,
+    pub step_bytes: usize,
 }
 
 impl Budget {
     /// Reading a value counts as at least this many bytes of a step, because it may need the disk.
-    const MIN_READ_BYTES: usize = 2 << 10;
+    pub const MIN_READ_BYTES: usize = 2 << 10;
 
     /// A store with the small chunks of a simulation has small pages and steps too.
     pub fn new(sizes: Sizes, max_result_bytes: usize) -> Self {
@@ -38,8 +45,13 @@ impl Budget {
         }
     }
 
+    /// The budget of an answer to a watch, which takes one step and comes from every replica (R26).
+    pub fn for_answer(self) -> Self {
+        Self { page_bytes: self.step_bytes, step_keys: self.step_keys.saturating_mul(8), step_bytes: usize::MAX }
+    }
+
     /// Whether a page that holds `used` bytes takes `added` more.
-    const fn has_room(self, used: usize, added: usize) -> bool {
+    pub const fn has_room(self, used: usize, added: usize) -> bool {
         used == 0 || used.saturating_add(added) <= self.page_bytes
     }
 }

@@ -1,6 +1,7 @@
 //! The questions of fetches, and the steps that a client takes before and after one.
 
-use crate::kv::{Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, Revision, RightsVersion};
+use super::Rank;
+use crate::kv::{Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, Revision, RightsVersion, WatchQuestion};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,14 @@ pub enum PageQuestion {
     Range(Option<Login>, Range),
     /// Asks for [`RangeEvents`].
     Events(EventsQuestion),
+    /// Asks for the [`WatchPage`](crate::kv::WatchPage) of the events before a revision. This and the later ones need wire version 8.
+    Watched(WatchQuestion, u64),
+    /// Asks for the [`Outline`](super::Outline) of a range in key order.
+    Outline(Option<Login>, Range),
+    /// Like [`Range`](Self::Range), without the count.
+    Part(Option<Login>, Range),
+    /// Asks for the [`RangeResult`] of the first entries of a sorted range, or of the first after a rank.
+    First(Option<Login>, Range, Option<Rank>),
 }
 
 /// Asks for the past events of a range of keys.
@@ -38,6 +47,16 @@ pub struct RangeEvents {
 }
 
 impl PageQuestion {
+    /// The range that is read, if any, and the login for which.
+    pub const fn range(&self) -> Option<(Option<&Login>, &Range)> {
+        match self {
+            Self::Range(login, range) | Self::Outline(login, range) | Self::Part(login, range) | Self::First(login, range, _) => {
+                Some((login.as_ref(), range))
+            }
+            Self::Events(_) | Self::Watched(..) => None,
+        }
+    }
+
     /// The canonical bytes.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
@@ -77,6 +96,15 @@ impl Range {
     #[doc(hidden)]
     pub fn pin(&self) -> Command {
         Self { revision: self.revision, count_only: true, offset: 1, ..Self::new(self.keys.clone()) }.into()
+    }
+
+    /// Whether a result that this read has at two revisions also holds between them (R21). That is not so if a key could be
+    /// created and deleted in between without leaving a trace in the result.
+    #[doc(hidden)]
+    pub fn holds_in_between(&self, result: &RangeResult) -> bool {
+        let is_pin = self.count_only && self.offset > 0;
+        let has_its_only_key = self.keys.end == RangeEnd::Start && !result.entries.is_empty();
+        is_pin || has_its_only_key || self.revision > 0
     }
 
     /// The read of the entries that follow a partial page.

@@ -47,6 +47,10 @@ impl RangeJob {
         Self { reading: Walk::new(keys.clone(), revision), keys, counting, page }
     }
 
+    pub fn without_count(self) -> Self {
+        Self { counting: None, ..self }
+    }
+
     /// Does one step, and returns the page after the last. The revision must still be readable.
     pub fn step(&mut self, state: &State, counts: &Counts, budget: Budget) -> Option<&RangeResult> {
         if let Some(counting) = &mut self.counting {

@@ -6,6 +6,7 @@
 mod budget;
 mod chunks;
 mod discards;
+mod dropped;
 mod format;
 mod index;
 mod invariants;

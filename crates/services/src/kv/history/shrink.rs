@@ -6,9 +6,11 @@ use super::record::Size;
 use super::slots::RING_SLOTS;
 use super::state::History;
 use super::zones::Floor;
+use crate::kv::Cursor;
 use crate::kv::access::AccountId;
 use itertools::Itertools;
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 /// Records are dropped in bulk if there are more of them than keys in the index divided by this.
 const BULK_DIVISOR: u64 = 8;
@@ -29,6 +31,7 @@ impl History {
             self.drop_below(queue, revision.saturating_add(1));
         }
         self.zones.raise_all(Floor::after(revision));
+        self.forget_dropped_keys();
     }
 
     /// Compacts the zones that the `current` revision has changed, because its records lack entries that they replaced.
@@ -42,7 +45,9 @@ impl History {
     }
 
     /// Ends the history of a key's zone, because an account's change of the key gets no record.
-    pub fn omit(&mut self, key: &[u8], revision: u64, account: AccountId) {
+    pub fn omit(&mut self, key: &Arc<[u8]>, at: Cursor, account: AccountId) {
+        let revision = at.revision;
+        self.dropped.insert(at, key);
         self.drop_below(self.zones.queue_of(key), revision);
         self.zones.raise(key, Floor::after(revision));
         self.discards.blame(account, 1);
@@ -92,6 +97,7 @@ impl History {
             self.index.remove_all(&positions);
         }
         while let Some(record) = queue.pop_below(revision, &mut self.slots) {
+            self.dropped.insert(record.at, &record.key);
             self.size.deduct(record.size());
             self.zones.raise(&record.key, Floor::after(record.at.revision));
             if !is_bulk {

@@ -1,6 +1,7 @@
 //! [`History`], its lookups, and the ways in which it grows.
 
 use super::discards::Discards;
+use super::dropped::DroppedKeys;
 use super::format::Format;
 use super::index::Index;
 use super::previous::{ChunkEntry, Failure, MIN_STORED_VALUE_BYTES, Previous, Source};
@@ -35,7 +36,15 @@ pub(in crate::kv) struct History {
     pub(super) index: Index,
     pub(super) size: Size,
     pub(super) failure: Failure,
+    pub(super) dropped: DroppedKeys,
     pub discards: Discards,
+}
+
+/// A change of a key, whose record may have been dropped.
+pub(in crate::kv) struct KnownChange<'a> {
+    pub at: Cursor,
+    pub key: &'a [u8],
+    pub record: Option<&'a Record>,
 }
 
 impl Default for History {
@@ -47,6 +56,7 @@ impl Default for History {
             index: Index::default(),
             size: Size::default(),
             failure: Failure::default(),
+            dropped: DroppedKeys::default(),
             discards: Discards::default(),
         }
     }
@@ -139,6 +149,23 @@ impl History {
     pub fn records_from(&self, cursor: Cursor) -> impl Iterator<Item = &Record> {
         let reaching = self.queues.iter().filter(move |queue| queue.newest().is_some_and(|newest| newest.at >= cursor));
         reaching.map(move |queue| queue.records_from(cursor)).kmerge_by(|one, other| one.at < other.at)
+    }
+
+    /// The changes from `cursor` on, with those that were dropped recently.
+    pub fn changes_from(&self, cursor: Cursor) -> impl Iterator<Item = KnownChange<'_>> {
+        let kept = self.records_from(cursor).map(|record| KnownChange { at: record.at, key: &record.key, record: Some(record) });
+        let dropped = self.dropped.iter_from(cursor).map(|(at, key)| KnownChange { at: *at, key, record: None });
+        kept.merge_by(dropped, |one, other| one.at < other.at)
+    }
+
+    /// Whether [`changes_from`](Self::changes_from) omits no change from `revision` on, whatever the floors are.
+    pub const fn knows_changed_keys_from(&self, revision: u64) -> bool {
+        self.dropped.is_complete_from(revision)
+    }
+
+    /// Declares all changes below the floors unknown, as they are in a restored state.
+    pub fn forget_dropped_keys(&mut self) {
+        self.dropped = DroppedKeys::starting_at(self.zones.highest_floor().oldest_event);
     }
 
     /// The number of records below `revision`.

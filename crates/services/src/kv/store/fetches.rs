@@ -1,8 +1,9 @@
 //! Admits each step of a fetch (R34). Any batch may have compacted the revision or revoked the right, so every step checks both.
 
 use super::KeyValueStore;
-use super::queries::{MAX_PAGE_WORK, feed_reader};
-use crate::kv::fetch::{Budget, EventsJob, RangeJob};
+use super::queries::MAX_PAGE_WORK;
+use super::watches::feed_reader;
+use crate::kv::fetch::{Budget, EventsJob, FirstJob, OutlineJob, RangeJob};
 use crate::kv::work::Work;
 use crate::kv::{Action, Command, EventsQuestion, Login, PageQuestion, Range};
 use pbft_message::{ClientId, codec};
@@ -10,32 +11,45 @@ use pbft_protocol::service::{FetchProgress, FetchStep};
 
 impl KeyValueStore {
     pub(super) fn fetch_step(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
-        let step = match codec::decode(question) {
-            Ok(PageQuestion::Range(login, range)) => self.fetch_range(client, login.as_ref(), range, progress),
-            Ok(PageQuestion::Events(question)) => self.fetch_events(client, question, progress),
-            Err(_) => None,
-        };
+        let step = codec::decode(question).ok().and_then(|question| self.try_fetch_step(client, question, progress));
         step.unwrap_or(FetchStep::Declined)
     }
 
-    fn fetch_range(
-        &self,
-        client: ClientId,
-        login: Option<&Login>,
-        range: Range,
-        progress: &mut FetchProgress,
-    ) -> Option<FetchStep> {
-        if range.revision > self.state.revision {
-            return Some(FetchStep::Behind);
+    fn try_fetch_step(&self, client: ClientId, question: PageQuestion, progress: &mut FetchProgress) -> Option<FetchStep> {
+        let Self { state, counts, .. } = self;
+        if let Some((login, range)) = question.range() {
+            if range.revision > state.revision {
+                return Some(FetchStep::Behind);
+            }
+            self.admit_range(client, login, range)?;
         }
-        if !self.state.rules().has_commands || range.revision == 0 || range.sort.is_some() {
+        let budget = self.budget();
+        let page = match question {
+            PageQuestion::Events(question) => return self.fetch_events(client, question, progress),
+            PageQuestion::Watched(question, end) => return self.fetch_watched(client, question, end, progress),
+            PageQuestion::Range(_, range @ Range { sort: None, .. }) => {
+                job(progress, || RangeJob::new(range, counts))?.step(state, counts, budget).map(codec::encode)
+            }
+            PageQuestion::Part(_, range @ Range { sort: None, .. }) => {
+                job(progress, || RangeJob::new(range, counts).without_count())?.step(state, counts, budget).map(codec::encode)
+            }
+            PageQuestion::Outline(_, range @ Range { sort: None, .. }) => {
+                job(progress, || OutlineJob::new(range))?.step(state, budget).map(codec::encode)
+            }
+            PageQuestion::First(_, range @ Range { sort: Some(sort), offset: 0, count_only: false, .. }, after) => {
+                job(progress, || FirstJob::new(range, sort, after))?.step(state, budget).map(codec::encode)
+            }
+            _ => return None,
+        };
+        Some(page.map_or(FetchStep::Unfinished, FetchStep::Page))
+    }
+
+    fn admit_range(&self, client: ClientId, login: Option<&Login>, range: &Range) -> Option<()> {
+        if !self.state.rules().has_commands || range.revision == 0 {
             return None;
         }
         self.state.authorise((client, login), &Command::from(range.clone()), &Work::new(MAX_PAGE_WORK)).ok()?;
-        self.state.check_readable(&range).ok()?;
-        let job: &mut RangeJob = progress.get_or_insert_with(|| Box::new(RangeJob::new(range, &self.counts))).downcast_mut()?;
-        let page = job.step(&self.state, &self.counts, self.budget());
-        Some(page.map_or(FetchStep::Unfinished, |page| FetchStep::Page(codec::encode(page))))
+        self.state.check_readable(range).ok()
     }
 
     fn fetch_events(&self, client: ClientId, question: EventsQuestion, progress: &mut FetchProgress) -> Option<FetchStep> {
@@ -53,12 +67,16 @@ impl KeyValueStore {
         }
         let reader = feed_reader(self.state.access.member(client).ok()?)?;
         reader.check_action(&Action::Range(Range::new(question.keys.clone())), &Work::new(MAX_PAGE_WORK)).ok()?;
-        let job: &mut EventsJob = progress.get_or_insert_with(|| Box::new(EventsJob::new(question))).downcast_mut()?;
-        let page = job.step(&self.state, self.budget());
+        let page = job(progress, || EventsJob::new(question))?.step(&self.state, self.budget());
         Some(page.map_or(FetchStep::Unfinished, |page| FetchStep::Page(codec::encode(page))))
     }
 
-    fn budget(&self) -> Budget {
+    pub(super) fn budget(&self) -> Budget {
         Budget::new(self.storage.sizes, self.limits.result_bytes)
     }
+}
+
+/// The job in `progress`, which the first step creates.
+fn job<J: Send + 'static>(progress: &mut FetchProgress, create: impl FnOnce() -> J) -> Option<&mut J> {
+    progress.get_or_insert_with(|| Box::new(create())).downcast_mut()
 }

@@ -1,9 +1,10 @@
 //! Answers the questions that need no ordering (R26). A client gets placeholders for the events that it may not read (R28).
 
 use super::KeyValueStore;
+use super::watches::feed_reader;
 use crate::kv::access::{Caller, Right};
 use crate::kv::work::Work;
-use crate::kv::{Cursor, Query};
+use crate::kv::{Cursor, Query, WatchQuestion};
 use pbft_message::{ClientId, ClusterOperation, codec};
 use pbft_protocol::service::Service;
 use std::cmp::Ordering;
@@ -13,7 +14,10 @@ pub(super) const MAX_PAGE_WORK: u64 = 100_000;
 
 impl KeyValueStore {
     /// Without a `client`, only an open store reveals its events.
-    pub(super) fn answer(&self, client: Option<ClientId>, question: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn answer(&self, client: Option<ClientId>, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        if let Some(question) = WatchQuestion::decode(question) {
+            return self.answer_watch(client, question, bookmark);
+        }
         let access = &self.state.access;
         // The executor asks this before it suspends a client, so the answer is part of execution.
         if let Some(ClusterOperation::Suspend { client: suspended, .. }) = ClusterOperation::decode(question) {
@@ -45,9 +49,4 @@ impl KeyValueStore {
         let may_read = |key: &[u8]| is_open || reader.is_some_and(|reader| reader.check_key(Right::Read, key, &work).is_ok());
         self.state.events(cursor, may_read, || work.done() < MAX_PAGE_WORK).map(|page| codec::encode(&page))
     }
-}
-
-/// A gateway gets all of its account's events, because its users share one feed.
-pub(super) fn feed_reader(member: Caller<'_>) -> Option<Caller<'_>> {
-    if member.user.is_some() { member.log_in(None).ok() } else { Some(member) }
 }

@@ -338,3 +338,14 @@ fn r34_pins_and_fetches_need_the_right_to_read_the_whole_range() {
         assert_eq!([is_pinned, has_page(PageQuestion::Range(None, range)), has_page(PageQuestion::Events(events))], allowed);
     }
 }
+
+#[test]
+fn r28_a_watch_learns_nothing_of_the_selected_keys_that_it_may_not_read() {
+    use super::watches::{answer, question};
+    let mut fixture = Fixture::with_accounts();
+    fixture.store.apply(&Operation::put("b", "secret"), 1000);
+    fixture.put("a", "");
+    let under = |policy| WatchQuestion { rights: RightsVersion { policy, users: 0 }, ..question("", 2) };
+    assert_eq!([0, 1, 2].map(|policy| answer(&fixture, &under(policy))), ["Some(RightsChanged)", "a@3 to 4", "None"]);
+    assert_eq!(fixture.store.query(&under(1).encode()), Some(Vec::new()));
+}

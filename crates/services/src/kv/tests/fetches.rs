@@ -8,7 +8,7 @@ use pbft_message::codec;
 use pbft_protocol::service::{FetchStep, Service};
 use pbft_random::Rng;
 
-fn tiny(version: u32) -> Fixture {
+pub fn tiny(version: u32) -> Fixture {
     let mut store = KeyValueStore::with_sizes(&parameters(), Sizes::TINY);
     store.set_version(version);
     Fixture { store, context: context(4 << 20) }
@@ -18,7 +18,7 @@ fn key(rng: &mut Rng) -> String {
     format!("{:02}", rng.below(90))
 }
 
-fn keys(rng: &mut Rng) -> KeyRange {
+pub fn keys(rng: &mut Rng) -> KeyRange {
     match rng.below(4) {
         0 => KeyRange::key(key(rng)),
         1 => KeyRange::prefix(&key(rng)[..rng.below(2) as usize]),
@@ -26,7 +26,7 @@ fn keys(rng: &mut Rng) -> KeyRange {
     }
 }
 
-fn write(fixture: &mut Fixture, rng: &mut Rng) {
+pub fn write(fixture: &mut Fixture, rng: &mut Rng) {
     let action = match rng.below(20) {
         0 => delete(KeyRange::prefix(&key(rng)[..1])),
         _ => Action::Put(Put::new(key(rng), vec![7; rng.pick(&[0, 9, 9, 300])])),
@@ -34,7 +34,7 @@ fn write(fixture: &mut Fixture, rng: &mut Rng) {
     fixture.run(Command::Action(action)).unwrap();
 }
 
-fn fetch(fixture: &mut Fixture, question: &PageQuestion, mut between_steps: impl FnMut(&mut Fixture)) -> FetchStep {
+pub fn fetch(fixture: &mut Fixture, question: &PageQuestion, mut between_steps: impl FnMut(&mut Fixture)) -> FetchStep {
     let mut progress = None;
     loop {
         match fixture.store.fetch(fixture.context.client, &question.encode(), &mut progress) {
@@ -45,7 +45,7 @@ fn fetch(fixture: &mut Fixture, question: &PageQuestion, mut between_steps: impl
 }
 
 /// A page, which must be the same with and without writes between its steps.
-fn page(fixture: &mut Fixture, rng: &mut Rng, question: &PageQuestion) -> Vec<u8> {
+pub fn page(fixture: &mut Fixture, rng: &mut Rng, question: &PageQuestion) -> Vec<u8> {
     let disturbed = fetch(fixture, question, |fixture| write(fixture, rng));
     assert_eq!(disturbed, fetch(fixture, question, |_| {}));
     let FetchStep::Page(page) = disturbed else { panic!("{disturbed:?}") };
@@ -106,6 +106,57 @@ fn r34_the_events_of_a_range_are_those_of_the_feed() {
             assert!(expected.starts_with(&all.revisions()));
         }
         assert_eq!(all.revisions(), expected);
+    }
+}
+
+fn random_range(rng: &mut Rng) -> Range {
+    Range {
+        revision: rng.pick(&[60, 150]),
+        limit: rng.pick(&[0, 1, 7]),
+        keys_only: rng.percent(20),
+        mod_revisions: (rng.pick(&[0, 50]), u64::MAX),
+        ..Range::new(keys(rng))
+    }
+}
+
+#[test]
+fn r34_an_outline_leads_to_the_pages_that_are_read_in_turn() {
+    let mut rng = Rng::new(2);
+    let mut fixture = tiny(NEWEST_STORE_VERSION);
+    (0..200).for_each(|_| write(&mut fixture, &mut rng));
+    for _ in 0..50 {
+        let range = Range { offset: rng.below(2), ..random_range(&mut rng) };
+        let mut ask = |question| page(&mut fixture, &mut rng, &question);
+        let outline: Outline = codec::decode(&ask(PageQuestion::Outline(None, range.clone()))).unwrap();
+        let mut all = RangeResult { is_partial: true, ..RangeResult::default() };
+        for (before, read) in [(0, range.clone())].into_iter().chain(outline.reads(&range)) {
+            assert_eq!((all.entries.len() as u64, all.is_partial), (before, true));
+            let next: RangeResult = codec::decode(&ask(PageQuestion::Part(None, read))).unwrap();
+            all = RangeResult { entries: [all.entries, next.entries].concat(), ..next };
+        }
+        assert_eq!(all, RangeResult { revision: range.revision, count: 0, ..fixture.range(range) });
+    }
+}
+
+#[test]
+fn r34_picked_pages_add_up_to_the_ordered_result_for_every_order() {
+    let mut rng = Rng::new(3);
+    let mut fixture = tiny(NEWEST_STORE_VERSION);
+    (0..200).for_each(|_| write(&mut fixture, &mut rng));
+    let fields = [SortField::Key, SortField::Version, SortField::CreateRevision, SortField::ModRevision, SortField::Value];
+    for (field, descending, _) in itertools::iproduct!(fields, [false, true], 0..6) {
+        let sort = Sort { field, descending };
+        let mut range = Range { sort: Some(sort), ..random_range(&mut rng) };
+        range.keys_only &= field != SortField::Value;
+        let expected = RangeResult { revision: range.revision, ..fixture.range(range.clone()) };
+        let mut all = RangeResult { is_partial: true, ..RangeResult::default() };
+        while all.is_partial {
+            let question = PageQuestion::First(None, range.clone(), all.entries.last().map(|last| Rank::of(last, sort)));
+            let next: RangeResult = codec::decode(&page(&mut fixture, &mut rng, &question)).unwrap();
+            range = Range { offset: 0, ..range.after(&next) };
+            all = RangeResult { entries: [all.entries, next.entries].concat(), ..next };
+        }
+        assert_eq!(all, expected, "{range:?}");
     }
 }
 

@@ -6,13 +6,14 @@
 //! A read is answered with an earlier answer, which supports a lagging replica, or with a false revision or false results.
 //!
 //! A page of events has a changed, missing, repeated or invented event, or claims a compaction. Its first revision selects the fault.
+//! A page of selected events may also end too early or too late, or claim a backlog or new rights. Its query selects the fault.
 //! A fetch is declined or ignored, or gets a page with a changed byte, a false digest, or the true digest without the page.
 
 use crate::Context;
 use pbft_crypto::Digest;
 use pbft_message::{Attestation, Blobs, FetchAnswer, Outcome, ReadAnswer, ReplicaMessage, Reply, RequestRefusal, View, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
-use pbft_services::kv::{Event, EventPage};
+use pbft_services::kv::{Cursor, Event, EventPage, PlacedEvent, WatchAnswer, WatchPage};
 use std::collections::VecDeque;
 
 /// The number of answers to reads that are kept for replay.
@@ -24,7 +25,10 @@ pub fn outbound(context: &Context) -> Outbound {
         Traffic::Answering { message } => match *message {
             ReplicaMessage::Replies(replies) => replies.into_iter().map(|reply| Outgoing::Client(answer(reply))).collect(),
             ReplicaMessage::ServiceAnswer { query, answer } => {
-                let answer = codec::decode(&answer).map_or(answer, |page| codec::encode(&false_page(page)).into());
+                let answer = match codec::decode(&answer) {
+                    Ok(WatchAnswer::Page(page)) => codec::encode(&false_selection(query, page)).into(),
+                    _ => codec::decode(&answer).map_or(answer, |page| codec::encode(&false_page(page)).into()),
+                };
                 vec![Outgoing::Client(ReplicaMessage::ServiceAnswer { query, answer })]
             }
             ReplicaMessage::Attestation { query, attestation } => {
@@ -120,4 +124,28 @@ fn false_page(page: EventPage) -> EventPage {
         _ => return EventPage::Compacted { oldest: first.revision.saturating_add(1) },
     }
     EventPage::Events(events)
+}
+
+fn false_selection(query: u64, mut page: WatchPage) -> WatchAnswer {
+    let later = page.next.revision.saturating_add(5);
+    let first = page.events.first().cloned();
+    match (query % 9, first) {
+        (0, Some(_)) => _ = page.events.remove(0),
+        (1, Some(first)) => page.events.insert(0, first),
+        (2, Some(_)) => page.events.iter_mut().take(1).for_each(|placed| placed.event.key = b"a lie".as_slice().into()),
+        (3, Some(first)) => {
+            page.events.truncate(1);
+            page.next = Cursor { revision: first.event.revision, index: first.index.saturating_add(1) };
+        }
+        (4, Some(first)) => {
+            let event = Event { revision: page.next.revision, ..first.event };
+            page.events.push(PlacedEvent { index: page.next.index, event });
+            page.next = Cursor::start_of(later);
+        }
+        (5, _) => page.more_through = Some(u64::MAX),
+        (6, _) => return WatchAnswer::RightsChanged,
+        (7, _) => return WatchAnswer::Compacted { oldest: later },
+        _ => page = WatchPage { events: Vec::new(), next: Cursor::start_of(later), more_through: None },
+    }
+    WatchAnswer::Page(page)
 }

@@ -81,6 +81,7 @@ situations! {
     TransferRemovalFails, "a disk fails while recovery removes a finished transfer";
     LearnerSkipsEpoch, "a learner skips an epoch";
     LaterPageFetched, "a fetched read goes on to a further page";
+    WatchOutlivesCompaction, "a watch of selected keys passes compacted revisions";
 }
 
 /// The situations that a run has reached. All clones share them.

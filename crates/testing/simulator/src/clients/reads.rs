@@ -8,7 +8,7 @@ use crate::world::World;
 use pbft_message::{Blobs, ClientMessage, Configuration, Read, ReadAnswer, ReplicaId, codec};
 use pbft_protocol::session::ReadTally;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Entry, KeyRange, KvResult, Operation, Range, Response, ResponseBody, StepResult,
+    Action, ActionResult, Command, Entry, KeyRange, KvResult, Operation, Range, RangeResult, Response, ResponseBody, StepResult,
 };
 use std::time::Duration;
 
@@ -79,7 +79,11 @@ impl World {
             self.verdict
                 .expect(is_fresh, Invariant::ReadsAreFresh, || format!("client {id} read a result that is false since {floor}"));
         }
-        if let Some((result, revision)) = read.tally.result_with_revision(0) {
+        let holds_in_between = |result: &[u8]| {
+            let found = RangeResult { entries: entries_in(result).unwrap_or_default(), ..RangeResult::default() };
+            Range::new(read.keys.clone()).holds_in_between(&found)
+        };
+        if let Some((result, revision)) = read.tally.result_between_reports(0, holds_in_between) {
             let is_true = (floor..=newest).contains(&revision) && held_at(model, &read.keys, result, revision);
             self.verdict.expect(is_true, Invariant::ReadsAreFresh, || {
                 format!("client {id} read at revision {revision}, sent at {floor} and answered at {newest}")

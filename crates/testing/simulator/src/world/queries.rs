@@ -68,8 +68,10 @@ impl World {
             && running.queries.has_unasked(running.execution.executed())
         {
             let execution = &running.execution;
-            let ask = |asker: u32, question: &[u8]| execution.query_from(client_entry(asker).transport_key, question);
-            for (asker, answer) in running.queries.poll_while(now, execution.executed(), ask, || true) {
+            let ask = |asker: u32, question: &[u8], bookmark: &mut u64| {
+                execution.resume_query_from(client_entry(asker).transport_key, question, bookmark)
+            };
+            for (asker, answer) in running.queries.resume_while(now, execution.executed(), ask, || true) {
                 self.answer(process, asker, answer);
             }
         }

@@ -1,13 +1,16 @@
 //! A gateway's large reads, fetched as the library fetches them (R34), and the checks of every page.
 
 use super::commands::draw_range;
+use super::selective::{draw_selection, is_true_selection};
 use super::watch::FIRST_CHANGE;
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
 use pbft_message::{ClientMessage, Epoch, FETCH_VERSION, Fetch, FetchAnswer, ReplicaId, codec};
 use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally, Fetched};
-use pbft_services::kv::{Cursor, Event, EventsQuestion, KeyRange, PageQuestion, Range, RangeEvents, RangeResult, RightsVersion};
+use pbft_services::kv::{
+    Cursor, Event, EventsQuestion, KeyRange, PageQuestion, Range, RangeEvents, RangeResult, RightsVersion, Wait, WatchQuestion,
+};
 use std::time::Duration;
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
@@ -68,6 +71,11 @@ impl World {
             return PageQuestion::Range(None, Range { revision, limit: self.rng.pick(&[0, 2, 5]), ..Range::new(keys) });
         }
         let from = Cursor { revision: revision.max(FIRST_CHANGE), index: 0 };
+        if self.rng.percent(50) {
+            let selection = draw_selection(&mut self.rng);
+            let question = WatchQuestion { selection, from, rights: RightsVersion::default(), wait: Wait::No, is_first: false };
+            return PageQuestion::Watched(question, model.revision() + 1);
+        }
         let compacted = model.floor_of(&keys).compacted;
         PageQuestion::Events(EventsQuestion { keys, from, end: model.revision() + 1, compacted, rights: RightsVersion::default() })
     }
@@ -117,6 +125,10 @@ impl World {
             PageQuestion::Events(asked) => {
                 codec::decode(&page).ok().filter(|page| are_true_events(model, &asked, page)).map(|page| next_events(asked, &page))
             }
+            PageQuestion::Watched(asked, _) => {
+                codec::decode(&page).is_ok_and(|page| is_true_selection(model, &asked, page)).then_some(None)
+            }
+            other => unreachable!("no gateway asks {other:?}"),
         };
         self.verdict
             .expect(next.is_some(), Invariant::ReadsAreFresh, || format!("gateway {id} accepts a false page for {question:?}"));
@@ -132,6 +144,8 @@ impl World {
         let is_compacted = match question {
             PageQuestion::Range(_, range) => range.revision < model.floor_of(&range.keys).compacted,
             PageQuestion::Events(asked) => asked.from.revision <= model.floor_of(&asked.keys).compacted,
+            PageQuestion::Watched(asked, _) => asked.from.revision <= model.floor().compacted,
+            other => unreachable!("no gateway asks {other:?}"),
         };
         // A lagging replica may still run version 1.
         let may_lack_history = self.plan.activities.store.version < 2;

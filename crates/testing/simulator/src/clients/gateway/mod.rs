@@ -3,6 +3,7 @@
 mod commands;
 mod contender;
 mod lister;
+mod selective;
 pub(super) mod state;
 mod watch;
 
@@ -34,6 +35,7 @@ impl World {
                 continue;
             }
             self.tend_watches(id);
+            self.tend_selective_watch(id);
             self.tend_lister(id);
             if self.gateways.are_active(self.now) {
                 self.tend_contenders(id);
@@ -72,6 +74,7 @@ impl World {
 
     /// Handles a replica's answer to the query of a watch.
     pub(super) fn on_page(&mut self, id: u32, from: ReplicaId, query: u64, answer: &[u8]) {
+        self.on_selected_page(id, from, query, answer);
         let Some(Gateway { feed, wanderer, deleted, .. }) = self.gateways.gateways.get_mut(id as usize) else { return };
         let head = self.clients[id as usize].session.chain().head();
         let is_for_feed = feed.awaits(query, head.epoch());

@@ -2,11 +2,12 @@
 
 use super::contender::Contender;
 use super::lister::Lister;
+use super::selective::SelectiveWatch;
 use super::watch::{FIRST_CHANGE, Watch};
 use crate::checks::store::LockHistory;
 use crate::plan::Activities;
 use pbft_message::Blob;
-use pbft_services::kv::LeaseId;
+use pbft_services::kv::{Interval, LeaseId, Selection};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -31,6 +32,7 @@ pub(super) struct Gateway {
     /// The keys whose deletion the feed has delivered.
     pub(super) deleted: BTreeSet<Blob>,
     pub(super) contenders: Vec<Contender>,
+    pub(super) selective: SelectiveWatch,
     pub(super) lister: Lister,
 }
 
@@ -48,6 +50,7 @@ impl Gateways {
     pub fn new(activities: &Activities) -> Self {
         let gateway = |id| Gateway {
             lister: Lister::new(id),
+            selective: SelectiveWatch::new(Selection::of([(Interval::prefix("data/"), true)]), FIRST_CHANGE, Duration::ZERO),
             in_flight: Vec::new(),
             revision: 0,
             feed: Watch::new(FIRST_CHANGE, Duration::ZERO),
@@ -66,7 +69,10 @@ impl Gateways {
 
     /// The revision that a watch waits for although the store has reached it.
     pub fn lagging_watch(&self, revision: u64) -> Option<u64> {
-        self.gateways.iter().flat_map(|gateway| [gateway.feed.next, gateway.wanderer.next]).find(|next| *next <= revision)
+        self.gateways
+            .iter()
+            .flat_map(|gateway| [gateway.feed.next, gateway.wanderer.next, gateway.selective.position()])
+            .find(|next| *next <= revision)
     }
 
     pub fn are_fetching(&self) -> bool {

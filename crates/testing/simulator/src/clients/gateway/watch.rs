@@ -1,4 +1,4 @@
-//! A gateway's feed of events, polled as `pbft-kv` polls it (R26), and the checks of all that it delivers.
+//! A gateway's feed of all keys, polled as released clients poll it (R26), and the checks of all that it delivers.
 
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation, Situations, Verdict};
@@ -96,7 +96,7 @@ impl Watch {
 }
 
 /// Whether `found` is the `expected` event. A compaction at its revision may have removed the replaced entry.
-fn is_same(found: &Event, expected: &Event, model: &Model) -> bool {
+pub fn is_same(found: &Event, expected: &Event, model: &Model) -> bool {
     found == expected || (found.revision <= model.floor().compacted && *found == Event { previous: None, ..expected.clone() })
 }
 

@@ -10,7 +10,10 @@ use pbft_message::{Blobs, ClientEntry, Read, codec};
 use pbft_protocol::service::FetchStep;
 use pbft_random::Rng;
 use pbft_replica::{ArrivedRead, Reads};
-use pbft_services::kv::{Action, Command, Cursor, EventPage, KeyRange, Operation, PageQuestion, Query, Range, RightsVersion};
+use pbft_services::kv::{
+    Action, Command, Cursor, EventPage, Interval, KeyRange, Operation, PageQuestion, Query, Range, RightsVersion, Selection, Wait,
+    WatchAnswer, WatchQuestion,
+};
 
 impl World {
     pub(super) fn probe_a_replica(&mut self, id: u32) {
@@ -71,6 +74,13 @@ impl World {
         }
         let without_login = access.sender(client.signing_key, None).map_or(0, |sender| sender.keys.read);
         let of_feed = if bound.is_some() { without_login } else { access.accounts[account].keys.read };
+        let selection = Selection::of([(Interval::prefix(""), true)]);
+        let question = WatchQuestion { selection, from: cursor, rights: version, wait: Wait::No, is_first: false };
+        let answer = running.execution.query_from(client.transport_key, &question.encode()).unwrap_or_default();
+        if let Ok(WatchAnswer::Page(page)) = codec::decode(&answer) {
+            let hidden = page.events.iter().find(|placed| key_bit(&placed.event.key) & of_feed == 0);
+            self.verdict.expect(hidden.is_none(), Invariant::RightsHold, || format!("a watch without the right gets {hidden:?}"));
+        }
         for (query, readable) in [(Query::Events(cursor), without_login), (Query::EventsUnder(cursor, version), of_feed)] {
             let Some(EventPage::Events(events)) = page(query) else { continue };
             for (found, real) in events.iter().zip((cursor.revision..=model.revision()).flat_map(|revision| model.events(revision)))

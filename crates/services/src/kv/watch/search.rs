@@ -1,0 +1,139 @@
+//! Searches the history for the events of a selection, in bounded steps.
+
+use super::{PlacedEvent, Selection, WatchPage};
+use crate::kv::access::{Caller, Right};
+use crate::kv::bounds::Bounds;
+use crate::kv::fetch::{Budget, MAX_INDEXED_KEYS, event_of};
+use crate::kv::state::State;
+use crate::kv::work::Work;
+use crate::kv::{Action, Cursor, Interval, KeyRange, Range};
+use pbft_message::codec;
+
+/// The history's index helps a selection of at most this many intervals.
+const MAX_INDEXED_INTERVALS: usize = 8;
+/// The work of searching a user's roles in one step.
+const MAX_STEP_WORK: u64 = 100_000;
+
+/// The rights under which events are selected (R28).
+#[derive(Clone, Copy)]
+pub(in crate::kv) enum Reader<'a> {
+    /// The store has neither accounts nor users.
+    Anyone,
+    Member(Caller<'a>),
+    /// The client's key is bound to a user who cannot log in.
+    Nobody,
+}
+
+impl Reader<'_> {
+    fn may_read(self, key: &[u8], work: &Work) -> bool {
+        match self {
+            Self::Anyone => true,
+            Self::Member(caller) => caller.check_key(Right::Read, key, work).is_ok(),
+            Self::Nobody => false,
+        }
+    }
+
+    fn may_read_all(self, keys: &KeyRange, work: &Work) -> bool {
+        match self {
+            Self::Anyone => true,
+            Self::Member(caller) => caller.check_action(&Action::Range(Range::new(keys.clone())), work).is_ok(),
+            Self::Nobody => false,
+        }
+    }
+}
+
+/// The reason why a step has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::kv) enum Stop {
+    End,
+    FullPage,
+    FullStep,
+    /// The next selected event may be lost.
+    Loss,
+}
+
+/// The work on one page.
+pub(in crate::kv) struct Search {
+    selection: Selection,
+    /// The first revision that is not wanted.
+    end: u64,
+    bytes: usize,
+    pub page: WatchPage,
+    /// Whether a compaction has taken a wanted previous entry. A replica that has yet to run it gives another page.
+    pub lacks_previous: bool,
+}
+
+impl Search {
+    pub const fn new(selection: Selection, from: Cursor, end: u64) -> Self {
+        Self {
+            selection,
+            end,
+            bytes: 0,
+            page: WatchPage { events: Vec::new(), next: from, more_through: None },
+            lacks_previous: false,
+        }
+    }
+
+    /// The oldest revision from which the history has all selected events.
+    pub fn oldest(&self, state: &State) -> u64 {
+        let floors = self.ranges().map(|keys| state.history.zones().floor_of(&keys).oldest_event);
+        floors.max().unwrap_or(0)
+    }
+
+    pub fn step(&mut self, state: &State, reader: Reader<'_>, budget: Budget) -> Stop {
+        let revision = self.page.next.revision;
+        if !state.history.knows_changed_keys_from(revision) && revision < self.oldest(state) {
+            return Stop::Loss;
+        }
+        let is_far_behind = self.end.saturating_sub(revision) > budget.step_keys as u64;
+        let first = if is_far_behind { self.first_possible_event(state, reader) } else { revision };
+        let changes = state.history.changes_from(self.page.next.max(Cursor::start_of(first)));
+
+        let work = Work::new(u64::MAX);
+        let mut read = 0_usize;
+        for (passed, change) in changes.take_while(|change| change.at.revision < self.end).enumerate() {
+            self.page.next = change.at;
+            if passed >= budget.step_keys || read >= budget.step_bytes || work.done() >= MAX_STEP_WORK {
+                return Stop::FullStep;
+            }
+            // The rights come first, so that the end of a step reveals nothing about a hidden key.
+            if !reader.may_read(change.key, &work) || !self.selection.keys.contains(change.key) {
+                continue;
+            }
+            let floor = state.history.zones().floor_of_key(change.key);
+            let Some(record) = change.record.filter(|record| record.at.revision >= floor.oldest_event) else { return Stop::Loss };
+            let wants_previous = self.selection.with_previous.contains(change.key);
+            let has_previous = record.at.revision > floor.compacted;
+            self.lacks_previous |= wants_previous && !has_previous;
+            let event = PlacedEvent { index: record.at.index, event: event_of(state, record, wants_previous && has_previous) };
+            let bytes = codec::encoded_size(&event);
+            if !budget.has_room(self.bytes, bytes) {
+                return Stop::FullPage;
+            }
+            self.bytes = self.bytes.saturating_add(bytes);
+            read = read.saturating_add(bytes.max(Budget::MIN_READ_BYTES));
+            self.page.events.push(event);
+        }
+        self.page.next = self.page.next.max(Cursor::start_of(self.end));
+        Stop::End
+    }
+
+    /// The revision to which the history's index lets the search skip. The index knows neither lost events nor rights.
+    fn first_possible_event(&self, state: &State, reader: Reader<'_>) -> u64 {
+        let revision = self.page.next.revision;
+        let work = Work::new(MAX_STEP_WORK);
+        let may_use_index = self.selection.keys.intervals().len() <= MAX_INDEXED_INTERVALS
+            && revision >= self.oldest(state)
+            && self.ranges().all(|keys| reader.may_read_all(&keys, &work));
+        if !may_use_index {
+            return revision;
+        }
+        let first_of =
+            |keys: KeyRange| state.history.first_possible_change(&Bounds::new(&keys.start, &keys.end), revision, MAX_INDEXED_KEYS);
+        self.ranges().map(first_of).min().unwrap_or(self.end)
+    }
+
+    fn ranges(&self) -> impl Iterator<Item = KeyRange> {
+        self.selection.keys.intervals().iter().cloned().map(Interval::into_range)
+    }
+}
