@@ -12,6 +12,7 @@ pub use service_query::ServiceAnswers;
 use crate::clock::Clock;
 use crate::coalesce::Caller;
 use crate::dial_problems::{self, is_permanent, is_refusal};
+use crate::distance::distance;
 use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, Submission};
 use crate::handshake::ClientHandshake;
 use crate::members::Members;
@@ -145,6 +146,12 @@ impl Client {
     /// The replicas that are currently connected.
     pub fn connected(&self) -> BTreeSet<ReplicaId> {
         self.connected.borrow().clone()
+    }
+
+    /// The median round trip to the replicas, or zero if they are at the client's site.
+    #[doc(hidden)]
+    pub fn distance(&self) -> Duration {
+        distance(&self.endpoint)
     }
 
     /// The last connection error for each replica that has been dialled and is not connected.

@@ -9,6 +9,7 @@ pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Su
 
 use crate::clock::Clock;
 use crate::coalesce::{Caller, ResultSender, send_results};
+use crate::distance::distance;
 use crate::legacy::answer_of_older_build;
 use crate::members::Members;
 use crate::reads::Reads;
@@ -180,6 +181,7 @@ impl Driver {
                 self.start_query(fetch.query, PendingQuery { message: ClientMessage::Fetch(fetch), answered, answers });
             }
             Command::Repeat(query) => self.ask_all(query),
+            Command::Withdraw(query) => self.withdraw(query),
             Command::Close(closed) => return Some(closed),
         }
         None
@@ -297,7 +299,8 @@ impl Driver {
     }
 
     fn send_reads(&mut self) {
-        while self.reads.is_due() {
+        while self.reads.is_due(self.now()) {
+            self.reads.update_distance(self.now(), || distance(&self.endpoint));
             let asked = self.connections.values().filter(|up| up.wire_version >= READ_VERSION).count();
             let times = (self.now(), self.session.read_timeout());
             if let Some(read) = self.reads.next_message(self.session.client(), self.session.chain().head(), asked, times) {
@@ -386,6 +389,14 @@ impl Driver {
         self.queries.retain(|_, pending_query| !pending_query.answers.is_closed());
         self.queries.insert(query, pending);
         self.ask_all(query);
+    }
+
+    /// Replaces a waiting question by an empty one, whose answer is ignored.
+    fn withdraw(&mut self, query: u64) {
+        self.queries.remove(&query);
+        for peer in self.connections.keys() {
+            self.send_to_key(peer, &ClientMessage::ServiceQuery { query, question: Blob::default() });
+        }
     }
 
     fn ask_all(&mut self, query: u64) {

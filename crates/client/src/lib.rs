@@ -20,6 +20,7 @@ mod clock;
 mod coalesce;
 mod config;
 mod dial_problems;
+mod distance;
 mod driver;
 mod error;
 mod hand_offs_file;

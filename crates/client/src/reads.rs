@@ -6,8 +6,14 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// The most READ messages in flight. Later reads wait, and then share a message.
+/// The READ messages that leave without delay. Later reads wait, and then share a message.
 const MAX_IN_FLIGHT: usize = 4;
+/// On long links, further messages leave at intervals, up to the number that a replica keeps waiting.
+const MAX_DISTANT_IN_FLIGHT: usize = 16;
+const MESSAGES_PER_ROUND_TRIP: u32 = 8;
+/// An answer may have to wait for the commit of a batch.
+const ROUND_TRIPS_PER_TIMEOUT: u32 = 3;
+const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(1);
 /// The encoding overhead of an operation, and that of their list.
 const LENGTH_BYTES: usize = 8;
 /// Once a quorum has answered, the others get as long again, but at least this time.
@@ -22,10 +28,14 @@ const MAX_REPEAT_TIME: Duration = Duration::from_secs(1);
 /// A shorter answer has ended at an operation that the replicas decline, and that would end the next answer too.
 const FULL_ANSWER_BYTES: usize = 128 << 10;
 
+/// Given an operation and its result at two revisions, whether that result also holds between them.
+pub(crate) type HoldsInBetween = fn(&[u8], &[u8]) -> bool;
+
 /// One operation and the channel to its caller. Dropping it tells the caller to order the operation.
 pub(crate) struct PendingRead {
     pub operation: Blob,
-    pub needs_revision: bool,
+    /// Set if the caller needs the revision.
+    pub revision_rule: Option<HoldsInBetween>,
     pub first_sent_at: Option<Duration>,
     /// Receives the result, and the revision or 0.
     pub done: oneshot::Sender<(Blob, u64)>,
@@ -52,6 +62,9 @@ pub(crate) struct Reads {
     in_flight: BTreeMap<u64, Flight>,
     last_nonce: u64,
     average_latency: Duration,
+    distance: Duration,
+    next_measurement: Duration,
+    last_sent_at: Duration,
 }
 
 impl Reads {
@@ -61,8 +74,28 @@ impl Reads {
         }
     }
 
-    pub fn is_due(&self) -> bool {
-        !self.queued.is_empty() && self.in_flight.len() < MAX_IN_FLIGHT
+    pub fn is_due(&self, now: Duration) -> bool {
+        self.next_message_at().is_some_and(|due| due <= now)
+    }
+
+    fn next_message_at(&self) -> Option<Duration> {
+        if self.queued.is_empty() {
+            return None;
+        }
+        if self.in_flight.len() < MAX_IN_FLIGHT {
+            return Some(Duration::ZERO);
+        }
+        let has_room = !self.distance.is_zero() && self.in_flight.len() < MAX_DISTANT_IN_FLIGHT;
+        let interval = self.distance.checked_div(MESSAGES_PER_ROUND_TRIP)?;
+        has_room.then(|| self.last_sent_at.saturating_add(interval))
+    }
+
+    /// Measuring locks every connection, so it is not done for each message.
+    pub fn update_distance(&mut self, now: Duration, measure: impl FnOnce() -> Duration) {
+        if now >= self.next_measurement {
+            self.distance = measure();
+            self.next_measurement = now.saturating_add(MEASUREMENT_INTERVAL);
+        }
     }
 
     /// The next message for the `asked` replicas that can be reached. If they are no quorum, the waiting reads are ordered.
@@ -76,6 +109,7 @@ impl Reads {
         let quorum = configuration.amended().quorum();
         if asked < quorum {
             self.queued.clear();
+            self.next_measurement = now;
             return None;
         }
         let (mut reads, mut bytes) = (Vec::new(), LENGTH_BYTES);
@@ -85,7 +119,9 @@ impl Reads {
             reads.push((reads.len(), read));
         }
         let operations = Blobs::new(&reads.iter().map(|(_, read)| &read.operation).collect::<Vec<_>>());
-        let extra_timeout = self.average_latency.saturating_mul(LATENCIES_PER_TIMEOUT).min(MAX_EXTRA_TIMEOUT);
+        let for_latency = self.average_latency.saturating_mul(LATENCIES_PER_TIMEOUT);
+        let extra_timeout = for_latency.max(self.distance.saturating_mul(ROUND_TRIPS_PER_TIMEOUT)).min(MAX_EXTRA_TIMEOUT);
+        self.last_sent_at = now;
         let flight = Flight {
             tally: ReadTally::new(configuration, reads.len()),
             reads,
@@ -122,7 +158,7 @@ impl Reads {
     }
 
     pub fn poll_timeout(&self) -> Option<Duration> {
-        self.in_flight.values().map(|flight| flight.deadline).min()
+        self.in_flight.values().map(|flight| flight.deadline).chain(self.next_message_at()).min()
     }
 
     pub fn handle_timeout(&mut self, now: Duration) {
@@ -149,9 +185,9 @@ impl Flight {
 
     fn settle(&mut self) {
         for (place, read) in std::mem::take(&mut self.reads) {
-            let accepted = match read.needs_revision {
-                true => self.tally.result_with_revision(place),
-                false => self.tally.result(place).map(|result| (result, 0)),
+            let accepted = match read.revision_rule {
+                Some(holds) => self.tally.result_between_reports(place, |result| holds(&read.operation, result)),
+                None => self.tally.result(place).map(|result| (result, 0)),
             };
             match accepted {
                 Some((result, revision)) => {
@@ -180,7 +216,7 @@ mod tests {
 
     fn push(reads: &mut Reads, bytes: usize) -> oneshot::Receiver<(Blob, u64)> {
         let (done, result) = oneshot::channel();
-        reads.push(PendingRead { operation: vec![0; bytes].into(), needs_revision: false, first_sent_at: None, done });
+        reads.push(PendingRead { operation: vec![0; bytes].into(), revision_rule: None, first_sent_at: None, done });
         result
     }
 
@@ -229,6 +265,20 @@ mod tests {
     }
 
     #[test]
+    fn r21_on_long_links_further_messages_leave_at_intervals() {
+        let mut reads = Reads::default();
+        reads.update_distance(Duration::ZERO, || Duration::from_millis(160));
+        let _results: Vec<_> = (0..20).map(|_| push(&mut reads, 10_000)).collect();
+        let mut due = Vec::new();
+        while let Some(time) = reads.next_message_at() {
+            due.push(time.as_millis());
+            send(&mut reads, 4);
+        }
+        assert_eq!(due, [[0; 4], [20; 4], [20; 4], [20; 4]].concat());
+        assert_eq!(reads.poll_timeout(), Some(Duration::from_millis(580)));
+    }
+
+    #[test]
     fn r21_slow_answers_lengthen_the_timeout_up_to_a_limit() {
         let timeouts = [0, 80, 4000].map(|millis| {
             let mut reads = after_one_result(1, 1, millis);
@@ -246,7 +296,7 @@ mod tests {
         let mut result = push(&mut reads, 1);
         assert_eq!((send(&mut reads, 2), result.try_recv()), (None, Err(TryRecvError::Closed)));
         let _results: Vec<_> = (0..20).map(|_| push(&mut reads, 5000)).collect();
-        let sent: Vec<_> = std::iter::from_fn(|| reads.is_due().then(|| send(&mut reads, 3)).flatten()).collect();
+        let sent: Vec<_> = std::iter::from_fn(|| reads.is_due(Duration::ZERO).then(|| send(&mut reads, 3)).flatten()).collect();
         assert_eq!(sent, [3; MAX_IN_FLIGHT]);
     }
 }

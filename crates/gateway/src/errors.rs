@@ -108,6 +108,7 @@ pub fn to_status(error: Error) -> Status {
     match error {
         Error::Store(error) => store_status(&error),
         Error::Client(error) => client_status(&error),
+        Error::TemporaryFile(_) => gateway_error(Code::ResourceExhausted, error),
         _ => gateway_error(Code::Internal, error),
     }
 }

@@ -14,8 +14,11 @@ pub const MAX_STREAMS: usize = 8192;
 pub const MAX_CONTENDERS: usize = 8192;
 /// Watchers. One counts once more for each KiB of its key and range end.
 pub const MAX_WATCHERS: usize = 65_536;
-/// Unanswered renewals on one keep-alive stream.
-pub const MAX_PIPELINED_RENEWALS: usize = 128;
+/// Unanswered groups of renewals on one keep-alive stream, and the renewals in a group.
+pub const MAX_RENEWAL_GROUPS: usize = 64;
+pub const MAX_GROUP_RENEWALS: usize = 1024;
+/// Renewals of all streams whose answers have yet to be read, besides the first of each group.
+pub const MAX_GROUPED_RENEWALS: usize = 2 << 20;
 /// The requests that one stream buffers while it is busy with earlier ones. Beyond them, flow control makes the client wait.
 pub const MAX_BACKLOG_BYTES: usize = 1 << 20;
 /// Passwords that wait to be hashed. One is hashed at a time, so wrong passwords in bulk take at most one core.
@@ -45,14 +48,17 @@ pub const SPOOL_MEMORY_BYTES: usize = 256 << 20;
 pub const ENTRY_OVERHEAD_BYTES: usize = 128;
 /// Sorted ranges that are read at once, and separately pages of RangeStream.
 pub const MAX_CONCURRENT_RANGES: usize = 32;
-/// Ranges of more than one page that are read or sent at once. It bounds their temporary files.
+/// Ranges of more than one page that are read or sent at once. It bounds their temporary files. As many RangeStream calls
+/// may hold pages that their clients have not asked for yet.
 pub const MAX_CONCURRENT_LARGE_RANGES: usize = 8;
 /// Requests of one watch stream that share a read of the store's status.
 pub const MAX_SHARED_CREATIONS: usize = 512;
 /// Snapshots and hashes that are made at once. Each reads all of its caller's keys.
 pub const MAX_CONCURRENT_SCANS: usize = 2;
 /// Commands on leases that a snapshot or an import has in flight.
-pub const MAX_CONCURRENT_LEASE_COMMANDS: usize = 128;
+pub const MAX_CONCURRENT_LEASE_COMMANDS: usize = 1024;
+/// Users or roles that an import copies at once.
+pub const MAX_CONCURRENT_AUTH_COMMANDS: usize = 64;
 
 /// Messages up to this size are exempt from the budgets of large ones, which could otherwise starve them.
 pub const SMALL_MESSAGE_BYTES: usize = 16 << 10;
@@ -67,9 +73,13 @@ pub const STREAM_BUDGET_BYTES: usize = 64 << 20;
 /// Memory for the most recent events.
 pub const EVENT_RING_BYTES: usize = 32 << 20;
 /// Memory for older events that were fetched for watchers that are catching up.
-pub const EVENT_CACHE_BYTES: usize = 32 << 20;
+pub const EVENT_CACHE_BYTES: usize = 64 << 20;
+/// Pages in that memory. They are searched one by one.
+pub const MAX_CACHED_PAGES: usize = 256;
 /// Pages of older events that are fetched at once.
-pub const MAX_CONCURRENT_CATCH_UPS: usize = 4;
+pub const MAX_CONCURRENT_CATCH_UPS: usize = 8;
+/// Such a page ends with the step that takes it to this size.
+pub const CATCH_UP_BYTES: usize = 4 << 20;
 /// The size of a watch response. A larger revision is sent alone, in fragments if the watcher allows them.
 pub const WATCH_RESPONSE_BYTES: usize = 1 << 20;
 

@@ -26,6 +26,9 @@ pub enum Error {
     /// The cluster refused a change of the policy.
     #[error(transparent)]
     Policy(#[from] PolicyRefusal),
+    /// A large range could not be sorted on this machine's disk.
+    #[error("cannot sort the range in a temporary file: {0}; set TMPDIR to a writable directory with space for the range")]
+    TemporaryFile(#[source] std::io::Error),
 }
 
 impl From<ReceiptError> for Error {

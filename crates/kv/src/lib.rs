@@ -15,20 +15,23 @@ mod election;
 mod error;
 mod feed;
 mod lease;
+mod legacy;
 mod lock;
 mod pages;
-mod past_events;
 mod queue;
 mod retry;
 mod scan;
 mod store;
 #[cfg(test)]
 mod tests;
+mod update;
 mod watch;
+mod waves;
+mod zones;
 
 pub use election::{Election, Leadership, Observer};
 pub use error::{Error, Loss};
-pub use feed::{Feed, Update};
+pub use feed::Feed;
 pub use lease::Lease;
 pub use lock::Lock;
 pub use pages::Pages;
@@ -37,4 +40,7 @@ pub use queue::Queue;
 pub use retry::Retries;
 pub use scan::Scan;
 pub use store::Store;
+pub use update::Update;
 pub use watch::Watch;
+#[doc(hidden)]
+pub use waves::Waves;

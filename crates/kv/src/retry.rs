@@ -3,9 +3,17 @@
 use crate::{Error, Store};
 use pbft_client::ClientError;
 use pbft_message::RequestRefusal;
-use pbft_services::kv::{ActionResult, Command, Response, ResponseBody, RetryPolicy, Setback};
+use pbft_services::kv::{ActionResult, Command, Response, ResponseBody, RetryPolicy, Rights, Setback};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+
+/// The first and the longest interval at which an unanswered query is repeated. Replicas may drop queries, but on a slow link a
+/// repetition only sends a large page again.
+pub(crate) const FIRST_REPEAT: Duration = Duration::from_secs(2);
+pub(crate) const LONGEST_REPEAT: Duration = Duration::from_secs(16);
+/// The time to wait for more answers while they disagree, or would extend the agreed page. Without it, a faulty replica that
+/// answers first with one event would slow the feed to one event per round trip.
+pub(crate) const STRAGGLER_WAIT: Duration = Duration::from_millis(20);
 
 /// The repetitions of one call.
 pub struct Retries {
@@ -55,6 +63,12 @@ pub(crate) async fn execute_until_answered(store: &Store, command: &Command) -> 
             result => return result,
         }
     }
+}
+
+/// Reads the caller's rights, through outages too.
+pub(crate) async fn current_rights(store: &Store) -> Result<Rights, Error> {
+    let response = execute_until_answered(store, &Command::Rights).await?;
+    if let ResponseBody::Rights(rights) = response.body { Ok(rights) } else { Err(Error::UnexpectedResult) }
 }
 
 /// A write is repeated only after the store has refused it, so that it cannot take effect twice.

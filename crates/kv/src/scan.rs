@@ -1,40 +1,69 @@
 //! [`Scan`], which reads more keys than one command may count.
 
-use crate::{Error, Store};
+use crate::{Error, Pages, Store};
 use pbft_message::Blob;
-use pbft_services::kv::{Entry, Interval, KeyRange, Range, RangeEnd, RangeResult};
+use pbft_services::kv::{Entry, Interval, KeyRange, Range, RangeEnd, RangeResult, StoreError};
 
-/// The most entries of a page. Reading them takes a small part of a command's limit on work.
+/// The most entries of a page that must be ordered. Reading them takes a small part of a command's limit on work.
 const PAGE_ENTRIES: u64 = 4096;
 
-/// A read of any number of keys, in ascending order. Unlike [`Pages`](crate::Pages), it never counts the whole range.
+/// A read of any number of keys, in ascending order. Unlike [`Pages`], it never counts the whole range.
 pub struct Scan {
     store: Store,
     /// The keys that are still to be read.
     rest: Option<Interval>,
     revision: u64,
+    /// The read that continues with those keys.
+    pages: Option<Pages>,
+    /// The limit of each read, or 0.
+    limit: u64,
 }
 
 impl Store {
     /// Scans `keys` at `revision`. With 0, each entry is as it was at some time during the scan, and no compaction can interfere.
     pub fn scan(&self, keys: Interval, revision: u64) -> Scan {
         // Replicas of earlier releases order the pages, so a long scan exceeds the client's rate of work.
-        Scan { store: self.patient(), rest: Some(keys), revision }
+        Scan { store: self.patient(), rest: Some(keys), revision, pages: None, limit: 0 }
     }
 }
 
 impl Scan {
     /// The next entries, or `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Vec<Entry>>, Error> {
-        let Some(Interval { start, end }) = self.rest.clone().filter(|rest| !rest.is_empty()) else { return Ok(None) };
+        let Some(rest) = self.rest.clone().filter(|rest| !rest.is_empty()) else { return Ok(None) };
+        let page = loop {
+            let read = match self.pages.take() {
+                Some(pages) => self.continue_with(pages).await,
+                None => self.begin(rest.clone()).await,
+            };
+            match read {
+                Err(Error::Store(StoreError::Compacted { .. })) if self.revision == 0 => {}
+                Err(Error::Store(StoreError::TooLarge { .. })) if self.limit == 0 => self.limit = PAGE_ENTRIES,
+                read => break read?,
+            }
+        };
+        let last = page.entries.last().filter(|_| page.more);
+        self.rest = last.map(|last| Interval { start: [&*last.key, &[0]].concat().into(), end: rest.end });
+        Ok(Some(page.entries))
+    }
+
+    async fn continue_with(&mut self, mut pages: Pages) -> Result<RangeResult, Error> {
+        let page = pages.next().await?.unwrap_or_default();
+        self.pages = page.is_partial.then_some(pages);
+        Ok(page)
+    }
+
+    async fn begin(&mut self, Interval { start, end }: Interval) -> Result<RangeResult, Error> {
         // Only a read that skips an entry is spared the counting. A second one, of the short range before it, finds that entry.
-        let page = self.read(Range { offset: 1, limit: PAGE_ENTRIES, ..self.range(start.clone(), end.clone()) }).await?;
-        let gap_end = page.entries.first().map_or_else(|| end.clone(), |first| Some(first.key.clone()));
+        let mut pages = self.store.pages(Range { offset: 1, limit: self.limit, ..self.range(start.clone(), end.clone()) });
+        let page = pages.next().await?.unwrap_or_default();
+        let gap_end = page.entries.first().map_or(end, |first| Some(first.key.clone()));
         let gap = self.read(self.range(start, gap_end)).await?;
-        let has_more = gap.more || page.more;
-        let entries = if gap.more { gap.entries } else { [gap.entries, page.entries].into_iter().flatten().collect() };
-        self.rest = entries.last().filter(|_| has_more).map(|last| Interval { start: [&*last.key, &[0]].concat().into(), end });
-        Ok(Some(entries))
+        if gap.more {
+            return Ok(gap);
+        }
+        self.pages = page.is_partial.then_some(pages);
+        Ok(RangeResult { entries: [gap.entries, page.entries].into_iter().flatten().collect(), ..page })
     }
 
     fn range(&self, start: Blob, end: Option<Blob>) -> Range {

@@ -99,7 +99,7 @@ impl Store {
         if self.keeps_receipts() || !command.is_read() || !matches!(command, Command::Action(_) | Command::Transaction(_)) {
             return None;
         }
-        let (result, revision) = self.client.try_read_with_revision(self.encode(command)).await?;
+        let (result, revision) = self.client.try_read_lasting(self.encode(command), holds_in_between).await?;
         Some(Response::decode(&result).map(|response| response.at_revision(revision)).map_err(Error::from))
     }
 
@@ -215,6 +215,12 @@ impl Store {
             _ => Err(Error::UnexpectedResult),
         }
     }
+}
+
+fn holds_in_between(operation: &[u8], result: &[u8]) -> bool {
+    let Some((_, Command::Action(Action::Range(range)))) = Command::decode_as(operation) else { return false };
+    let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(result) else { return false };
+    matches!(results.first(), Some(ActionResult::Range(result)) if range.holds_in_between(result))
 }
 
 /// Whether the command reads a range that may fill a result. It gets a request of its own, so that it displaces no other result.

@@ -1,11 +1,10 @@
 //! [`Watch`], the events of a range of keys.
 
 use crate::{Error, Feed, Store, Update};
-use pbft_services::kv::{Denial, KeyRange, Revision, StoreError};
+use pbft_services::kv::{Denial, KeyRange, Revision, Selection, StoreError, Wait};
 use std::collections::VecDeque;
 
-/// The changes of a range of keys, each once and in order. It filters a [`Feed`], so it receives the events of all keys: to watch
-/// many ranges, share one feed.
+/// The changes of a range of keys, each once and in order. The replicas send only the events of these keys.
 pub struct Watch {
     feed: Feed,
     keys: KeyRange,
@@ -17,7 +16,9 @@ pub struct Watch {
 impl Watch {
     /// Watches `keys` from `revision` on. To continue a read without a gap, pass the read's revision plus one.
     pub fn new(store: &Store, keys: KeyRange, revision: u64) -> Self {
-        Self { feed: store.feed(revision), keys, ready: VecDeque::new(), denial: None }
+        let mut feed = store.feed(revision);
+        feed.select(&Selection::of([((&keys).into(), true)]));
+        Self { feed, keys, ready: VecDeque::new(), denial: None }
     }
 
     /// The revision at which a new watch would continue this one.
@@ -28,7 +29,7 @@ impl Watch {
     /// Waits, through outages too, for the next revision that changes the range, and returns its events in the range. Cancelling
     /// the call loses nothing.
     ///
-    /// Fails with [`Compacted`](StoreError::Compacted) if the range's history does not reach back to the position, and with
+    /// Fails with [`Compacted`](StoreError::Compacted) if the start is compacted or the range has lost an event, and with
     /// [`Denied`](StoreError::Denied) if the client may not read the whole range, or loses that right.
     pub async fn next(&mut self) -> Result<Revision, Error> {
         loop {
@@ -38,7 +39,7 @@ impl Watch {
             if let Some(denial) = self.denial {
                 return Err(StoreError::Denied(denial).into());
             }
-            match self.feed.advance_within(std::slice::from_ref(&self.keys)).await? {
+            match self.feed.step(Wait::ForEvent).await? {
                 Update::Rights(rights) => self.denial = rights.check_read(&self.keys).err(),
                 Update::Revisions(mut revisions) => {
                     revisions.iter_mut().for_each(|revision| revision.retain(|event| self.keys.contains(&event.key)));

@@ -1,6 +1,7 @@
 //! Tests `pbft gateway`, `pbft import` and `pbft devnet --etcd`. The comparison with real etcd is in `.ci/deep`.
 
 mod certificates;
+mod distance;
 mod grpc;
 pub mod http;
 pub mod import;
@@ -10,6 +11,7 @@ mod maintenance;
 mod options;
 mod outages;
 mod state;
+mod streams;
 
 use crate::harness::{Network, assert_error, eventually, path, pbft_json};
 use http::{Gateway, base64};

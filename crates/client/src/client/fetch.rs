@@ -3,14 +3,18 @@
 use super::{Client, MAX_REPLICAS};
 use crate::driver::{AnswerSender, Command};
 use pbft_message::{Blob, ClientId, Fetch, Genesis, MAX_FETCH_BYTES, ReplicaId, ReplicaMessage};
-use pbft_protocol::session::{FetchSources, FetchTally, Fetched};
+use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally, Fetched};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 
-/// The most fetches in flight. Their pages fit into a replica's queue for one client.
+/// The most fetches in flight, and the further ones that may run ahead of their readers. Their pages fit into a replica's queue for
+/// one client, which before wire version 8 had room only for the first kind.
 const MAX_IN_FLIGHT: usize = 4;
+const MAX_AHEAD: usize = 8;
+/// The round trips that a page may take while the congestion window opens.
+const ROUND_TRIPS_PER_PAGE: u32 = 4;
 /// The first and the longest interval at which a fetch is repeated, because replicas may drop it.
 const FIRST_REPEAT: Duration = Duration::from_secs(2);
 const LONGEST_REPEAT: Duration = Duration::from_secs(16);
@@ -18,6 +22,7 @@ const LONGEST_REPEAT: Duration = Duration::from_secs(16);
 /// The state that a client's fetches share.
 pub(super) struct Fetcher {
     turns: Semaphore,
+    turns_ahead: Semaphore,
     sources: Mutex<FetchSources>,
 }
 
@@ -25,7 +30,11 @@ impl Fetcher {
     pub fn new(client: ClientId, members: &Genesis) -> Self {
         let [number, ..] = *client.0.as_bytes();
         let first = u32::from(number).checked_rem(members.replica_count() as u32).unwrap_or(0);
-        Self { turns: Semaphore::new(MAX_IN_FLIGHT), sources: Mutex::new(FetchSources::new(ReplicaId(first))) }
+        Self {
+            turns: Semaphore::new(MAX_IN_FLIGHT),
+            turns_ahead: Semaphore::new(MAX_AHEAD),
+            sources: Mutex::new(FetchSources::new(ReplicaId(first))),
+        }
     }
 }
 
@@ -41,12 +50,40 @@ impl Client {
     /// The page of the service's [`fetch`](pbft_protocol::service::Service::fetch), as f + 1 replicas vouch for it. It waits through
     /// outages. Returns `None` if they decline, as earlier releases do, or if the epoch ends: then read the data in another way.
     pub async fn fetch(&self, question: Vec<u8>) -> Option<Blob> {
+        let _turn = self.fetcher.turns.acquire().await;
+        self.fetch_now(question).await
+    }
+
+    /// Like [`fetch`](Self::fetch), for one of several pages that a distant reader wants at once.
+    #[doc(hidden)]
+    pub async fn fetch_ahead(&self, question: Vec<u8>) -> Option<Blob> {
+        let _turn = self.fetcher.turns_ahead.acquire().await;
+        self.fetch_now(question).await
+    }
+
+    async fn plan_fetch(&self, members: &Genesis) -> FetchPlan {
+        let mut sources = self.fetcher.sources.lock().await;
+        if !self.distance().is_zero() {
+            let mut replicas: Vec<_> = members.transport_keys().collect();
+            replicas.sort_by_cached_key(|(_, key)| self.endpoint.min_round_trip(key).unwrap_or(Duration::MAX));
+            sources.suggest(replicas.into_iter().map(|(id, _)| id).collect());
+        }
+        sources.plan(members)
+    }
+
+    async fn fetch_now(&self, question: Vec<u8>) -> Option<Blob> {
         if question.len() > MAX_FETCH_BYTES {
             return None;
         }
-        let _turn = self.fetcher.turns.acquire().await;
         let configuration = self.chain().head().clone();
-        let plan = self.fetcher.sources.lock().await.plan(configuration.amended());
+        let plan = self.plan_fetch(configuration.amended()).await;
+        // The plan's times are those of a lone page from a nearby replica.
+        let distance = self.distance();
+        let pages = MAX_AHEAD.saturating_sub(self.fetcher.turns_ahead.available_permits()).max(1) as u32;
+        let patience = match plan.patience {
+            Duration::ZERO => Duration::ZERO,
+            lone => lone.saturating_mul(pages).saturating_add(distance.saturating_mul(ROUND_TRIPS_PER_PAGE)),
+        };
         let (sender, mut answers) = mpsc::channel(MAX_REPLICAS);
         let mut asking = Asking { client: self, question: question.into(), answers: sender, queries: Vec::new() };
         asking.ask(vec![plan.source], false).await?;
@@ -57,10 +94,10 @@ impl Client {
         let mut reserves = Some(plan.reserves.clone());
         let mut repeat = FIRST_REPEAT;
         loop {
-            if let Some(reserves) = reserves.take_if(|_| tally.has_first_answers() || began.elapsed() >= plan.patience) {
+            if let Some(reserves) = reserves.take_if(|_| tally.has_first_answers() || began.elapsed() >= patience) {
                 asking.ask(reserves, false).await?;
             }
-            let wait = if reserves.is_some() { plan.patience.saturating_sub(began.elapsed()) } else { repeat };
+            let wait = if reserves.is_some() { patience.saturating_sub(began.elapsed()) } else { repeat };
             let received = timeout(wait, answers.recv()).await;
             // The replicas' ids and the threshold belong to one epoch.
             if self.chain().epoch() != configuration.epoch() {
@@ -70,7 +107,8 @@ impl Client {
                 Ok(Some((from, ReplicaMessage::Fetched { answer, .. }))) => {
                     let Some(outcome) = tally.add(from, answer) else { continue };
                     let Fetched::Page { page, vouchers } = outcome else { return None };
-                    self.fetcher.sources.lock().await.record(&plan, vouchers, began.elapsed());
+                    let time = began.elapsed().saturating_sub(distance).checked_div(pages).unwrap_or_default();
+                    self.fetcher.sources.lock().await.record(&plan, vouchers, time);
                     return Some(page);
                 }
                 Err(_) if reserves.is_none() => {

@@ -3,7 +3,7 @@
 use super::Client;
 use crate::ClientError;
 use crate::driver::Command;
-use crate::reads::PendingRead;
+use crate::reads::{HoldsInBetween, PendingRead};
 use pbft_message::Blob;
 use tokio::sync::oneshot;
 
@@ -17,7 +17,7 @@ impl Client {
     /// In an unordered result of the key-value store, the store's revision is 0. Entries keep their own revisions.
     pub async fn read(&self, operation: impl Into<Blob>) -> Result<Blob, ClientError> {
         let operation = operation.into();
-        match self.read_unordered(operation.clone(), false).await {
+        match self.read_unordered(operation.clone(), None).await {
             Some((result, _)) => Ok(result),
             None => Ok(self.operation(operation).await?.result),
         }
@@ -26,12 +26,19 @@ impl Client {
     /// Like [`read`](Self::read), with a revision of the service at which the result held, not below that of any completed
     /// write. Returns `None` if the operation must be ordered, which is left to the caller.
     pub async fn try_read_with_revision(&self, operation: impl Into<Blob>) -> Option<(Blob, u64)> {
-        self.read_unordered(operation.into(), true).await
+        self.try_read_lasting(operation, |_, _| false).await
     }
 
-    async fn read_unordered(&self, operation: Blob, needs_revision: bool) -> Option<(Blob, u64)> {
+    /// Like [`try_read_with_revision`](Self::try_read_with_revision), but succeeds more often beside writes. Given the operation and a
+    /// result that it has at two revisions, `holds_in_between` says whether it must also have that result between them.
+    #[doc(hidden)]
+    pub async fn try_read_lasting(&self, operation: impl Into<Blob>, holds_in_between: HoldsInBetween) -> Option<(Blob, u64)> {
+        self.read_unordered(operation.into(), Some(holds_in_between)).await
+    }
+
+    async fn read_unordered(&self, operation: Blob, revision_rule: Option<HoldsInBetween>) -> Option<(Blob, u64)> {
         let (done, result) = oneshot::channel();
-        self.commands.send(Command::Read(PendingRead { operation, needs_revision, first_sent_at: None, done })).await.ok()?;
+        self.commands.send(Command::Read(PendingRead { operation, revision_rule, first_sent_at: None, done })).await.ok()?;
         result.await.ok()
     }
 }

@@ -38,6 +38,14 @@ impl ServiceAnswers {
         }
     }
 
+    /// Tells the replicas that the question need not wait any longer.
+    #[doc(hidden)]
+    pub fn withdraw(&self) {
+        if let Some(commands) = self.commands.upgrade() {
+            let _ = commands.try_send(Command::Withdraw(self.query));
+        }
+    }
+
     /// The next answer, at most one per replica. `None` once all have answered, or the epoch has changed.
     pub async fn next(&mut self) -> Option<(ReplicaId, Blob)> {
         loop {

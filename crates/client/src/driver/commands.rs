@@ -17,6 +17,7 @@ pub(crate) enum Command {
     Query { query: u64, message: ClientMessage, answers: AnswerSender },
     Fetch { fetch: Fetch, replicas: Vec<ReplicaId>, answers: AnswerSender },
     Repeat(u64),
+    Withdraw(u64),
     Close(oneshot::Sender<()>),
 }
 

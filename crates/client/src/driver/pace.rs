@@ -4,8 +4,8 @@
 //! it would nearly double the latency, so requests leave at regular intervals instead.
 
 use super::{Driver, OWN_QUERY};
+use crate::distance::{median, round_trips};
 use pbft_message::ClientMessage;
-use pbft_network::Class;
 use std::time::Duration;
 
 /// A shorter round trip counts as local.
@@ -39,9 +39,8 @@ pub(super) struct Pace(Option<Duration>);
 impl Driver {
     /// Sets the pace after a request that leaves now.
     pub(super) fn set_pace(&mut self) {
-        let replicas = self.endpoint.connected(Class::Replica);
         let delays = Delays {
-            round_trips: replicas.iter().filter_map(|key| self.endpoint.min_round_trip(key)).collect(),
+            round_trips: round_trips(&self.endpoint),
             syncs: self.connections.values().map(|connection| connection.sync_time).collect(),
             answer: self.session.average_latency(),
         };
@@ -59,12 +58,6 @@ impl Driver {
             self.send_to_key(peer, &ClientMessage::Timeout { query: OWN_QUERY });
         }
     }
-}
-
-/// One replica is often nearby, and up to f may lie.
-fn median(mut times: Vec<Duration>) -> Option<Duration> {
-    times.sort_unstable();
-    times.get(times.len() / 2).copied()
 }
 
 impl Pace {

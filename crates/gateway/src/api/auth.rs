@@ -140,7 +140,9 @@ impl Api {
     }
 
     async fn change(&self, command: AuthCommand) -> Result<EmptyResponse, Status> {
-        self.auth(command).await.map(|(header, _)| EmptyResponse { header })
+        let (header, _) = self.auth(command).await?;
+        self.expire_watch_starts();
+        Ok(EmptyResponse { header })
     }
 
     async fn auth(&self, command: AuthCommand) -> Result<(Option<ResponseHeader>, AuthResult), Status> {

@@ -35,7 +35,9 @@ impl Api {
 
     pub async fn compact(&self, request: CompactionRequest) -> Result<EmptyResponse, Status> {
         let revision = request.revision.try_into().map_err(|_| EtcdError::Compacted)?;
-        Ok(EmptyResponse { header: self.header(self.execute(Command::Compact { revision }).await?.revision) })
+        let response = self.execute(Command::Compact { revision }).await?;
+        self.expire_watch_starts();
+        Ok(EmptyResponse { header: self.header(response.revision) })
     }
 
     async fn run_actions(&self, command: Command) -> Result<(Option<ResponseHeader>, Response), Status> {

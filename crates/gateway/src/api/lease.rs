@@ -1,19 +1,15 @@
-//! The calls of etcd's Lease service.
+//! The unary calls of etcd's Lease service.
 
 use super::Api;
 use super::requests::unsigned;
 use super::responses::signed;
-use crate::errors::{EtcdError, to_status};
-use crate::limits::MAX_PIPELINED_RENEWALS;
+use crate::errors::to_status;
 use crate::proto::{
     EmptyRequest, EmptyResponse, LeaseGrantRequest, LeaseLeasesResponse, LeaseReference, LeaseResponse, LeaseTimeToLiveRequest,
     LeaseTimeToLiveResponse,
 };
-use crate::transport::{Inbound, Outbound};
 use pbft_kv::Error;
 use pbft_services::kv::{Command, LeaseInfo, StoreError};
-use std::sync::Arc;
-use tokio::sync::{mpsc, oneshot};
 use tonic::Status;
 
 impl Api {
@@ -40,40 +36,8 @@ impl Api {
         Ok(LeaseLeasesResponse { header: self.header(revision), leases })
     }
 
-    /// Serves a keep-alive stream. A client renews all its leases on one stream, so renewals overlap; the answers keep their order.
-    pub async fn keep_alive(self: Arc<Self>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
-        let (queue, mut pending) = mpsc::channel(MAX_PIPELINED_RENEWALS);
-        let receive = async move {
-            while let Some(LeaseReference { id }) = inbound.next().await? {
-                let (answer, answered) = oneshot::channel();
-                let turn = async {
-                    queue.send(answered).await.map_err(|_| EtcdError::Stopped)?;
-                    Ok(self.common.renewals.clone().acquire_owned().await)
-                };
-                let (api, permit) = (self.clone(), inbound.buffer_during(turn).await?);
-                tokio::spawn(async move {
-                    let _ = answer.send(api.renew(id).await);
-                    drop(permit);
-                });
-            }
-            Ok::<(), Status>(())
-        };
-        let send = async {
-            while let Some(answered) = pending.recv().await {
-                outbound.send(&answered.await.map_err(|_| EtcdError::Stopped)??).await?;
-            }
-            Ok(())
-        };
-        tokio::try_join!(receive, send).map(drop)
-    }
-
-    async fn renew(&self, id: i64) -> Result<LeaseResponse, Status> {
-        let (lease, revision) = self.optional(self.store.renew(id.cast_unsigned()).await).await?;
-        Ok(LeaseResponse { header: self.header(revision), id, ttl: lease.map_or(0, |lease| signed(lease.granted_ttl)) })
-    }
-
     /// Turns an unknown lease into `None`, for the calls in which etcd does not treat it as an error.
-    async fn optional(&self, result: Result<(LeaseInfo, u64), Error>) -> Result<(Option<LeaseInfo>, u64), Status> {
+    pub(super) async fn optional(&self, result: Result<(LeaseInfo, u64), Error>) -> Result<(Option<LeaseInfo>, u64), Status> {
         match result {
             Ok((lease, revision)) => Ok((Some(lease), revision)),
             Err(Error::Store(StoreError::LeaseNotFound)) => Ok((None, self.store_status().await?.revision)),

@@ -3,30 +3,35 @@
 mod auth;
 mod duplicates;
 mod hash;
+mod keep_alive;
 mod kv;
 mod lease;
 mod maintenance;
 mod range;
 mod requests;
 mod responses;
+mod watch_start;
 
 pub use auth::permission;
 pub use requests::key_range;
 pub use responses::{key_value, signed};
 
 use crate::errors::{EtcdError, to_status, unexpected_result};
-use crate::limits::{MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, SPOOL_MEMORY_BYTES};
+use crate::limits::{
+    MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, MAX_GROUPED_RENEWALS, SPOOL_MEMORY_BYTES,
+};
 use crate::lock;
 use crate::login::Logins;
 use crate::proto::ResponseHeader;
 use hyper::HeaderMap;
 use pbft_client::Client;
 use pbft_kv::{Error, Retries, Store};
-use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError};
+use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError, Zones};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
+use tokio::time::Instant;
 use tonic::{Code, Status};
 
 /// The Raft term in every response. Clients take a falling term for a stale member, so all gateways report the same one.
@@ -36,6 +41,7 @@ const RAFT_TERM: u64 = 1;
 pub struct Api {
     store: Store,
     common: Arc<Common>,
+    last_watch_start: Mutex<Option<Arc<WatchStart>>>,
 }
 
 /// The state that all calls share.
@@ -45,11 +51,15 @@ struct Common {
     member_id: u64,
     /// The highest revision that any response has reported.
     latest_revision: AtomicU64,
+    /// The number of compactions and changes of users that have passed this gateway.
+    administrative_changes: AtomicU64,
     /// The store's status after it last refused a command for lack of space.
     last_refusal: Mutex<Option<StoreStatus>>,
     /// A permit for each unary call in progress.
     calls: Semaphore,
     renewals: Arc<Semaphore>,
+    grouped_renewals: Arc<Semaphore>,
+    buffering_streams: Semaphore,
     ranges: Semaphore,
     streamed_pages: Semaphore,
     large_ranges: Arc<Semaphore>,
@@ -69,6 +79,16 @@ pub struct StoreStatus {
     pub quota: u64,
 }
 
+/// The answers that a new watcher needs.
+pub struct WatchStart {
+    pub status: StoreStatus,
+    pub rights: Rights,
+    /// They are read when the first watcher needs them.
+    pub zones: OnceCell<Option<Zones>>,
+    read_at: Instant,
+    administrative_changes: u64,
+}
+
 impl Api {
     pub fn new(client: Client, secret_file: Option<PathBuf>) -> Self {
         let cluster = *client.chain().cluster_id().as_bytes();
@@ -77,6 +97,9 @@ impl Api {
             cluster_id: short_id(&cluster),
             member_id: short_id(client.id().0.as_bytes()),
             latest_revision: AtomicU64::new(0),
+            administrative_changes: AtomicU64::new(0),
+            grouped_renewals: Arc::new(Semaphore::new(MAX_GROUPED_RENEWALS)),
+            buffering_streams: Semaphore::new(MAX_CONCURRENT_LARGE_RANGES),
             last_refusal: Mutex::new(None),
             calls: Semaphore::new(MAX_CALLS),
             renewals: Arc::new(Semaphore::new(MAX_CALLS)),
@@ -87,13 +110,13 @@ impl Api {
             scans: Semaphore::new(MAX_CONCURRENT_SCANS),
         };
         // A call is dropped when its client's deadline has passed.
-        Self { store: Store::new(client).patient(), common: Arc::new(common) }
+        Self { store: Store::new(client).patient(), common: Arc::new(common), last_watch_start: Mutex::default() }
     }
 
     /// The calls of the user that a request's headers or its connection's certificate name.
     pub fn for_caller(self: &Arc<Self>, headers: &HeaderMap, common_name: Option<&String>) -> Arc<Self> {
         let Some(login) = self.common.logins.identify(headers, common_name) else { return self.clone() };
-        Arc::new(Self { store: self.store.with_login(login), common: self.common.clone() })
+        Arc::new(Self { store: self.store.with_login(login), common: self.common.clone(), last_watch_start: Mutex::default() })
     }
 
     /// The permit for a unary call.

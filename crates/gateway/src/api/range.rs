@@ -3,12 +3,15 @@
 use super::responses::{key_value, signed};
 use super::{Api, requests, turn};
 use crate::errors::{EtcdError, gateway_error, to_status};
+use crate::limits::DOWNLOAD_STALL_TIMEOUT;
 use crate::proto::{RangeRequest, RangeResponse, RangeStreamResponse};
 use crate::transport::{Encoded, Encoding, Inbound, Outbound, RangeSpool};
 use pbft_kv::{Error, Pages};
 use pbft_services::kv::{Range, RangeEnd, RangeResult, StoreError};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
 /// The number of times that a read of the current revision starts, if compactions keep overtaking it.
@@ -17,10 +20,8 @@ const ATTEMPTS: usize = 4;
 impl Api {
     pub async fn range(&self, request: RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
         let range = requests::range(&request)?;
-        let may_fill_a_page = range.keys.end != RangeEnd::Start && !range.count_only;
-        // The first page needs no turn here: the client fetches only a few at once, and small ranges must not wait behind them.
-        let is_ordered = may_fill_a_page && range.sort.is_some();
-        let permit = if is_ordered { Some(turn(&self.common.ranges).await?) } else { None };
+        // Any other first page needs no turn here: the client fetches only a few at once, and small ranges must not wait behind them.
+        let permit = if may_sort_here(&range) { Some(turn(&self.common.ranges).await?) } else { None };
         let mut pages = self.store.pages(range.clone());
         let first = first_page(&mut pages, &range).await?;
         drop(permit);
@@ -83,12 +84,21 @@ impl Api {
 
     pub async fn range_stream(self: Arc<Self>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
         let range = requests::range(&inbound.only().await?)?;
-        inbound.discard_during(self.send_pages(self.store.pages(range), &outbound)).await
+        inbound.discard_during(self.send_pages(range, &outbound)).await
     }
 
-    async fn send_pages(&self, mut pages: Pages, outbound: &Outbound) -> Result<(), Status> {
+    async fn send_pages(&self, range: Range, outbound: &Outbound) -> Result<(), Status> {
+        let buffers = &self.common.buffering_streams;
+        let buffer = if may_sort_here(&range) { Some(turn(buffers).await?) } else { buffers.try_acquire().ok() };
+        let mut pages = self.store.pages(range);
+        if buffer.is_none() {
+            pages.stop_reading_ahead();
+        }
         loop {
-            outbound.ready().await?;
+            // Others may be waiting for the buffer.
+            let patience = if buffer.is_some() { DOWNLOAD_STALL_TIMEOUT } else { Duration::MAX };
+            let ready = timeout(patience, outbound.ready()).await;
+            ready.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the range"))??;
             let _permit = turn(&self.common.streamed_pages).await?;
             let Some(page) = pages.next().await.map_err(to_status)? else { return Ok(()) };
             outbound.send(&RangeStreamResponse { range_response: Some(self.part(page)) }).await?;
@@ -103,6 +113,11 @@ impl Api {
         }
         RangeResponse { header: self.header(page.revision), kvs, count: signed(page.count), more: page.more }
     }
+}
+
+/// Whether the gateway may have to hold many entries in order to sort them. Locks and elections ask for only one.
+fn may_sort_here(range: &Range) -> bool {
+    range.sort.is_some() && range.keys.end != RangeEnd::Start && range.limit != 1
 }
 
 async fn first_page(pages: &mut Pages, range: &Range) -> Result<RangeResult, Status> {

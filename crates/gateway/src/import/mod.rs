@@ -70,9 +70,10 @@ async fn copy(
         let expired = page.extract_if(.., |entry| leases.has_ended(entry.lease)).count();
         writer.summary.expired_keys = writer.summary.expired_keys.saturating_add(expired as u64);
         writer.summary.leases = leases.created;
-        writer.write_page(page).await?;
+        let (written, following) = tokio::join!(biased; writer.write_page(page), source.next_page());
+        written?;
         progress(&writer.summary);
-        next = source.next_page().await?;
+        next = following?;
     }
     users::copy(listed_users, store, overwrite || writer.summary.is_resumed, &mut writer.summary).await?;
     writer.summary.leases = leases.created;

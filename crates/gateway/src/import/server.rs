@@ -4,6 +4,7 @@ use super::outcome::ImportError;
 use super::users::Users;
 use crate::errors::EtcdError;
 use crate::etcd_address::parse_endpoint;
+use crate::limits::MAX_CONCURRENT_AUTH_COMMANDS;
 use crate::lock;
 use crate::pem::{read_certificates, read_key};
 use crate::proto::auth_client::AuthClient;
@@ -13,6 +14,7 @@ use crate::proto::{
     AuthenticateRequest, EmptyRequest, KeyValue, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, RoleRequest, StoredRole,
     StoredUser, UserRequest,
 };
+use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_message::Blob;
 use pbft_services::kv::Interval;
 use prost::Message;
@@ -27,6 +29,8 @@ use tonic::{Code, Request, Response, Status};
 /// The page size to aim for, and the largest that is accepted. etcd limits a page only by its number of keys.
 const TARGET_PAGE_BYTES: usize = 4 << 20;
 const MAX_PAGE_BYTES: usize = 64 << 20;
+/// A usual page crosses a long link within one HTTP/2 window.
+const WINDOW_BYTES: u32 = 16 << 20;
 /// The number of keys in the first page, which fits even if all values have etcd's maximum size, and in any later one.
 const FIRST_PAGE_KEYS: i64 = 32;
 const MAX_PAGE_KEYS: i64 = 8192;
@@ -80,7 +84,9 @@ impl SourceConfig {
     async fn connect(&self) -> Result<Channel, ImportError> {
         let mut problems = Vec::new();
         for address in &self.endpoints {
-            match tokio::time::timeout(self.timeout, self.endpoint(address)?.connect()).await {
+            let endpoint =
+                self.endpoint(address)?.initial_stream_window_size(WINDOW_BYTES).initial_connection_window_size(WINDOW_BYTES);
+            match tokio::time::timeout(self.timeout, endpoint.connect()).await {
                 Ok(Ok(channel)) => return Ok(channel),
                 Ok(Err(error)) => problems.push(format!("{address}: {}", root_cause(&error))),
                 Err(_) => problems.push(format!("{address}: no connection in time")),
@@ -168,19 +174,23 @@ impl Server {
     }
 
     async fn describe_users(&self, roles: Vec<String>) -> Result<Users, Status> {
-        let mut all = Users::default();
-        for name in roles {
-            let send = |channel, request| async move { AuthClient::new(channel).role_get(request).await };
-            let permissions = self.call(RoleRequest { role: name.clone() }, send).await?.perm;
-            all.roles.push(StoredRole { name, permissions });
-        }
+        let roles = stream::iter(roles).map(|name| self.role(name)).buffered(MAX_CONCURRENT_AUTH_COMMANDS).try_collect().await?;
         let send = |channel, request| async move { AuthClient::new(channel).user_list(request).await };
-        for name in self.call(EmptyRequest {}, send).await?.users {
-            let send = |channel, request| async move { AuthClient::new(channel).user_get(request).await };
-            let roles = self.call(UserRequest { name: name.clone() }, send).await?.roles;
-            all.users.push(StoredUser { name, roles });
-        }
-        Ok(all)
+        let names = self.call(EmptyRequest {}, send).await?.users;
+        let users = stream::iter(names).map(|name| self.user(name)).buffered(MAX_CONCURRENT_AUTH_COMMANDS).try_collect().await?;
+        Ok(Users { roles, users })
+    }
+
+    async fn role(&self, name: String) -> Result<StoredRole, Status> {
+        let send = |channel, request| async move { AuthClient::new(channel).role_get(request).await };
+        let permissions = self.call(RoleRequest { role: name.clone() }, send).await?.perm;
+        Ok(StoredRole { name, permissions })
+    }
+
+    async fn user(&self, name: String) -> Result<StoredUser, Status> {
+        let send = |channel, request| async move { AuthClient::new(channel).user_get(request).await };
+        let roles = self.call(UserRequest { name: name.clone() }, send).await?.roles;
+        Ok(StoredUser { name, roles })
     }
 
     async fn log_in(&self) -> Result<(), Status> {

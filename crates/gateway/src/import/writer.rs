@@ -3,8 +3,9 @@
 use super::outcome::{ImportError, Summary};
 use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_TXN_OPERATIONS};
 use crate::proto::KeyValue;
-use pbft_kv::{Error, Store};
-use pbft_message::Blob;
+use futures_util::future::try_join_all;
+use pbft_kv::{Error, Store, Waves};
+use pbft_message::{Blob, codec};
 use pbft_services::kv::{
     Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, StoreError, Transaction,
     max_command_value_bytes,
@@ -22,6 +23,7 @@ const REQUEST_OVERHEAD_BYTES: usize = 256;
 /// The store's side of an import.
 pub struct Writer<'a> {
     store: &'a Store,
+    waves: Waves,
     max_request_bytes: usize,
     max_value_bytes: usize,
     max_key_bytes: usize,
@@ -58,6 +60,7 @@ impl<'a> Writer<'a> {
         let genesis = store.client().chain().head().amended().clone();
         Ok(Self {
             store,
+            waves: Waves::new(store.client()),
             max_request_bytes: genesis.parameters.max_request_bytes,
             max_value_bytes: max_command_value_bytes(&genesis.service),
             max_key_bytes: genesis.service.max_key_bytes,
@@ -81,20 +84,22 @@ impl<'a> Writer<'a> {
             self.reconcile(covered, &mut entries).await?;
         }
         let max_keys = if self.summary.keeps_revisions { MAX_PAGE_KEYS } else { MAX_TXN_OPERATIONS };
-        for entries in self.batches(entries.into_values(), size, max_keys) {
-            self.send(if self.summary.keeps_revisions {
-                Command::Import(ImportPage { entries, ..ImportPage::default() })
-            } else {
-                Command::Transaction(vec![Transaction {
-                    success: entries.into_iter().map(put).collect(),
-                    ..Transaction::default()
-                }])
-            })
-            .await?;
+        let batches = self.batches(entries.into_values(), size, max_keys);
+        let mut waiting = batches.into_iter().map(|entries| self.command_for(entries)).collect();
+        while let Some(wave) = self.waves.take(&mut waiting, codec::encoded_size) {
+            let responses = try_join_all(wave.iter().map(|command| self.store.execute(command))).await?;
+            self.summary.revision = responses.iter().map(|response| response.revision).fold(self.summary.revision, u64::max);
         }
         self.summary.keys = self.summary.keys.saturating_add(keys);
         self.summary.bytes = self.summary.bytes.saturating_add(bytes);
         Ok(())
+    }
+
+    fn command_for(&self, entries: Vec<Entry>) -> Command {
+        if self.summary.keeps_revisions {
+            return Command::Import(ImportPage { entries, ..ImportPage::default() });
+        }
+        Command::Transaction(vec![Transaction { success: entries.into_iter().map(put).collect(), ..Transaction::default() }])
     }
 
     fn check_value(&self, KeyValue { key, value, .. }: &KeyValue) -> Result<(), ImportError> {

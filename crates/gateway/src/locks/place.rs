@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pbft_kv::Queue;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, KeyRange, LeaseId, Operand, Put, Relation, ResponseBody, Standing, Ticket,
+    Action, ActionResult, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, Relation, ResponseBody, Standing, Ticket,
     Transaction,
 };
 use std::sync::Arc;
@@ -24,6 +24,8 @@ pub struct Place {
     written: u64,
     /// Whether the client may believe that it holds the lock, so that the key must stay.
     may_be_held: bool,
+    /// Whether the put found no other contender, which spares a free lock its second round trip.
+    was_alone: bool,
 }
 
 impl Place {
@@ -31,18 +33,33 @@ impl Place {
     pub async fn take(api: &Arc<Api>, queue: Queue, lease: LeaseId, value: Bytes) -> Result<Self, Status> {
         let (api, key) = (api.clone(), Blob::from(queue.key_of(lease)));
         let put = Put { key: key.clone(), value: Some(Blob(value)), lease: Some(lease), previous: true };
+        let second = Range { offset: 1, limit: 1, keys_only: true, ..Range::new(queue.keys()) };
+        let join = Transaction { success: vec![Action::Put(put), Action::Range(second)], ..Transaction::default() };
         // A task of its own, so that the key is deleted even if the call is cancelled during the put.
         let joined = tokio::spawn(async move {
-            let ResponseBody::Actions(mut results) = api.execute(put.into()).await?.body else { return Err(unexpected_result()) };
+            let ResponseBody::Actions(mut results) = api.execute(Command::Transaction(vec![join])).await?.body else {
+                return Err(unexpected_result());
+            };
+            let was_alone = matches!(results.pop(), Some(ActionResult::Range(second)) if second.entries.is_empty());
             let Some(ActionResult::Put { revision, previous }) = results.pop() else { return Err(unexpected_result()) };
             let created = previous.map_or(revision, |previous| previous.create_revision);
-            Ok(Self { api, queue, ticket: Ticket { key, token: created }, written: revision, may_be_held: created < revision })
+            Ok(Self {
+                api,
+                queue,
+                ticket: Ticket { key, token: created },
+                written: revision,
+                may_be_held: created < revision,
+                was_alone,
+            })
         });
         joined.await.map_err(|_| EtcdError::Stopped)?
     }
 
     /// Waits, through outages too, until no earlier contender is left. Returns the revision at which that held.
     pub async fn wait_until_first(&mut self, hub: &Arc<Hub>) -> Result<u64, Status> {
+        if self.was_alone {
+            return Ok(self.written);
+        }
         loop {
             let response = outlast_outage(|| self.api.execute(self.ticket.find_standing(self.queue.keys()))).await?;
             let revision = response.revision;

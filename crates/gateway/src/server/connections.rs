@@ -33,11 +33,13 @@ const PING_INTERVAL: Duration = Duration::from_secs(60);
 /// The size of HTTP/1's buffers for a connection, and of HTTP/2's send buffer for a stream.
 const BUFFER_BYTES: usize = 32 << 10;
 /// The bytes that a client may send on one HTTP/2 stream before the gateway reads them.
-const STREAM_WINDOW_BYTES: u32 = 128 << 10;
+const STREAM_WINDOW_BYTES: u32 = 512 << 10;
 /// The same for a whole connection. h2 also derives a budget from it, and closes a connection that has more than one small unread
 /// frame per 512 bytes of this window. That must not happen to a client that fills a stream's window with one frame per message.
 /// The size costs no memory for long, because calls keep reading their bodies while they wait.
-const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
+/// The same for a connection whose certificate is refused.
+const REFUSED_WINDOW_BYTES: u32 = 128 << 10;
 
 /// Serves connections until `stop` completes.
 pub async fn serve(mut listeners: Vec<Listener>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
@@ -121,7 +123,7 @@ async fn serve_refusal(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         std::future::ready(Ok::<_, Infallible>(error_response(Encoding::of(request.headers()), &status)))
     });
     let mut builder = http_builder();
-    builder.http2().initial_connection_window_size(STREAM_WINDOW_BYTES);
+    builder.http2().initial_connection_window_size(REFUSED_WINDOW_BYTES);
     let _ = timeout(HANDSHAKE_TIMEOUT, builder.serve_connection(TokioIo::new(io), service)).await;
 }
 

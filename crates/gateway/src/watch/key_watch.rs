@@ -1,10 +1,10 @@
 //! A watch for the gateway's own calls, on the feed that it shares with all watchers.
 
 use super::hub::{Hub, Subscription};
+use super::registry::{Interest, Obstacle};
 use crate::api::{Api, outlast_outage};
-use crate::errors::{EtcdError, to_status};
-use pbft_kv::Error;
-use pbft_services::kv::{Event, KeyRange, StoreError};
+use crate::errors::EtcdError;
+use pbft_services::kv::{Event, KeyRange};
 use std::sync::Arc;
 use tonic::Status;
 
@@ -13,7 +13,6 @@ const ID: i64 = 0;
 
 /// The events of a range of keys.
 pub struct KeyWatch {
-    hub: Arc<Hub>,
     subscription: Subscription,
     keys: KeyRange,
 }
@@ -25,22 +24,22 @@ impl KeyWatch {
         rights.check_read(&keys).map_err(EtcdError::from)?;
         let mut subscription = hub.subscribe();
         subscription.set_rights(rights.version);
-        subscription.add(ID, keys.clone(), revision.saturating_add(1), revision);
-        Ok(Self { hub: hub.clone(), subscription, keys })
+        subscription.add(ID, Interest { keys: (&keys).into(), wants_previous: false, start: revision.saturating_add(1) }, revision);
+        Ok(Self { subscription, keys })
     }
 
     /// Waits for the next events. After a compaction or a change of rights it returns `None`, and the keys must be read again.
     pub async fn next(&mut self) -> Result<Option<Vec<Event>>, Status> {
         while !self.subscription.has_outdated_rights() {
-            let (end, backlog) = self.subscription.backlog(false);
-            let Some(&(_, position)) = backlog.first() else {
+            let Some((_, missing)) = self.subscription.backlog(None).missing.pop() else {
                 self.subscription.changed().await;
                 continue;
             };
-            let batch = match self.hub.read(&self.keys, position..end, self.subscription.rights()).await {
-                Ok(Some(batch)) => batch,
-                Ok(None) | Err(Error::Store(StoreError::Compacted { .. })) => break,
-                Err(error) => return Err(to_status(error)),
+            let batch = match self.subscription.read(ID, &missing) {
+                Ok(batch) => batch,
+                Err(Obstacle::Fetching) => continue,
+                Err(Obstacle::Compacted { .. } | Obstacle::RightsChanged) => break,
+                Err(Obstacle::Failed(status)) => return Err(status),
             };
             self.subscription.advance(ID, batch.end);
             let events = batch.revisions.iter().flat_map(|revision| &revision.events);

@@ -1,13 +1,17 @@
 //! etcd's Watch service.
 //!
-//! One feed of verified events serves all watchers. The [`Hub`] keeps the latest events in a ring, and a position for each
-//! watcher. Each stream pulls events from that position when its client can take them, so nothing queues up for a slow client.
-//! Events that have left the ring are fetched from the replicas again, but only those of the watcher's own keys.
+//! One feed serves all watchers, and carries only their keys. Its `follower` keeps the latest events in a ring, and the `registry`
+//! notes which watchers they concern. Each `stream` pulls its events when its client can take them, so nothing queues up for a slow
+//! client. Events that the ring lacks are fetched in a `catch_up`.
 
+mod catch_up;
+mod follower;
 mod hub;
+mod index;
 mod key_watch;
-mod positions;
+mod registry;
 mod segment;
+mod state;
 mod stream;
 mod watcher;
 

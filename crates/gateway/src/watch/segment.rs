@@ -2,22 +2,17 @@
 
 use crate::limits::{ENTRY_OVERHEAD_BYTES, WATCH_RESPONSE_BYTES};
 use pbft_invariant::deduct;
-use pbft_services::kv::{Event, Interval, KeyRange, RangeEvents, Revision, RightsVersion};
+use pbft_services::kv::{Event, Revision, RightsVersion};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Bounds the number of cached segments, which are searched one by one.
-const SEGMENT_OVERHEAD_BYTES: usize = 16 << 10;
-
-/// All events of a span of revisions.
+/// The selected events of a span of revisions.
 #[derive(Default)]
 pub struct Segment {
     span: Range<u64>,
     /// The rights under which the replicas selected the events.
     pub rights: RightsVersion,
-    /// The keys whose events it holds, unless that is all.
-    keys: Option<Interval>,
     /// The revisions with their sizes.
     revisions: VecDeque<(Arc<Revision>, usize)>,
     bytes: usize,
@@ -36,40 +31,23 @@ impl Segment {
         Self { span: start..start, rights, ..Self::default() }
     }
 
-    /// The events of some keys from `start` on.
-    pub fn of_keys(start: u64, rights: RightsVersion, keys: &KeyRange, found: &RangeEvents) -> Self {
-        let mut segment = Self { keys: Some(interval(keys)), ..Self::new(start, rights) };
-        segment.extend(found.revisions());
-        segment.span.end = found.next.revision;
-        segment
-    }
-
-    pub fn has_events_of(&self, keys: &KeyRange) -> bool {
-        self.keys.as_ref().is_none_or(|own| own.start <= keys.start && own.reaches_end_of(&interval(keys)))
-    }
-
-    pub const fn start(&self) -> u64 {
-        self.span.start
-    }
-
     /// The first revision after the segment.
     pub const fn end(&self) -> u64 {
         self.span.end
     }
 
-    /// The memory that it takes, even without any event.
+    /// The memory that its events take.
     pub const fn bytes(&self) -> usize {
-        self.bytes.saturating_add(SEGMENT_OVERHEAD_BYTES)
+        self.bytes
     }
 
-    pub fn extend(&mut self, revisions: Vec<Revision>) {
+    /// Adds the revisions with events before `end`.
+    pub fn extend(&mut self, revisions: Vec<Revision>, end: u64) {
+        self.span.end = end;
         for revision in revisions {
             let bytes = revision.events.iter().map(event_bytes).sum();
             self.bytes = self.bytes.saturating_add(bytes);
-            self.span.end = revision.revision.saturating_add(1);
-            if !revision.events.is_empty() {
-                self.revisions.push_back((Arc::new(revision), bytes));
-            }
+            self.revisions.push_back((Arc::new(revision), bytes));
         }
     }
 
@@ -103,10 +81,6 @@ impl Segment {
     }
 }
 
-pub fn interval(keys: &KeyRange) -> Interval {
-    Interval::new(&keys.start, &keys.end)
-}
-
 /// The memory that an event takes.
 pub fn event_bytes(event: &Event) -> usize {
     let entries = event.entry.iter().chain(&event.previous).flat_map(|entry| [entry.key.len(), entry.value.len()]);
@@ -129,7 +103,7 @@ pub mod tests {
     #[test]
     fn a_batch_has_whole_revisions_within_the_size_limit() {
         let mut segment = Segment::new(5, RightsVersion::default());
-        segment.extend(vec![deletion(5, b"a"), deletion(6, b"b"), deletion(7, &vec![0; 2 << 20]), deletion(8, b"c")]);
+        segment.extend(vec![deletion(5, b"a"), deletion(6, b"b"), deletion(7, &vec![0; 2 << 20]), deletion(8, b"c")], 9);
         assert_eq!(read(&segment, 5..6), Some((vec![5], 6)));
         assert_eq!(read(&segment, 5..20), Some((vec![5, 6], 7)));
         assert_eq!(read(&segment, 7..20), Some((vec![7], 8)));

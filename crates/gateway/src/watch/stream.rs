@@ -1,23 +1,24 @@
 //! Serves one watch stream: creates and cancels its watchers, and sends their events and progress.
 
 use super::hub::{Hub, Subscription};
+use super::registry::{Interest, Obstacle};
 use super::segment::Batch;
+use super::state::Progress;
 use super::watcher::Watcher;
-use crate::api::{Api, StoreStatus, key_range, outlast_outage, signed};
+use crate::api::{Api, WatchStart, key_range, outlast_outage, signed};
 use crate::errors::{EtcdError, to_status};
 use crate::limits::{MAX_SHARED_CREATIONS, MAX_WATCHERS, SMALL_MESSAGE_BYTES};
 use crate::metrics::GaugeGuard;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::transport::{Encoding, Inbound, Outbound};
-use pbft_kv::Error;
-use pbft_services::kv::{Denial, KeyRange, RangeEnd, Rights, StoreError, Zones};
+use pbft_services::kv::{Denial, KeyRange, RangeEnd, Rights};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{OnceCell, OwnedSemaphorePermit};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{MissedTickBehavior, interval};
 use tonic::Status;
 
@@ -36,9 +37,11 @@ struct WatchStream {
     outbound: Outbound,
     watchers: BTreeMap<i64, Registered>,
     next_id: i64,
-    /// The lowest revision with which the pending progress request may be answered.
-    requested_progress: Option<u64>,
-    is_notification_due: bool,
+    /// The points that the feed must reach for the pending progress request, and for the periodic notification.
+    requested_progress: Option<Progress>,
+    due_notification: Option<Progress>,
+    /// Whether the rights have been read in this round. One read serves all watchers.
+    has_checked_rights: bool,
 }
 
 struct Registered {
@@ -64,14 +67,15 @@ pub async fn serve(
         watchers: BTreeMap::new(),
         next_id: 0,
         requested_progress: None,
-        is_notification_due: false,
+        due_notification: None,
+        has_checked_rights: false,
     };
     let mut notifications = interval(progress_interval.clamp(MIN_PROGRESS_INTERVAL, MAX_PROGRESS_INTERVAL));
     notifications.set_missed_tick_behavior(MissedTickBehavior::Delay);
     notifications.reset();
     let mut is_receiving = true;
     loop {
-        let is_current = inbound.buffer_during(stream.send_round()).await?;
+        inbound.buffer_during(stream.send_round()).await?;
         tokio::select! {
             request = inbound.next::<WatchRequest>(), if is_receiving => match request? {
                 Some(request) => {
@@ -80,9 +84,8 @@ pub async fn serve(
                 }
                 None => is_receiving = false,
             },
-            _ = notifications.tick() => stream.is_notification_due = true,
+            _ = notifications.tick() => stream.schedule_notification(),
             () = stream.subscription.changed() => {}
-            () = tokio::task::yield_now(), if !is_current => {}
         }
     }
 }
@@ -101,39 +104,41 @@ fn with_waiting_requests(first: WatchRequest, inbound: &mut Inbound) -> Result<V
     Ok(requests)
 }
 
-/// The answers that a group of requests shares. Each is read when the first request needs it.
-#[derive(Default)]
-struct SharedRead {
-    status_and_rights: Option<(StoreStatus, Rights)>,
-    zones: OnceCell<Option<Zones>>,
+/// The knowledge that a group of requests shares.
+struct Shared {
+    /// The highest revision that the gateway had reported when they arrived.
+    reported: u64,
+    /// A read that began after they arrived.
+    read: Option<Arc<WatchStart>>,
 }
 
 impl WatchStream {
-    /// All these requests have arrived already, so one later read is current for each of them.
     async fn handle_all(&mut self, requests: Vec<WatchRequest>) -> Result<(), Status> {
-        let mut read = SharedRead::default();
+        let mut shared = Shared { reported: self.api.latest_revision(), read: None };
         for request in requests {
-            self.handle(request, &mut read).await?;
+            self.handle(request, &mut shared).await?;
         }
         Ok(())
     }
 
-    async fn handle(&mut self, request: WatchRequest, read: &mut SharedRead) -> Result<(), Status> {
+    async fn handle(&mut self, request: WatchRequest, shared: &mut Shared) -> Result<(), Status> {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(request)) => self.create(request, read).await,
+            Some(RequestUnion::CreateRequest(request)) => self.create(request, shared).await,
             Some(RequestUnion::CancelRequest(request)) if self.watchers.contains_key(&request.watch_id) => {
                 self.cancel(request.watch_id, 0).await
             }
             // An earlier request keeps its revision, so that frequent requests cannot postpone the answer.
             Some(RequestUnion::ProgressRequest(_)) if !self.watchers.is_empty() => {
-                self.requested_progress.get_or_insert(self.api.latest_revision());
+                // Only a new step shows the writes of other gateways to keys that nobody watches here.
+                let point = Progress { revision: self.api.latest_revision(), step: self.subscription.next_step() };
+                self.requested_progress.get_or_insert(point);
                 Ok(())
             }
             _ => Ok(()),
         }
     }
 
-    async fn create(&mut self, request: WatchCreateRequest, read: &mut SharedRead) -> Result<(), Status> {
+    async fn create(&mut self, request: WatchCreateRequest, shared: &mut Shared) -> Result<(), Status> {
         let keys = key_range(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end)?;
         if matches!(&keys.end, RangeEnd::Before(end) if **end <= *keys.start) {
             return self.refuse("mvcc: watcher range is empty".to_owned()).await;
@@ -145,18 +150,16 @@ impl WatchStream {
         let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
             return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
         };
-        let (status, rights) = match &mut read.status_and_rights {
-            Some(known) => known,
-            unknown => unknown.insert(self.status_and_rights().await?),
-        };
-        self.enforce(rights).await?;
-        if let Err(denial) = rights.check_read(&keys) {
+        let read = self.start_for(&keys, shared).await?;
+        self.enforce(&read.rights).await?;
+        if let Err(denial) = read.rights.check_read(&keys) {
             return self.refuse(denial_reason(denial)).await;
         }
-        let mut status = *status;
+        let mut status = read.status;
         if (1..=signed(status.compacted)).contains(&request.start_revision) {
-            status.compacted = self.compacted_revision(&keys, read).await?.unwrap_or(status.compacted);
+            status.compacted = self.compacted_revision(&keys, &read).await?.unwrap_or(status.compacted);
         }
+        status.revision = status.revision.max(shared.reported);
         let id = if request.watch_id == 0 { self.unused_id() } else { request.watch_id };
         self.outbound.send(&WatchResponse { created: true, ..self.response(id, status.revision) }).await?;
         let start = match u64::try_from(request.start_revision) {
@@ -164,15 +167,36 @@ impl WatchStream {
             Ok(start) if start >= status.compacted => start.max(FIRST_CHANGE),
             _ => return self.cancel(id, status.compacted.max(1)).await,
         };
-        self.subscription.add(id, keys.clone(), start, status.revision);
+        self.subscription.add(id, Interest { keys: (&keys).into(), wants_previous: request.prev_kv, start }, status.revision);
         let watcher = Watcher::new(&request, keys, start, &status);
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
         Ok(())
     }
 
+    /// The read from which a watcher of `keys` starts. Go's client creates its watchers one after another, so a recent read may admit
+    /// one. Only a new read refuses one.
+    async fn start_for(&self, keys: &KeyRange, shared: &mut Shared) -> Result<Arc<WatchStart>, Status> {
+        if let Some(read) = &shared.read {
+            return Ok(read.clone());
+        }
+        if let Some(recent) = self.api.recent_watch_start()
+            && recent.rights.version >= self.subscription.rights()
+            && recent.rights.check_read(keys).is_ok()
+        {
+            return Ok(recent);
+        }
+        Ok(shared.read.insert(self.status_and_rights().await?).clone())
+    }
+
+    fn schedule_notification(&mut self) {
+        if self.watchers.values().any(|registered| registered.watcher.wants_progress) {
+            self.due_notification.get_or_insert(Progress { revision: self.api.latest_revision(), step: 0 });
+        }
+    }
+
     /// The oldest readable revision of a range, which may be below that of the whole store (R35).
-    async fn compacted_revision(&self, keys: &KeyRange, read: &SharedRead) -> Result<Option<u64>, Status> {
+    async fn compacted_revision(&self, keys: &KeyRange, read: &WatchStart) -> Result<Option<u64>, Status> {
         let zones = read.zones.get_or_try_init(|| self.api.store().zones()).await.map_err(to_status)?;
         Ok(zones.as_ref().map(|zones| zones.floor_of(keys).compacted))
     }
@@ -193,8 +217,9 @@ impl WatchStream {
     }
 
     async fn check_rights_again(&mut self) -> Result<(), Status> {
-        let (_, rights) = self.status_and_rights().await?;
-        self.enforce(&rights).await
+        let read = self.status_and_rights().await?;
+        self.has_checked_rights = true;
+        self.enforce(&read.rights).await
     }
 
     /// Reads the store's status and the caller's rights, through outages too.
@@ -202,9 +227,9 @@ impl WatchStream {
     /// As in etcd, an outage ends a stream only if its client requires a leader:
     /// clients give up all their watchers after "no leader". A JSON stream without watchers fails instead, because its client may
     /// still be waiting for the HTTP status.
-    async fn status_and_rights(&self) -> Result<(StoreStatus, Rights), Status> {
+    async fn status_and_rights(&self) -> Result<Arc<WatchStart>, Status> {
         let waits = self.outbound.encoding() == Encoding::Grpc || !self.watchers.is_empty();
-        let read = || async { tokio::try_join!(self.api.store_status(), self.api.rights()) };
+        let read = || self.api.read_watch_start();
         if waits { outlast_outage(read).await } else { read().await }
     }
 
@@ -229,31 +254,30 @@ impl WatchStream {
     fn remove(&mut self, id: i64) -> WatchResponse {
         self.watchers.remove(&id);
         self.subscription.remove(id);
+        if self.watchers.is_empty() {
+            self.requested_progress = None;
+        }
         WatchResponse { canceled: true, ..self.response(id, self.api.latest_revision()) }
     }
 
-    /// Sends one batch to each watcher that is behind, then any progress that is due. Returns whether all have caught up.
+    /// Sends one batch to each watcher that is behind, then any progress that is due.
     ///
-    /// No watcher passes the round's `end`. Progress to the revision before it therefore neither overtakes an event nor falls
+    /// No watcher passes the round's last revision. Progress to it therefore neither overtakes an event nor falls
     /// behind one.
-    async fn send_round(&mut self) -> Result<bool, Status> {
+    async fn send_round(&mut self) -> Result<(), Status> {
+        self.has_checked_rights = false;
         if self.subscription.has_outdated_rights() {
             self.check_rights_again().await?;
         }
-        let (end, backlog) = self.subscription.backlog(self.requested_progress.is_some());
-        if backlog.len() > 1 {
-            let lagging =
-                backlog.iter().filter_map(|(id, position)| Some((&self.watchers.get(id)?.watcher.keys, *position))).collect();
-            self.hub.prefetch(lagging, end, self.subscription.rights()).await;
-        }
-        let mut is_current = true;
-        for (id, position) in backlog {
-            is_current &= self.send_events(id, position..end).await?;
+        let backlog = self.subscription.backlog(self.requested_progress.into_iter().chain(self.due_notification));
+        let mut is_current = !backlog.is_fetching;
+        for (id, missing) in backlog.missing {
+            is_current &= self.send_events(id, missing).await?;
         }
         if is_current {
-            self.send_progress(end).await?;
+            self.send_progress(backlog.progress).await?;
         }
-        Ok(is_current)
+        Ok(())
     }
 
     /// Sends a watcher the first of the `missing` revisions. Returns whether none remain.
@@ -261,11 +285,13 @@ impl WatchStream {
         // A change of rights may have cancelled it during this round.
         let Some(Registered { watcher, .. }) = self.watchers.get(&id) else { return Ok(true) };
         self.outbound.ready().await?;
-        let batch = match self.hub.read(&watcher.keys, missing.clone(), self.subscription.rights()).await {
-            Ok(Some(batch)) => batch,
-            Ok(None) => return self.check_rights_again().await.map(|()| false),
-            Err(Error::Store(StoreError::Compacted { oldest })) => return self.cancel(id, oldest).await.map(|()| true),
-            Err(error) => return Err(to_status(error)),
+        let batch = match self.subscription.read(id, &missing) {
+            Ok(batch) => batch,
+            Err(Obstacle::Fetching) => return Ok(false),
+            Err(Obstacle::RightsChanged) if self.has_checked_rights => return Ok(false),
+            Err(Obstacle::RightsChanged) => return self.check_rights_again().await.map(|()| false),
+            Err(Obstacle::Compacted { oldest }) => return self.cancel(id, oldest).await.map(|()| true),
+            Err(Obstacle::Failed(status)) => return Err(status),
         };
         let has_sent = self.send_batch(id, watcher, &batch).await?;
         self.watchers.entry(id).and_modify(|registered| registered.is_quiet &= !has_sent);
@@ -292,16 +318,17 @@ impl WatchStream {
         Ok(sent > 0)
     }
 
-    /// Sends the progress that is due, given that every watcher has had all events before `end`.
-    async fn send_progress(&mut self, end: u64) -> Result<(), Status> {
-        let revision = end.saturating_sub(1);
+    /// Sends the progress that is due, given that every watcher has had all events up to the point `reached`.
+    async fn send_progress(&mut self, reached: Progress) -> Result<(), Status> {
+        let revision = reached.revision;
+        let end = revision.saturating_add(1);
         // A client resumes after the reported revision, which must not move a watcher back before its start or its creation.
         let has_started = |registered: &Registered| registered.watcher.start <= end && registered.watcher.created_at < end;
-        let is_answerable = |lowest: &mut u64| revision >= *lowest && self.watchers.values().all(has_started);
-        if self.requested_progress.take_if(is_answerable).is_some() && !self.watchers.is_empty() {
+        let is_answerable = |point: &mut Progress| reached.has_reached(*point) && self.watchers.values().all(has_started);
+        if self.requested_progress.take_if(is_answerable).is_some() {
             self.outbound.send(&self.response(NO_WATCHER, revision)).await?;
         }
-        if std::mem::take(&mut self.is_notification_due) {
+        if self.due_notification.take_if(|point| reached.has_reached(*point)).is_some() {
             for (id, registered) in &self.watchers {
                 if registered.watcher.wants_progress && registered.is_quiet && has_started(registered) {
                     self.outbound.send(&self.response(*id, revision)).await?;

@@ -2,15 +2,18 @@
 
 use super::script::{LONG, deletion, start};
 use pbft_message::{ClientMessage, ReplicaMessage};
+use pbft_services::kv::WatchQuestion;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Returns the key of the first event. `page` gives each replica's answer and its delay in milliseconds.
-async fn first_key(page: impl Fn(u8) -> Option<(u64, Vec<u8>)> + Send + Sync + 'static) -> Vec<u8> {
+/// Returns the key of the first event. `page` gives each replica's answer to a question, and its delay in milliseconds. Released
+/// replicas cannot select keys.
+async fn first_key(are_released: bool, page: impl Fn(u8, &[u8]) -> Option<(u64, Vec<u8>)> + Send + Sync + 'static) -> Vec<u8> {
     let store = start(LONG, move |replica, _, message| {
-        let ClientMessage::ServiceQuery { query, .. } = message else { return None };
-        let (delay, page) = page(replica)?;
+        let ClientMessage::ServiceQuery { query, question } = message else { return None };
+        let is_unknown = question.is_empty() || are_released == WatchQuestion::decode(&question).is_some();
+        let (delay, page) = if is_unknown { (0, Vec::new()) } else { page(replica, &question)? };
         Some((Duration::from_millis(delay), ReplicaMessage::ServiceAnswer { query, answer: page.into() }))
     });
     let revisions = timeout(LONG, store.await.feed(2).next()).await.expect("the feed starves").unwrap();
@@ -19,12 +22,13 @@ async fn first_key(page: impl Fn(u8) -> Option<(u64, Vec<u8>)> + Send + Sync + '
 
 #[tokio::test]
 async fn r26_a_feed_waits_for_a_slow_replica_after_a_quorum_of_answers_without_agreement() {
-    for lie in [b"no page".to_vec(), deletion(2, "false")] {
-        let key = first_key(move |replica| match replica {
-            0 => Some((0, lie.clone())),
+    for (are_released, is_garbage) in [(false, false), (false, true), (true, false), (true, true)] {
+        let key = first_key(are_released, move |replica, question| match replica {
+            0 if is_garbage => Some((0, b"no page".to_vec())),
+            0 => Some((0, deletion(2, "false", question))),
             1 => Some((0, Vec::new())),
-            2 => Some((0, deletion(2, "true"))),
-            _ => Some((200, deletion(2, "true"))),
+            2 => Some((0, deletion(2, "true", question))),
+            _ => Some((200, deletion(2, "true", question))),
         });
         assert_eq!(key.await, b"true");
     }
@@ -32,12 +36,14 @@ async fn r26_a_feed_waits_for_a_slow_replica_after_a_quorum_of_answers_without_a
 
 #[tokio::test]
 async fn r26_a_feed_asks_a_lagging_replica_again_if_the_last_one_stays_silent() {
-    let has_caught_up = AtomicBool::new(false);
-    let key = first_key(move |replica| match replica {
-        0 => Some((0, deletion(2, "false"))),
-        1 if !has_caught_up.swap(true, Ordering::Relaxed) => Some((0, Vec::new())),
-        1 | 2 => Some((0, deletion(2, "true"))),
-        _ => None,
-    });
-    assert_eq!(key.await, b"true");
+    for are_released in [false, true] {
+        let has_caught_up = AtomicBool::new(false);
+        let key = first_key(are_released, move |replica, question| match replica {
+            0 => Some((0, deletion(2, "false", question))),
+            1 if !has_caught_up.swap(true, Ordering::Relaxed) => Some((0, Vec::new())),
+            1 | 2 => Some((0, deletion(2, "true", question))),
+            _ => None,
+        });
+        assert_eq!(key.await, b"true");
+    }
 }

@@ -10,7 +10,7 @@ use pbft_message::{
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use pbft_samples::hand_off;
-use pbft_services::kv::{Event, EventPage};
+use pbft_services::kv::{Cursor, Event, EventPage, PlacedEvent, WatchAnswer, WatchPage, WatchQuestion};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -88,8 +88,12 @@ pub async fn start(timeout: Duration, script: impl Fn(u8, Domain, ClientMessage)
     store
 }
 
-/// The encoded page of a revision that deletes `key`.
-pub fn deletion(revision: u64, key: &str) -> Vec<u8> {
+/// The encoded page of a revision that deletes `key`, in the form that `question` asks for.
+pub fn deletion(revision: u64, key: &str, question: &[u8]) -> Vec<u8> {
     let event = Event { revision, key: key.as_bytes().into(), entry: None, previous: None, ends_revision: true };
-    codec::encode(&EventPage::Events(vec![event]))
+    if WatchQuestion::decode(question).is_none() {
+        return codec::encode(&EventPage::Events(vec![event]));
+    }
+    let events = vec![PlacedEvent { index: 0, event }];
+    codec::encode(&WatchAnswer::Page(WatchPage { events, next: Cursor::start_of(revision + 1), more_through: None }))
 }

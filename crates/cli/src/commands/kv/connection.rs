@@ -127,6 +127,7 @@ pub fn failure(store: &Store, error: Error) -> Failure {
             };
             Failure::new(ExitCode::Refused, code, format!("{refusal}. Nothing was changed"))
         }
+        Error::TemporaryFile(_) => Failure::io(error.to_string()),
         _ => unexpected(),
     }
 }

@@ -8,6 +8,7 @@ use super::input::read_text;
 use super::text::{lease_hex, parse_lease};
 use super::txn;
 use crate::membership::policy_text::guard_text;
+use futures_util::{StreamExt, stream};
 use pbft_crypto::Digest;
 use pbft_kv::{Error, Store};
 use pbft_node::ExitCode;
@@ -116,10 +117,14 @@ fn list(options: &StoreOptions) -> ExitCode {
     })
 }
 
+/// The joint writes that are read at once.
+const MAX_CONCURRENT_READS: usize = 16;
+
 async fn pending(store: &Store) -> Result<Vec<JointWrite>, Error> {
     let mut writes = Vec::new();
-    for id in store.joint_writes().await? {
-        match store.joint_write(id).await {
+    let mut reads = stream::iter(store.joint_writes().await?).map(|id| store.joint_write(id)).buffered(MAX_CONCURRENT_READS);
+    while let Some(read) = reads.next().await {
+        match read {
             // It has ended since it was listed.
             Err(Error::Store(StoreError::Joint(JointError::NotFound))) => {}
             write => writes.push(write?),

@@ -5,8 +5,9 @@ use super::input::bytes;
 use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, cells};
+use pbft_kv::Store;
 use pbft_node::ExitCode;
-use pbft_services::kv::{Entry, KvResult, Operation, RangeEnd, StepResult};
+use pbft_services::kv::{self, Entry, KeyRange, KvResult, Operation, RangeEnd, RangeResult, StepResult};
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_stderr, print_table, print_text};
@@ -91,8 +92,18 @@ impl Range {
         end: RangeEnd,
     ) -> Result<Output, Failure> {
         let mut timestamp = self.options.timestamp;
-        let page = async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
-        read_pages(start, end, self.limit, cluster.genesis.service.max_key_bytes, page).await
+        let may_fetch = receipts.is_none() && timestamp.is_none();
+        let mut page = async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
+        let limits = &cluster.genesis.service;
+        let page_entries = limits.max_range_entries as u64;
+        if may_fetch && (self.limit == 0 || self.limit > page_entries) {
+            let first = read_pages(start.clone(), end.clone(), page_entries, limits.max_key_bytes, &mut page).await?;
+            let keys = KeyRange { start: start.clone().into(), end: end.clone() };
+            if let Some(all) = with_fetched_rest(cluster, first, keys, self.limit).await {
+                return Ok(all);
+            }
+        }
+        read_pages(start, end, self.limit, limits.max_key_bytes, page).await
     }
 
     fn end(&self) -> Result<RangeEnd, Failure> {
@@ -105,6 +116,20 @@ impl Range {
             _ => RangeEnd::Start,
         })
     }
+}
+
+/// Completes a read at its revision, in fewer round trips than ordered pages take (R34). Returns `None` if the store lacks that revision.
+async fn with_fetched_rest(cluster: &Cluster, mut output: Output, keys: KeyRange, limit: u64) -> Option<Output> {
+    if !output.more {
+        return Some(output);
+    }
+    let whole = kv::Range { limit, ..kv::Range::new(keys) };
+    let last_page = RangeResult { revision: output.revision, entries: output.entries.clone(), ..RangeResult::default() };
+    let rest = Store::new(cluster.client.clone()).range(whole.after(&last_page)).await.ok()?;
+    output.more = rest.more;
+    output.kvs.extend(rest.entries.iter().map(EntryJson::from));
+    output.entries.extend(rest.entries);
+    Some(output)
 }
 
 /// Requests pages until the range ends or `limit` entries are read. A limit of 0 is no limit.

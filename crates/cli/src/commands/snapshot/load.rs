@@ -3,8 +3,9 @@
 use super::backup_file::{invalid, open};
 use crate::commands::data::chunk_files;
 use crate::commands::kv::require_data_access;
+use futures_util::future::try_join_all;
 use pbft_backup::FetchOptions;
-use pbft_kv::Retries;
+use pbft_kv::{Retries, Waves};
 use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
@@ -18,11 +19,14 @@ use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_stderr, print_text, print_warning};
 use serde::Serialize;
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Bytes reserved in each request for everything other than its operations.
 const REQUEST_OVERHEAD: usize = 1024;
+/// The requests that are prepared ahead.
+const MAX_WAITING_REQUESTS: usize = 16;
 
 #[derive(clap::Args)]
 pub struct Load {
@@ -127,23 +131,35 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
     require_data_access(&cluster.client)?;
     let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
-    while let Some(start) = next {
-        let (entries, following) = page(&mut store, &start, lost)?;
-        next = following;
-        let (entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
-        output.leased = output.leased.saturating_add(leased.len() as u64);
-        for operations in pack_requests(entries, &members) {
-            put(&cluster, operations, &mut output).await.map_err(|failure| Failure {
-                message: format!(
-                    "{failure}; at least {} keys were loaded and stay, and it is safe to repeat this command",
-                    output.loaded
-                ),
-                ..failure
-            })?;
-            print_stderr(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
+    let mut waves = Waves::new(&cluster.client);
+    let mut waiting = VecDeque::new();
+    loop {
+        while let Some(start) = next.take_if(|_| waiting.len() < MAX_WAITING_REQUESTS && weight_of_all(&waiting) < Waves::MAX_BYTES)
+        {
+            let (entries, following) = page(&mut store, &start, lost)?;
+            next = following;
+            let (entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
+            output.leased = output.leased.saturating_add(leased.len() as u64);
+            waiting.extend(pack_requests(entries, &members));
         }
+        let Some(wave) = waves.take(&mut waiting, |request| weight(request)) else { return Ok(output) };
+        put(&cluster, wave, &mut output).await.map_err(|failure| Failure {
+            message: format!(
+                "{failure}; at least {} keys were loaded and stay, and it is safe to repeat this command",
+                output.loaded
+            ),
+            ..failure
+        })?;
+        print_stderr(&format!("pbft: {} keys processed", output.loaded.saturating_add(output.already_there)));
     }
-    Ok(output)
+}
+
+fn weight(request: &[Vec<u8>]) -> usize {
+    request.iter().map(Vec::len).sum()
+}
+
+fn weight_of_all(requests: &VecDeque<Vec<Vec<u8>>>) -> usize {
+    requests.iter().map(|request| weight(request)).sum()
 }
 
 /// Packs one operation per entry into requests that respect the cluster's limits on operations and bytes.
@@ -179,14 +195,17 @@ fn put_if_absent(key: &[u8], value: &[u8], limits: &ServiceParameters) -> Vec<u8
         .encode()
 }
 
-/// Sends the operations, and repeats those that find the store busy for as long as some of them run.
-async fn put(cluster: &Cluster, mut operations: Vec<Vec<u8>>, output: &mut Output) -> Result<(), Failure> {
+/// Sends the requests, and repeats the operations that find the store busy for as long as some of them run.
+async fn put(cluster: &Cluster, mut requests: Vec<Vec<Vec<u8>>>, output: &mut Output) -> Result<(), Failure> {
     let mut retries = Retries::within(cluster.timeout);
     loop {
-        let accepted = cluster.client.request(operations.clone()).await.map_err(|error| cluster.failure(&error))?;
-        let sent = operations.len();
-        operations = count_results(operations, &accepted.results, output)?;
-        match operations.len() {
+        let sent: usize = requests.iter().map(Vec::len).sum();
+        let answers = try_join_all(requests.iter().map(|operations| cluster.client.request(operations.clone()))).await;
+        for (operations, accepted) in requests.iter_mut().zip(answers.map_err(|error| cluster.failure(&error))?) {
+            *operations = count_results(std::mem::take(operations), &accepted.results, output)?;
+        }
+        requests.retain(|operations| !operations.is_empty());
+        match requests.iter().map(Vec::len).sum::<usize>() {
             0 => return Ok(()),
             busy if busy < sent => retries = Retries::within(cluster.timeout),
             _ => {}

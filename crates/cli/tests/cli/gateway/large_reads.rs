@@ -37,6 +37,11 @@ fn r34_ranges_and_past_events_of_several_pages_are_exact_while_a_replica_lies() 
     assert!(*whole == [parts.concat()]);
     assert_eq!(Vec::from_iter(parts.iter().map(|part| part[0] >> 3)), [2, 2, 1], "only the last part has a header");
 
+    // Nor is a descending range ordered.
+    let descending = connection.stream("KV/RangeStream", [&b"\x0a\x01a\x12\x01b\x20\x06\x28\x02"[..]]);
+    connection.read_until(|connection| connection.streams[&descending].has_ended);
+    assert_eq!(Vec::from_iter(connection.streams[&descending].messages.iter().map(|part| part[1000])), [4, 2, 0]);
+
     let mut quiet = gateway.watch(json!({ "key": base64("a4"), "start_revision": 2 }));
     assert_eq!(Vec::from_iter(quiet.events(2).iter().map(|event| &event["kv"]["mod_revision"])), ["6", "7"]);
     assert_contains(gateway.get("/metrics").1, "\npbft_gateway_watch_catch_up_pages_total 1\n");

@@ -1,41 +1,21 @@
-//! [`Feed`], the verified stream of all events (R26).
+//! The verified stream of the events of all keys (R26).
 
-use crate::Error;
-use crate::retry::execute_until_answered;
+use crate::retry::{FIRST_REPEAT, LONGEST_REPEAT, STRAGGLER_WAIT, current_rights};
 use crate::store::Store;
-use pbft_client::ClientError;
-use pbft_message::{RequestRefusal, codec};
+use crate::{Error, Update};
+use pbft_message::codec;
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Command, Cursor, Event, EventPage, EventsQuestion, KeyRange, Query, RangeEvents, ResponseBody, Revision,
-    RevisionAssembler, Rights, RightsVersion, StoreError, agreed_page,
+    ACCESS_STORE_VERSION, Cursor, Event, EventPage, EventsQuestion, KeyRange, Query, RangeEvents, RevisionAssembler, RightsVersion,
+    StoreError, agreed_page,
 };
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The first and the longest interval at which an unanswered query is repeated. Replicas may drop queries, but on a slow link a
-/// repetition only sends a large page again.
-const FIRST_REPEAT: Duration = Duration::from_secs(2);
-const LONGEST_REPEAT: Duration = Duration::from_secs(16);
-/// The time to wait for more answers while they disagree, or would extend the agreed page. Without it, a faulty replica that
-/// answers first with one event would slow the feed to one event per round trip.
-const STRAGGLER_WAIT: Duration = Duration::from_millis(20);
-
-/// All events that the client may read, in order and without gaps. It holds at most one page per replica, and fetches only when
-/// asked, so a slow reader costs nothing until its position is compacted.
-pub struct Feed {
+pub(crate) struct FeedOfAllKeys {
     store: Store,
     assembler: RevisionAssembler,
     /// The rights under which the replicas select the events (R28).
     rights: RightsVersion,
-}
-
-/// One step of a [`Feed`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Update {
-    /// The next revisions, with the events that the client may read. That may be none.
-    Revisions(Vec<Revision>),
-    /// The rights that apply to all further revisions.
-    Rights(Rights),
 }
 
 /// The answer on which enough replicas agree.
@@ -44,40 +24,17 @@ enum Agreed {
     RightsChanged,
 }
 
-impl Store {
-    /// The events of all keys that the client may read, from `revision` on. It may be a future revision.
-    pub fn feed(&self, revision: u64) -> Feed {
-        self.feed_under(revision, RightsVersion::default())
+impl FeedOfAllKeys {
+    pub const fn new(store: Store, revision: u64, rights: RightsVersion) -> Self {
+        Self { store, assembler: RevisionAssembler::new(revision), rights }
     }
 
-    /// Like [`feed`](Self::feed), for a caller that already knows this version of its [rights](Self::rights).
-    pub fn feed_under(&self, revision: u64, rights: RightsVersion) -> Feed {
-        Feed { store: self.without_receipts(), assembler: RevisionAssembler::new(revision), rights }
-    }
-}
-
-impl Feed {
     /// The first revision that has not been returned yet.
     pub const fn position(&self) -> u64 {
         self.assembler.cursor().revision
     }
 
-    /// Waits, through outages too, for at least one more revision. Cancelling the call loses nothing.
-    ///
-    /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position.
-    pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
-        loop {
-            if let Update::Revisions(mut revisions) = self.advance().await? {
-                revisions.retain(|revision| !revision.events.is_empty());
-                if !revisions.is_empty() {
-                    return Ok(revisions);
-                }
-            }
-        }
-    }
-
-    /// Like [`next`](Self::next), but also reports the revisions that the client may not read, and each change of its rights.
-    pub async fn advance(&mut self) -> Result<Update, Error> {
+    async fn advance(&mut self) -> Result<Update, Error> {
         let mut repeat = FIRST_REPEAT;
         loop {
             match self.poll_replicas(&mut repeat).await? {
@@ -90,8 +47,7 @@ impl Feed {
                 },
                 Some(Agreed::Page(EventPage::Compacted { oldest })) => return Err(StoreError::Compacted { oldest }.into()),
                 Some(Agreed::RightsChanged) => {
-                    let response = execute_until_answered(&self.store, &Command::Rights).await?;
-                    let ResponseBody::Rights(rights) = response.body else { return Err(Error::UnexpectedResult) };
+                    let rights = current_rights(&self.store).await?;
                     // The start of an unfinished revision was selected under the old rights.
                     (self.rights, self.assembler) = (rights.version, RevisionAssembler::new(self.position()));
                     return Ok(Update::Rights(rights));
@@ -103,7 +59,6 @@ impl Feed {
 
     /// Like [`advance`](Self::advance), for a caller that needs only the events of some `ranges`. It passes revisions that only other
     /// keys have lost (R35).
-    #[doc(hidden)]
     pub async fn advance_within(&mut self, ranges: &[KeyRange]) -> Result<Update, Error> {
         loop {
             let oldest = match self.advance().await {
@@ -135,10 +90,6 @@ impl Feed {
     async fn poll_replicas(&self, repeat: &mut Duration) -> Result<Option<Agreed>, Error> {
         let client = self.store.client();
         let (configuration, cursor) = (client.chain().head().clone(), self.assembler.cursor());
-        // Replicas give an operator no events, which would look like an outage.
-        if configuration.is_operator(client.id()) {
-            return Err(ClientError::Refused(RequestRefusal::UnknownClient).into());
-        }
         let members = configuration.amended();
         let has_rights = configuration.service_version() >= ACCESS_STORE_VERSION || self.rights > RightsVersion::default();
         let query = if has_rights { Query::EventsUnder(cursor, self.rights) } else { Query::Events(cursor) };

@@ -2,9 +2,8 @@
 
 use crate::retry::execute_until_answered;
 use crate::{Error, Store};
-use pbft_client::ClientError;
-use pbft_message::{RequestRefusal, codec};
-use pbft_services::kv::{Command, EventsQuestion, PageQuestion, RETRY_PAUSE, RangeEvents, ResponseBody, StoreError, Zones};
+use pbft_message::codec;
+use pbft_services::kv::{Command, EventsQuestion, PageQuestion, RETRY_PAUSE, RangeEvents, ResponseBody, StoreError};
 use tokio::time::sleep;
 
 /// The number of fetches after which a gap counts as final. A compaction or a change of epoch can spoil one.
@@ -45,17 +44,5 @@ impl Store {
             sleep(RETRY_PAUSE).await;
         }
         Err(StoreError::Compacted { oldest }.into())
-    }
-
-    /// The zones of the history, or `None` if the store cannot report any. It waits through outages.
-    #[doc(hidden)]
-    pub async fn zones(&self) -> Result<Option<Zones>, Error> {
-        match execute_until_answered(self, &Command::Zones).await.map(|response| response.body) {
-            Ok(ResponseBody::Zones(zones)) => Ok(Some(zones)),
-            Ok(_) => Err(Error::UnexpectedResult),
-            // An earlier version does not know that the command only reads, so it refuses a read-only client.
-            Err(Error::Store(_) | Error::Client(ClientError::Refused(RequestRefusal::ReadOnly))) => Ok(None),
-            Err(error) => Err(error),
-        }
     }
 }

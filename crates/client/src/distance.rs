@@ -1,0 +1,25 @@
+//! The client's distance from the replicas, which decides how much it keeps in flight.
+
+use pbft_network::{Class, Endpoint};
+use std::time::Duration;
+
+/// With a shorter round trip, the processors limit the throughput before the waiting does.
+const SITE_ROUND_TRIP: Duration = Duration::from_millis(5);
+/// A replica can feign any distance, and a client may be connected to only a few.
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
+
+/// The shortest round trip to each connected replica.
+pub(crate) fn round_trips(endpoint: &Endpoint) -> Vec<Duration> {
+    endpoint.connected(Class::Replica).iter().filter_map(|key| endpoint.min_round_trip(key)).collect()
+}
+
+/// The median round trip, or zero within a site.
+pub(crate) fn distance(endpoint: &Endpoint) -> Duration {
+    median(round_trips(endpoint)).filter(|round_trip| *round_trip >= SITE_ROUND_TRIP).unwrap_or_default().min(MAX_ROUND_TRIP)
+}
+
+/// One replica is often nearby, and up to f may lie.
+pub(crate) fn median(mut times: Vec<Duration>) -> Option<Duration> {
+    times.sort_unstable();
+    times.get(times.len() / 2).copied()
+}

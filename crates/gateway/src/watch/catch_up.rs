@@ -1,0 +1,93 @@
+//! Fetches the events that lagging watchers cannot find in memory. Watchers that wait at the same time share their round trips.
+
+use super::registry::Obstacle;
+use super::segment::Segment;
+use super::state::{Lagging, Page, State};
+use crate::errors::to_status;
+use crate::limits::{CATCH_UP_BYTES, MAX_CONCURRENT_CATCH_UPS};
+use crate::lock;
+use crate::metrics::Metrics;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use pbft_kv::{Error, Store, Update};
+use pbft_services::kv::{RightsVersion, Selection, StoreError, Wait};
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Mutex;
+
+type Group = Vec<Lagging>;
+
+pub async fn serve(store: &Store, state: &Mutex<State>, metrics: &Metrics) {
+    let wake = lock(state).catch_up_wake.clone();
+    let mut left_over: VecDeque<Group> = VecDeque::new();
+    let mut running = FuturesUnordered::new();
+    let mut is_turn_of_new = true;
+    loop {
+        while running.len() < MAX_CONCURRENT_CATCH_UPS {
+            let mut state = lock(state);
+            is_turn_of_new = !state.lagging.is_empty() && (!is_turn_of_new || left_over.is_empty());
+            let next = if is_turn_of_new { Some(std::mem::take(&mut state.lagging)) } else { left_over.pop_front() };
+            let Some(mut group) = next else { break };
+            group.retain(|lagging| state.is_waiting(lagging));
+            running.push(fetch_for(store, group, state.ring.end()));
+        }
+        tokio::select! {
+            () = wake.notified() => {}
+            Some(finished) = running.next() => if let Some((group, fetched)) = finished {
+                metrics.catch_up_pages.inc_by(fetched.is_ok().into());
+                let groups = settle(&mut lock(state), group, fetched);
+                left_over.extend(groups.into_iter().filter(|group| !group.is_empty()));
+            },
+        }
+    }
+}
+
+/// Fetches a page for all keys of a group, from its lowest position and under its oldest rights.
+async fn fetch_for(store: &Store, mut group: Group, end: u64) -> Option<(Group, Result<Page, Obstacle>)> {
+    group.sort_by_key(|lagging| (lagging.rights, lagging.position, lagging.interest.keys.start.clone()));
+    let &Lagging { position, rights, .. } = group.first()?;
+    let selection = Selection::of(group.iter().map(|lagging| lagging.interest.selected()));
+    let fetched = fetch(store, selection, position..end, rights).await;
+    Some((group, fetched))
+}
+
+async fn fetch(store: &Store, selection: Selection, wanted: Range<u64>, rights: RightsVersion) -> Result<Page, Obstacle> {
+    let mut feed = store.resume_feed(selection.clone(), wanted.start, rights);
+    let mut segment = Segment::new(wanted.start, rights);
+    while segment.end() < wanted.end && segment.bytes() < CATCH_UP_BYTES {
+        match feed.step(Wait::ForRevision).await {
+            Ok(Update::Revisions(revisions)) => segment.extend(revisions, feed.position()),
+            Ok(Update::Rights(_)) => return Err(Obstacle::RightsChanged),
+            // The next catch-up meets the error again.
+            Err(_) if segment.end() > wanted.start => break,
+            Err(Error::Store(StoreError::Compacted { oldest })) => return Err(Obstacle::Compacted { oldest }),
+            Err(error) => return Err(Obstacle::Failed(to_status(error))),
+        }
+    }
+    Ok(Page { selection, segment })
+}
+
+/// Releases the watchers for which the outcome holds, and returns the groups that must try again.
+fn settle(state: &mut State, mut group: Group, fetched: Result<Page, Obstacle>) -> Vec<Group> {
+    match fetched {
+        Ok(page) => {
+            for served in group.extract_if(.., |lagging| lagging.position < page.segment.end()) {
+                state.release(&served, None);
+            }
+            state.cache_page(page);
+            vec![group]
+        }
+        // Only some may have lost an event, and halving the group finds them.
+        Err(Obstacle::Compacted { .. }) if !are_alike(&group) => vec![group.split_off(group.len() / 2), group],
+        Err(obstacle) => {
+            for failed in &group {
+                state.release(failed, Some(obstacle.clone()));
+            }
+            Vec::new()
+        }
+    }
+}
+
+fn are_alike(group: &[Lagging]) -> bool {
+    group.array_windows().all(|[one, next]| one.position == next.position && one.interest.keys == next.interest.keys)
+}

@@ -1,0 +1,184 @@
+//! [`Feed`], the verified stream of events (R26).
+
+mod backlog;
+mod poll;
+
+use crate::legacy::FeedOfAllKeys;
+use crate::retry::{current_rights, execute_until_answered};
+use crate::{Error, Store, Update};
+use backlog::Backlog;
+use pbft_services::kv::{
+    Agreement, Command, Interval, KeyRange, PageAssembler, Revision, RightsVersion, Selection, StoreError, Wait, WatchAnswer,
+    WatchPage, WatchQuestion,
+};
+use poll::poll;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The first revision that has events. An empty store is at revision 1.
+const FIRST_CHANGE: u64 = 2;
+/// The time after which a feed checks whether replicas that could not select keys have been upgraded.
+const LEGACY_TIME: Duration = Duration::from_secs(10);
+
+/// All events that the client may read, in order and without gaps. It fetches only when asked, so a slow reader costs nothing until
+/// its events are compacted.
+pub struct Feed {
+    store: Store,
+    selection: Selection,
+    assembler: PageAssembler,
+    /// The rights under which the replicas select the events (R28).
+    rights: RightsVersion,
+    /// Whether the replicas have yet to check that the start is not compacted.
+    is_new: bool,
+    backlog: Option<Backlog>,
+    legacy_until: Option<Instant>,
+}
+
+impl Store {
+    /// The events of all keys that the client may read, from `revision` on. It may be a future revision.
+    pub fn feed(&self, revision: u64) -> Feed {
+        self.feed_under(revision, RightsVersion::default())
+    }
+
+    /// Like [`feed`](Self::feed), for a caller that already knows this version of its [rights](Self::rights).
+    pub fn feed_under(&self, revision: u64, rights: RightsVersion) -> Feed {
+        Feed { is_new: true, ..self.resume_feed(Selection::of([(Interval::prefix(""), true)]), revision, rights) }
+    }
+
+    /// Continues a watch of some keys. `revision` may be compacted, as long as they have lost no event.
+    #[doc(hidden)]
+    pub fn resume_feed(&self, selection: Selection, revision: u64, rights: RightsVersion) -> Feed {
+        let assembler = PageAssembler::new(revision);
+        Feed { store: self.without_receipts(), selection, assembler, rights, is_new: false, backlog: None, legacy_until: None }
+    }
+}
+
+impl Feed {
+    /// The first revision that has not been returned yet.
+    pub const fn position(&self) -> u64 {
+        self.assembler.cursor().revision
+    }
+
+    /// Waits, through outages too, for at least one more revision. Cancelling the call loses nothing.
+    ///
+    /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position.
+    pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
+        loop {
+            match self.step(Wait::ForEvent).await? {
+                Update::Revisions(revisions) if !revisions.is_empty() => return Ok(revisions),
+                _ => {}
+            }
+        }
+    }
+
+    /// Like [`next`](Self::next), but also reports the revisions that the client may not read, and each change of its rights.
+    pub async fn advance(&mut self) -> Result<Update, Error> {
+        let start = self.position().max(FIRST_CHANGE);
+        loop {
+            let update = self.step(Wait::ForRevision).await?;
+            let Update::Revisions(found) = update else { return Ok(update) };
+            if self.position() > start {
+                let mut found = found.into_iter().peekable();
+                let or_empty =
+                    |revision| found.next_if(|next| next.revision == revision).unwrap_or(Revision { revision, events: Vec::new() });
+                return Ok(Update::Revisions((start..self.position()).map(or_empty).collect()));
+            }
+        }
+    }
+
+    /// Waits for the next revisions, and returns at least the events of some `ranges` in them.
+    #[doc(hidden)]
+    pub async fn advance_within(&mut self, ranges: &[KeyRange]) -> Result<Update, Error> {
+        self.select(&Selection::of(ranges.iter().map(|keys| (keys.into(), true))));
+        self.step(Wait::ForRevision).await
+    }
+
+    /// Changes the keys from the position on.
+    #[doc(hidden)]
+    pub fn select(&mut self, selection: &Selection) {
+        if self.selection != *selection {
+            self.selection = selection.clone();
+            self.restart_revision();
+        }
+    }
+
+    /// Whether the replicas are known to have more, so that the next step will not wait for a write.
+    #[doc(hidden)]
+    pub const fn is_behind(&self) -> bool {
+        self.backlog.is_some() || self.assembler.cursor().index > 0
+    }
+
+    /// The next revisions with selected events. There may be none, and the position may advance all the same. Cancelling the call
+    /// loses nothing.
+    #[doc(hidden)]
+    pub async fn step(&mut self, wait: Wait) -> Result<Update, Error> {
+        let start = self.position();
+        loop {
+            if self.legacy_until.is_some_and(|until| Instant::now() < until) {
+                return Box::pin(self.step_on_older_replicas(wait)).await;
+            }
+            match self.next_answer(wait).await? {
+                Agreement::Answer(WatchAnswer::Page(page)) => {
+                    let revisions = self.accept(page);
+                    if self.position() > start || !self.is_behind() {
+                        return Ok(Update::Revisions(revisions));
+                    }
+                }
+                Agreement::Answer(WatchAnswer::Compacted { oldest }) => return Err(StoreError::Compacted { oldest }.into()),
+                Agreement::Answer(WatchAnswer::RightsChanged) => {
+                    let rights = current_rights(&self.store).await?;
+                    self.rights = rights.version;
+                    self.restart_revision();
+                    return Ok(Update::Rights(rights));
+                }
+                Agreement::Unsupported => self.legacy_until = Instant::now().checked_add(LEGACY_TIME),
+            }
+        }
+    }
+
+    async fn next_answer(&mut self, wait: Wait) -> Result<Agreement, Error> {
+        // A first question is not left waiting, because a compaction would make its repetition fail.
+        let wait = if self.is_behind() || (self.is_new && wait == Wait::ForEvent) { Wait::ForRevision } else { wait };
+        let from = self.assembler.cursor();
+        let question = WatchQuestion { selection: self.selection.clone(), from, rights: self.rights, wait, is_first: self.is_new };
+        if let Some(backlog) = self.backlog
+            && let Some(page) = Box::pin(backlog.fetch(self.store.client(), &question)).await
+        {
+            return Ok(Agreement::Answer(WatchAnswer::Page(page)));
+        }
+        // After a declined fetch, this gives the events or the reason.
+        self.backlog = None;
+        poll(self.store.client(), question).await
+    }
+
+    fn accept(&mut self, page: WatchPage) -> Vec<Revision> {
+        let announced_end = page.more_through.map(|last| last.saturating_add(1));
+        let end = announced_end.or(self.backlog.map(|backlog| backlog.end));
+        self.backlog = end.and_then(|end| Backlog::after(self.assembler.cursor(), &page, end));
+        self.is_new = false;
+        self.assembler.extend(page)
+    }
+
+    /// Drops the start of an unfinished revision, which was selected by other keys or rights.
+    fn restart_revision(&mut self) {
+        self.assembler = PageAssembler::new(self.position());
+    }
+
+    async fn step_on_older_replicas(&mut self, wait: Wait) -> Result<Update, Error> {
+        if wait == Wait::No && execute_until_answered(&self.store, &Command::Status).await?.revision < self.position() {
+            return Ok(Update::Revisions(Vec::new()));
+        }
+        let ranges: Vec<KeyRange> = self.selection.keys.intervals().iter().cloned().map(Interval::into_range).collect();
+        let mut all = FeedOfAllKeys::new(self.store.clone(), self.position(), self.rights);
+        let mut update = all.advance_within(&ranges).await?;
+        self.assembler = PageAssembler::new(all.position());
+        match &mut update {
+            Update::Rights(rights) => self.rights = rights.version,
+            Update::Revisions(revisions) => revisions.retain_mut(|revision| {
+                revision.retain(|event| self.selection.keys.contains(&event.key));
+                !revision.events.is_empty()
+            }),
+        }
+        Ok(update)
+    }
+}

@@ -1,0 +1,75 @@
+//! Asks all replicas one question of a watch (R26).
+
+use crate::Error;
+use crate::retry::{FIRST_REPEAT, LONGEST_REPEAT, STRAGGLER_WAIT};
+use pbft_client::{Client, ClientError, ServiceAnswers};
+use pbft_message::RequestRefusal;
+use pbft_services::kv::{Agreement, Wait, WatchQuestion, WatchTally};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// A question that is withdrawn if it ends unanswered. Abandoned ones would otherwise all get the next event.
+struct OpenQuestion {
+    answers: ServiceAnswers,
+    is_answered: bool,
+}
+
+impl Drop for OpenQuestion {
+    fn drop(&mut self) {
+        if !self.is_answered {
+            self.answers.withdraw();
+        }
+    }
+}
+
+/// Waits, through outages too, for f + 1 replicas to agree. If no event comes for a while, any later revision ends the wait, so that
+/// the position of a quiet watch stays recent.
+pub(super) async fn poll(client: &Client, mut question: WatchQuestion) -> Result<Agreement, Error> {
+    let mut repeat = FIRST_REPEAT;
+    loop {
+        if let Some(agreement) = ask(client, &question, &mut repeat).await? {
+            return Ok(agreement);
+        }
+        match question.wait {
+            Wait::ForEvent => question.wait = Wait::ForRevision,
+            Wait::ForRevision | Wait::No => sleep(STRAGGLER_WAIT).await,
+        }
+    }
+}
+
+/// Returns `None` if no agreement is in sight, as when a compaction has reached only some replicas. `repeat` is the time to wait for
+/// an answer, and grows whenever none comes.
+async fn ask(client: &Client, question: &WatchQuestion, repeat: &mut Duration) -> Result<Option<Agreement>, Error> {
+    let configuration = client.chain().head().clone();
+    // Replicas give an operator no events, which would look like an outage.
+    if configuration.is_operator(client.id()) {
+        return Err(ClientError::Refused(RequestRefusal::UnknownClient).into());
+    }
+    let members = configuration.amended();
+    let mut open = OpenQuestion { answers: client.query_service(question.encode()).await?, is_answered: false };
+    let mut tally = WatchTally::new(question.from, members.weak_quorum(), members.quorum());
+    let mut agreement = None;
+    let mut answered = 0_usize;
+    while !agreement.as_ref().is_some_and(|agreement| tally.is_settled(agreement)) {
+        let patience = if agreement.is_some() { STRAGGLER_WAIT.saturating_add(client.distance()) } else { *repeat };
+        match timeout(patience, open.answers.next()).await {
+            // The thresholds belong to the epoch in which the query began.
+            Ok(Some((_, answer))) if client.chain().epoch() == configuration.epoch() => {
+                answered = answered.saturating_add(1);
+                tally.add(&answer);
+                agreement = tally.agreement();
+            }
+            Err(_) if agreement.is_none() && question.wait != Wait::ForEvent => {
+                *repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
+                if answered >= members.quorum() {
+                    // The others may be down, and a replica answers each query only once.
+                    break;
+                }
+                open.answers.repeat().await;
+            }
+            _ => break,
+        }
+    }
+    open.is_answered = agreement.is_some();
+    Ok(agreement)
+}
