@@ -304,9 +304,17 @@ impl Driver {
             let asked = self.connections.values().filter(|up| up.wire_version >= READ_VERSION).count();
             let times = (self.now(), self.session.read_timeout());
             if let Some(read) = self.reads.next_message(self.session.client(), self.session.chain().head(), asked, times) {
-                let message = ClientMessage::Read(read);
-                self.connections.keys().for_each(|peer| _ = self.send_to_key(peer, &message));
+                self.send_to_all(&ClientMessage::Read(read));
             }
+        }
+        while let Some(copy) = self.reads.next_copy(self.now()) {
+            self.send_to_all(&ClientMessage::Read(copy));
+        }
+    }
+
+    fn send_to_all(&self, message: &ClientMessage) {
+        for peer in self.connections.keys() {
+            self.send_to_key(peer, message);
         }
     }
 
@@ -394,9 +402,7 @@ impl Driver {
     /// Replaces a waiting question by an empty one, whose answer is ignored.
     fn withdraw(&mut self, query: u64) {
         self.queries.remove(&query);
-        for peer in self.connections.keys() {
-            self.send_to_key(peer, &ClientMessage::ServiceQuery { query, question: Blob::default() });
-        }
+        self.send_to_all(&ClientMessage::ServiceQuery { query, question: Blob::default() });
     }
 
     fn ask_all(&mut self, query: u64) {

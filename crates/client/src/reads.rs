@@ -8,11 +8,15 @@ use tokio::sync::oneshot;
 
 /// The READ messages that leave without delay. Later reads wait, and then share a message.
 const MAX_IN_FLIGHT: usize = 4;
-/// On long links, further messages leave at intervals, up to the number that a replica keeps waiting.
+/// On long links, further messages leave at intervals, up to this number. A replica has room for their copies too.
 const MAX_DISTANT_IN_FLIGHT: usize = 16;
 const MESSAGES_PER_ROUND_TRIP: u32 = 8;
 /// An answer may have to wait for the commit of a batch.
 const ROUND_TRIPS_PER_TIMEOUT: u32 = 3;
+/// The primary answers at a later revision than distant backups. Without a true answer from every replica, only their answers to a
+/// second copy of the message can confirm that revision. Copies are sent for this long after one was last missed.
+const COPYING_TIME: Duration = Duration::from_secs(30);
+const COPY_DELAY_ROUND_TRIPS: f32 = 0.6;
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(1);
 /// The encoding overhead of an operation, and that of their list.
 const LENGTH_BYTES: usize = 8;
@@ -54,6 +58,7 @@ struct Flight {
     accepted_bytes: usize,
     sent_at: Duration,
     deadline: Duration,
+    has_copy: bool,
 }
 
 #[derive(Default)]
@@ -65,6 +70,9 @@ pub(crate) struct Reads {
     distance: Duration,
     next_measurement: Duration,
     last_sent_at: Duration,
+    copying_until: Duration,
+    /// The second copies, with the times at which they leave.
+    copies: VecDeque<(Duration, Read)>,
 }
 
 impl Reads {
@@ -122,7 +130,9 @@ impl Reads {
         let for_latency = self.average_latency.saturating_mul(LATENCIES_PER_TIMEOUT);
         let extra_timeout = for_latency.max(self.distance.saturating_mul(ROUND_TRIPS_PER_TIMEOUT)).min(MAX_EXTRA_TIMEOUT);
         self.last_sent_at = now;
+        let has_copy = now < self.copying_until && !self.distance.is_zero();
         let flight = Flight {
+            has_copy,
             tally: ReadTally::new(configuration, reads.len()),
             reads,
             asked,
@@ -134,7 +144,17 @@ impl Reads {
         };
         self.last_nonce = self.last_nonce.wrapping_add(1);
         self.in_flight.insert(self.last_nonce, flight);
-        Some(Read { nonce: self.last_nonce, client, operations })
+        let read = Read { nonce: self.last_nonce, client, operations };
+        if has_copy {
+            // By then, the backups have the proposals that the primary had made when the first arrived.
+            self.copies.push_back((now.saturating_add(self.distance.mul_f32(COPY_DELAY_ROUND_TRIPS)), read.clone()));
+        }
+        Some(read)
+    }
+
+    /// The next second copy that is due.
+    pub fn next_copy(&mut self, now: Duration) -> Option<Read> {
+        self.copies.pop_front_if(|(due, _)| *due <= now).map(|(_, read)| read)
     }
 
     pub fn handle_answer(&mut self, now: Duration, from: ReplicaId, answer: &ReadAnswer) {
@@ -149,7 +169,13 @@ impl Reads {
         }
         // Do not wait long for a replica that may be faulty.
         flight.deadline = flight.deadline.min(now.saturating_add(now.saturating_sub(flight.sent_at).max(MIN_GRACE)));
-        if flight.reads.is_empty() || flight.tally.answered() >= flight.asked {
+        if flight.tally.answered() >= flight.asked {
+            flight.keep_unconfirmed();
+            if !flight.has_copy && !std::mem::take(&mut flight.reads).is_empty() {
+                self.copying_until = now.saturating_add(COPYING_TIME);
+            }
+        }
+        if flight.reads.is_empty() {
             let latency = now.saturating_sub(flight.sent_at);
             self.average_latency =
                 self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
@@ -158,11 +184,17 @@ impl Reads {
     }
 
     pub fn poll_timeout(&self) -> Option<Duration> {
-        self.in_flight.values().map(|flight| flight.deadline).chain(self.next_message_at()).min()
+        let next_copy = self.copies.front().map(|(due, _)| *due);
+        self.in_flight.values().map(|flight| flight.deadline).chain(self.next_message_at()).chain(next_copy).min()
     }
 
     pub fn handle_timeout(&mut self, now: Duration) {
-        self.in_flight.retain(|_, flight| flight.deadline > now);
+        for (_, mut flight) in self.in_flight.extract_if(.., |_, flight| flight.deadline <= now) {
+            flight.keep_unconfirmed();
+            if !flight.reads.is_empty() {
+                self.copying_until = now.saturating_add(COPYING_TIME);
+            }
+        }
     }
 
     /// Gives up the reads in flight, whose answers carry the ids of an epoch that has ended.
@@ -172,6 +204,14 @@ impl Reads {
 }
 
 impl Flight {
+    /// Gives up the reads that a second answer cannot settle.
+    fn keep_unconfirmed(&mut self) {
+        self.reads.retain(|(place, read)| match (read.revision_rule, self.tally.result(*place)) {
+            (Some(holds_in_between), Some(result)) => holds_in_between(&read.operation, result),
+            _ => false,
+        });
+    }
+
     /// Takes the reads that did not fit into the answers, if asking again is better than ordering them.
     fn take_overflow(&mut self, now: Duration) -> Vec<PendingRead> {
         let first = self.reads.partition_point(|(place, _)| *place < self.answered_places);
@@ -206,97 +246,4 @@ fn cost(read: &PendingRead) -> usize {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::tests::cluster::{client_keys, genesis};
-    use pbft_message::Epoch;
-    use tokio::sync::oneshot::error::TryRecvError;
-
-    const TIMEOUT: Duration = Duration::from_millis(100);
-
-    fn push(reads: &mut Reads, bytes: usize) -> oneshot::Receiver<(Blob, u64)> {
-        let (done, result) = oneshot::channel();
-        reads.push(PendingRead { operation: vec![0; bytes].into(), revision_rule: None, first_sent_at: None, done });
-        result
-    }
-
-    fn send(reads: &mut Reads, asked: usize) -> Option<usize> {
-        let (client, configuration) = (ClientId(client_keys()[0].public()), Configuration::of_genesis(genesis(4)));
-        reads.next_message(client, &configuration, asked, (Duration::ZERO, TIMEOUT)).map(|read| read.operations.len())
-    }
-
-    fn answer(reads: &mut Reads, from: u32, results: &[&str]) {
-        let answer = ReadAnswer { nonce: 1, epoch: Epoch(0), revision: 1, results: Blobs::new(results) };
-        reads.handle_answer(Duration::from_millis(5), ReplicaId(from), &answer);
-    }
-
-    #[test]
-    fn r21_a_mismatch_waits_briefly_for_the_last_replica_and_spoils_only_its_own_read() {
-        let mut reads = Reads::default();
-        let [mut first, mut second] = [1, 1].map(|bytes| push(&mut reads, bytes));
-        assert_eq!(send(&mut reads, 4), Some(2));
-        [0, 1].into_iter().for_each(|from| answer(&mut reads, from, &["a", "b"]));
-        assert_eq!((first.try_recv(), reads.poll_timeout()), (Err(TryRecvError::Empty), Some(TIMEOUT)));
-        answer(&mut reads, 2, &["a", "c"]);
-        assert_eq!((first.try_recv(), second.try_recv()), (Ok((b"a".as_slice().into(), 0)), Err(TryRecvError::Empty)));
-        assert_eq!(reads.poll_timeout(), Some(Duration::from_millis(10)));
-        reads.handle_timeout(Duration::from_millis(10));
-        assert_eq!((second.try_recv(), reads.poll_timeout()), (Err(TryRecvError::Closed), None));
-    }
-
-    /// Sends `count` reads, of which a quorum answers only the first, after `millis` and with a result of `bytes`.
-    fn after_one_result(count: usize, bytes: usize, millis: u64) -> Reads {
-        let mut reads = Reads::default();
-        let _results: Vec<_> = (0..count).map(|_| push(&mut reads, 1)).collect();
-        send(&mut reads, 3);
-        let answer = ReadAnswer { nonce: 1, epoch: Epoch(0), revision: 1, results: Blobs::new(&[vec![0; bytes]]) };
-        for from in 0..3 {
-            reads.handle_answer(Duration::from_millis(millis), ReplicaId(from), &answer);
-        }
-        reads
-    }
-
-    #[test]
-    fn r21_reads_that_did_not_fit_into_the_answers_are_asked_again_unless_that_would_take_long() {
-        assert_eq!(after_one_result(9, FULL_ANSWER_BYTES, 999).queued.len(), 8);
-        assert_eq!(after_one_result(9, FULL_ANSWER_BYTES, 1000).queued.len(), 0);
-        assert_eq!(after_one_result(10, FULL_ANSWER_BYTES, 1).queued.len(), 0);
-        assert_eq!(after_one_result(2, FULL_ANSWER_BYTES - 1, 1).queued.len(), 0, "the second read was declined");
-    }
-
-    #[test]
-    fn r21_on_long_links_further_messages_leave_at_intervals() {
-        let mut reads = Reads::default();
-        reads.update_distance(Duration::ZERO, || Duration::from_millis(160));
-        let _results: Vec<_> = (0..20).map(|_| push(&mut reads, 10_000)).collect();
-        let mut due = Vec::new();
-        while let Some(time) = reads.next_message_at() {
-            due.push(time.as_millis());
-            send(&mut reads, 4);
-        }
-        assert_eq!(due, [[0; 4], [20; 4], [20; 4], [20; 4]].concat());
-        assert_eq!(reads.poll_timeout(), Some(Duration::from_millis(580)));
-    }
-
-    #[test]
-    fn r21_slow_answers_lengthen_the_timeout_up_to_a_limit() {
-        let timeouts = [0, 80, 4000].map(|millis| {
-            let mut reads = after_one_result(1, 1, millis);
-            let _result = push(&mut reads, 1);
-            send(&mut reads, 4);
-            reads.poll_timeout().unwrap().as_millis()
-        });
-        assert_eq!(timeouts, [100, 140, 1100]);
-    }
-
-    #[test]
-    fn r21_reads_are_ordered_at_once_if_too_large_or_without_a_quorum_and_messages_are_bounded() {
-        let mut reads = Reads::default();
-        assert_eq!(push(&mut reads, MAX_READ_BYTES).try_recv(), Err(TryRecvError::Closed));
-        let mut result = push(&mut reads, 1);
-        assert_eq!((send(&mut reads, 2), result.try_recv()), (None, Err(TryRecvError::Closed)));
-        let _results: Vec<_> = (0..20).map(|_| push(&mut reads, 5000)).collect();
-        let sent: Vec<_> = std::iter::from_fn(|| reads.is_due(Duration::ZERO).then(|| send(&mut reads, 3)).flatten()).collect();
-        assert_eq!(sent, [3; MAX_IN_FLIGHT]);
-    }
-}
+mod tests;

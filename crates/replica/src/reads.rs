@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// The most reads that wait, in all and per asker. A further one displaces the oldest, which its client then orders.
 pub const MAX_WAITING_READS: usize = 2048;
-const MAX_PER_ASKER: usize = 16;
+const MAX_PER_ASKER: usize = 32;
 /// A read is dropped after this time. Its client has ordered it by then.
 const MAX_WAIT: Duration = Duration::from_secs(5);
 

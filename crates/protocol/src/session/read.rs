@@ -12,19 +12,29 @@ pub struct ReadTally {
     operations: usize,
     /// Each replica's revision and results.
     answers: BTreeMap<ReplicaId, (u64, Vec<Blob>)>,
+    /// The same for each replica's answer to a second copy of the read.
+    later: BTreeMap<ReplicaId, (u64, Vec<Blob>)>,
 }
 
 impl ReadTally {
     /// An empty tally for a read of this many operations.
     pub fn new(configuration: &Configuration, operations: usize) -> Self {
         let (epoch, members) = (configuration.epoch(), configuration.amended());
-        Self { epoch, quorum: members.quorum(), weak_quorum: members.weak_quorum(), operations, answers: BTreeMap::new() }
+        Self {
+            epoch,
+            quorum: members.quorum(),
+            weak_quorum: members.weak_quorum(),
+            operations,
+            answers: BTreeMap::new(),
+            later: BTreeMap::new(),
+        }
     }
 
-    /// Records a replica's first answer. One from another epoch counts as declining everything.
+    /// Records a replica's answer. Only its first counts towards a quorum. One from another epoch counts as declining everything.
     pub fn add(&mut self, from: ReplicaId, answer: &ReadAnswer) {
         let is_usable = answer.epoch == self.epoch && answer.results.len() <= self.operations;
-        self.answers.entry(from).or_insert_with(|| (answer.revision, if is_usable { answer.results.parts() } else { Vec::new() }));
+        let answers = if self.answers.contains_key(&from) { &mut self.later } else { &mut self.answers };
+        answers.entry(from).or_insert_with(|| (answer.revision, if is_usable { answer.results.parts() } else { Vec::new() }));
     }
 
     /// The number of replicas that have answered.
@@ -56,8 +66,14 @@ impl ReadTally {
         revisions.sort_unstable();
         let revision = *revisions.get(self.quorum.saturating_sub(1))?;
         let is_exact = revisions.iter().filter(|other| **other == revision).count() >= self.weak_quorum;
-        let is_reached = revisions.iter().filter(|other| **other >= revision).count() >= self.weak_quorum;
-        (is_exact || (is_reached && holds_in_between(result))).then_some((result, revision))
+        (is_exact || (self.is_reached(operation, result, revision) && holds_in_between(result))).then_some((result, revision))
+    }
+
+    /// Whether f + 1 replicas have had the result at `revision` or a later one.
+    fn is_reached(&self, operation: usize, result: &Blob, revision: u64) -> bool {
+        let confirms = |(reported, results): &(u64, Vec<Blob>)| *reported >= revision && results.get(operation) == Some(result);
+        let witnesses = self.answers.iter().filter(|(id, first)| confirms(first) || self.later.get(id).is_some_and(confirms));
+        witnesses.count() >= self.weak_quorum
     }
 }
 
@@ -67,7 +83,14 @@ mod tests {
     use pbft_message::Blobs;
 
     fn tally(answers: &[(u32, u64, u64, &[&str])]) -> ReadTally {
-        let mut tally = ReadTally { epoch: Epoch(1), quorum: 3, weak_quorum: 2, operations: 2, answers: BTreeMap::new() };
+        let mut tally = ReadTally {
+            epoch: Epoch(1),
+            quorum: 3,
+            weak_quorum: 2,
+            operations: 2,
+            answers: BTreeMap::new(),
+            later: BTreeMap::new(),
+        };
         for &(from, epoch, revision, results) in answers {
             tally.add(ReplicaId(from), &ReadAnswer { nonce: 0, epoch: Epoch(epoch), revision, results: Blobs::new(results) });
         }
@@ -95,6 +118,16 @@ mod tests {
             tally(&answers).result_between_reports(0, |_| true).map(|(_, revision)| revision)
         };
         assert_eq!([revision(&[5, 6, 7]), revision(&[5, 6, 7, 8]), revision(&[5, 6, 7, u64::MAX])], [None, Some(7), Some(7)]);
+    }
+
+    #[test]
+    fn r21_a_second_answer_confirms_a_revision_only_with_the_same_result_from_another_replica() {
+        let revision = |second| {
+            let tally = tally(&[(0, 1, 6, &["a"]), (1, 1, 5, &["a"]), (2, 1, 5, &["a"]), second]);
+            tally.result_between_reports(0, |_| true).map(|(_, revision)| revision)
+        };
+        assert_eq!(revision((1, 1, 7, &["a"])), Some(6));
+        assert_eq!([revision((0, 1, 7, &["a"])), revision((1, 1, 7, &["b"])), revision((1, 1, 5, &["a"]))], [None; 3]);
     }
 
     #[test]
