@@ -17,8 +17,10 @@ const BYTES_PER_MICROSECOND: u64 = 64;
 const MAX_WINDOW_BYTES: u64 = 8 << 20;
 /// A party may hold the free part of the pool divided by this, so no number of connections empties it.
 const PARTY_DIVISOR: u64 = 8;
-/// A window is widened once this much has passed within a round trip.
-const BUSY_BYTES: usize = 64 << 10;
+/// A window grows to at most this many times the bytes of one round trip, so a client with little traffic takes nothing.
+const GROWTH: u64 = 4;
+/// Reading the round trip locks the connection, so the traffic is checked only after this much.
+const CHECK_BYTES: usize = 32 << 10;
 
 /// The bytes that each party holds.
 #[derive(Debug, Default)]
@@ -52,29 +54,33 @@ pub(crate) struct Window {
     party: Party,
     base: u64,
     granted: u64,
-    /// The bytes that have passed since the last check, and the time of that.
-    passed: usize,
-    checked_at: Instant,
+    unchecked_bytes: usize,
+    /// The traffic of the current round trip, and its start.
+    round_bytes: u64,
+    round_start: Instant,
 }
 
 impl Window {
     pub fn new(pool: Arc<WindowPool>, party: Party, base: u32) -> Self {
-        Self { pool, party, base: base.into(), granted: 0, passed: 0, checked_at: Instant::now() }
+        Self { pool, party, base: base.into(), granted: 0, unchecked_bytes: 0, round_bytes: 0, round_start: Instant::now() }
     }
 
     /// Counts traffic, and returns the window's new size if it grows.
     pub fn record(&mut self, bytes: usize, round_trip: impl FnOnce() -> Duration) -> Option<u32> {
-        self.passed = self.passed.saturating_add(bytes);
-        if self.passed < BUSY_BYTES {
+        self.unchecked_bytes = self.unchecked_bytes.saturating_add(bytes);
+        if self.unchecked_bytes < CHECK_BYTES {
             return None;
         }
         let round_trip = round_trip();
-        let is_busy = bytes >= BUSY_BYTES || self.checked_at.elapsed() <= round_trip;
-        self.passed = 0;
-        self.checked_at = Instant::now();
+        if self.round_start.elapsed() > round_trip {
+            self.round_start = Instant::now();
+            self.round_bytes = 0;
+        }
+        self.round_bytes = self.round_bytes.saturating_add(std::mem::take(&mut self.unchecked_bytes) as u64);
 
-        let wanted = (round_trip.as_micros() as u64).saturating_mul(BYTES_PER_MICROSECOND).min(MAX_WINDOW_BYTES);
-        if !is_busy || wanted <= self.size() {
+        let for_distance = (round_trip.as_micros() as u64).saturating_mul(BYTES_PER_MICROSECOND);
+        let wanted = self.round_bytes.saturating_mul(GROWTH).min(for_distance).min(MAX_WINDOW_BYTES);
+        if wanted <= self.size() {
             return None;
         }
         let added = self.pool.take(self.party, wanted.saturating_sub(self.size()));
@@ -105,17 +111,17 @@ mod tests {
 
     #[test]
     fn only_a_busy_and_distant_connection_gets_a_wider_window() {
-        let cases = [(BUSY_BYTES, 1), (100, 60), (BUSY_BYTES, 60), (BUSY_BYTES, 9000)];
+        let cases = [(4 << 20, 1), (64 << 10, 60), (100_000, 60), (4 << 20, 60), (4 << 20, 9000)];
         let sizes = cases.map(|(bytes, millis)| window(&Arc::default(), 0, bytes, millis).size());
-        assert_eq!(sizes, [256 << 10, 256 << 10, 3_840_000, 8 << 20]);
+        assert_eq!(sizes, [256 << 10, 256 << 10, 400_000, 3_840_000, 8 << 20]);
     }
 
     #[test]
     fn r19_accounts_that_never_read_cannot_take_the_windows_of_the_others() {
         let pool = Arc::default();
-        let stalled: Vec<Window> = (0..10).cycle().take(4000).map(|account| window(&pool, account, BUSY_BYTES, 150)).collect();
+        let stalled: Vec<Window> = (0..10).cycle().take(4000).map(|account| window(&pool, account, 4 << 20, 150)).collect();
         assert!(stalled.iter().map(|window| window.granted).sum::<u64>() < POOL_BYTES);
-        assert_eq!([0, 10].map(|account| window(&pool, account, BUSY_BYTES, 150).size()), [256 << 10, 8 << 20]);
+        assert_eq!([0, 10].map(|account| window(&pool, account, 4 << 20, 150).size()), [256 << 10, 8 << 20]);
         drop(stalled);
         assert_eq!(*pool.0.lock().unwrap(), BTreeMap::new());
     }
