@@ -17,8 +17,10 @@ pub const MAX_WATCHERS: usize = 65_536;
 /// Unanswered groups of renewals on one keep-alive stream, and the renewals in a group.
 pub const MAX_RENEWAL_GROUPS: usize = 64;
 pub const MAX_GROUP_RENEWALS: usize = 1024;
-/// Renewals of all streams whose answers have yet to be read, besides the first of each group.
-pub const MAX_GROUPED_RENEWALS: usize = 2 << 20;
+/// A group may always have this many, so that clients which read no answers cannot make the leases of others expire.
+pub const MIN_GROUP_RENEWALS: usize = 16;
+/// Further renewals of all streams whose answers have yet to be read.
+pub const MAX_GROUPED_RENEWALS: usize = 1 << 20;
 /// The requests that one stream buffers while it is busy with earlier ones. Beyond them, flow control makes the client wait.
 pub const MAX_BACKLOG_BYTES: usize = 1 << 20;
 /// Passwords that wait to be hashed. One is hashed at a time, so wrong passwords in bulk take at most one core.

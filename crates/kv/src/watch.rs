@@ -21,6 +21,12 @@ impl Watch {
         Self { feed, keys, ready: VecDeque::new(), denial: None }
     }
 
+    /// Spares the replicas from sending the entries that the events replaced.
+    #[doc(hidden)]
+    pub fn omit_previous(&mut self) {
+        self.feed.select(&Selection::of([((&self.keys).into(), false)]));
+    }
+
     /// The revision at which a new watch would continue this one.
     pub fn position(&self) -> u64 {
         self.ready.front().map_or_else(|| self.feed.position(), |next| next.revision)

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 /// The most fetches that wait, in all and per asker. A further one displaces the oldest, whose client asks again.
 pub const MAX_WAITING_FETCHES: usize = 1024;
-const MAX_PER_ASKER: usize = 16;
+const MAX_PER_ASKER: usize = 32;
 /// A fetch that has not started by this time is dropped.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 /// The most fetches in progress. Each holds up to a page.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-/// In a full list, an asker with this many items displaces none of its fellows'.
+/// In a full list, an asker with this many items displaces no other asker of its account.
 const SHARE_OF_FULL_LIST: usize = 32;
 
 /// Those who share a turn: all askers of an account, or one asker if there is no policy (R28).
@@ -27,7 +27,8 @@ struct Entry<A, T> {
     item: T,
 }
 
-/// Items with their askers, oldest first unless they are sorted. In a full list, a new item displaces the oldest of the account that has the most (R28).
+/// Items with their askers, oldest first unless they are sorted. In a full list, a new item displaces the oldest of the
+/// account that has the most (R28), or of its own asker if that exceeds its share.
 #[derive(Debug)]
 pub(crate) struct WaitingList<A, T> {
     entries: VecDeque<Entry<A, T>>,

@@ -9,10 +9,11 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 
-/// The most fetches in flight, and the further ones that may run ahead of their readers. Their pages fit into a replica's queue for
+/// The most fetches in flight, and the further ones that are ahead or urgent. Their pages fit into a replica's queue for
 /// one client, which before wire version 8 had room only for the first kind.
 const MAX_IN_FLIGHT: usize = 4;
 const MAX_AHEAD: usize = 8;
+const MAX_URGENT: usize = 8;
 /// The round trips that a page may take while the congestion window opens.
 const ROUND_TRIPS_PER_PAGE: u32 = 4;
 /// The first and the longest interval at which a fetch is repeated, because replicas may drop it.
@@ -23,6 +24,7 @@ const LONGEST_REPEAT: Duration = Duration::from_secs(16);
 pub(super) struct Fetcher {
     turns: Semaphore,
     turns_ahead: Semaphore,
+    urgent_turns: Semaphore,
     sources: Mutex<FetchSources>,
 }
 
@@ -33,6 +35,7 @@ impl Fetcher {
         Self {
             turns: Semaphore::new(MAX_IN_FLIGHT),
             turns_ahead: Semaphore::new(MAX_AHEAD),
+            urgent_turns: Semaphore::new(MAX_URGENT),
             sources: Mutex::new(FetchSources::new(ReplicaId(first))),
         }
     }
@@ -61,6 +64,13 @@ impl Client {
         self.fetch_now(question).await
     }
 
+    /// Like [`fetch`](Self::fetch), with turns of its own, so that events do not queue behind lists.
+    #[doc(hidden)]
+    pub async fn fetch_urgently(&self, question: Vec<u8>) -> Option<Blob> {
+        let _turn = self.fetcher.urgent_turns.acquire().await;
+        self.fetch_now(question).await
+    }
+
     async fn plan_fetch(&self, members: &Genesis) -> FetchPlan {
         let mut sources = self.fetcher.sources.lock().await;
         if !self.distance().is_zero() {
@@ -79,7 +89,8 @@ impl Client {
         let plan = self.plan_fetch(configuration.amended()).await;
         // The plan's times are those of a lone page from a nearby replica.
         let distance = self.distance();
-        let pages = MAX_AHEAD.saturating_sub(self.fetcher.turns_ahead.available_permits()).max(1) as u32;
+        let free = self.fetcher.turns_ahead.available_permits().saturating_add(self.fetcher.urgent_turns.available_permits());
+        let pages = (MAX_AHEAD + MAX_URGENT).saturating_sub(free).max(1) as u32;
         let patience = match plan.patience {
             Duration::ZERO => Duration::ZERO,
             lone => lone.saturating_mul(pages).saturating_add(distance.saturating_mul(ROUND_TRIPS_PER_PAGE)),

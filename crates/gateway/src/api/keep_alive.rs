@@ -6,7 +6,7 @@
 use super::Api;
 use super::responses::signed;
 use crate::errors::EtcdError;
-use crate::limits::{MAX_GROUP_RENEWALS, MAX_RENEWAL_GROUPS};
+use crate::limits::{MAX_GROUP_RENEWALS, MAX_RENEWAL_GROUPS, MIN_GROUP_RENEWALS};
 use crate::proto::{LeaseReference, LeaseResponse};
 use crate::transport::{Inbound, Outbound};
 use futures_util::future::join_all;
@@ -48,21 +48,20 @@ impl Api {
         Ok(())
     }
 
-    /// Returns the permit for the added requests. It adds none while clients that read no answers hold all permits.
+    /// Returns the permit for the added requests. It adds only a few while clients that read no answers hold all permits.
     fn add_waiting_requests(
         &self,
         requested: &mut Vec<i64>,
         inbound: &mut Inbound,
     ) -> Result<Option<OwnedSemaphorePermit>, Status> {
-        let Ok(mut memory) = self.common.grouped_renewals.clone().try_acquire_many_owned(MAX_GROUP_RENEWALS as u32) else {
-            return Ok(None);
-        };
-        while requested.len() < MAX_GROUP_RENEWALS
+        let memory = self.common.grouped_renewals.clone().try_acquire_many_owned(MAX_GROUP_RENEWALS as u32).ok();
+        let limit = if memory.is_some() { MAX_GROUP_RENEWALS } else { MIN_GROUP_RENEWALS };
+        while requested.len() < limit
             && let Some(LeaseReference { id }) = inbound.next_buffered()?
         {
             requested.push(id);
         }
-        Ok(memory.split(requested.len().saturating_sub(1)))
+        Ok(memory.and_then(|mut memory| memory.split(requested.len().saturating_sub(MIN_GROUP_RENEWALS))))
     }
 
     async fn renew_all(

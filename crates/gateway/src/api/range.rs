@@ -21,10 +21,9 @@ impl Api {
     pub async fn range(&self, request: RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
         let range = requests::range(&request)?;
         // Any other first page needs no turn here: the client fetches only a few at once, and small ranges must not wait behind them.
-        let permit = if may_sort_here(&range) { Some(turn(&self.common.ranges).await?) } else { None };
+        let _permit = if may_sort_here(&range) { Some(turn(&self.common.ranges).await?) } else { None };
         let mut pages = self.store.pages(range.clone());
         let first = first_page(&mut pages, &range).await?;
-        drop(permit);
         if first.is_partial {
             // The box keeps the future of a simple get small.
             return Box::pin(self.large_range(range, (first, pages), encoding)).await;
@@ -38,8 +37,10 @@ impl Api {
             let permit = match self.common.large_ranges.clone().try_acquire_owned() {
                 Ok(permit) => permit,
                 Err(_) => {
-                    // Wait without holding a page, then start again.
-                    begun = None;
+                    // Wait without holding a page, then start again. A sort is too costly to repeat, and holds a permit.
+                    if !may_sort_here(&range) {
+                        begun = None;
+                    }
                     self.common.large_ranges.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?
                 }
             };

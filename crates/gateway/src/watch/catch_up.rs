@@ -60,7 +60,9 @@ async fn fetch(store: &Store, selection: Selection, wanted: Range<u64>, rights: 
             Ok(Update::Rights(_)) => return Err(Obstacle::RightsChanged),
             // The next catch-up meets the error again.
             Err(_) if segment.end() > wanted.start => break,
-            Err(Error::Store(StoreError::Compacted { oldest })) => return Err(Obstacle::Compacted { oldest }),
+            Err(Error::Store(StoreError::Compacted { oldest })) => {
+                return Err(Obstacle::Compacted { oldest, is_total: feed.has_lost_all() });
+            }
             Err(error) => return Err(Obstacle::Failed(to_status(error))),
         }
     }
@@ -78,7 +80,9 @@ fn settle(state: &mut State, mut group: Group, fetched: Result<Page, Obstacle>) 
             vec![group]
         }
         // Only some may have lost an event, and halving the group finds them.
-        Err(Obstacle::Compacted { .. }) if !are_alike(&group) => vec![group.split_off(group.len() / 2), group],
+        Err(Obstacle::Compacted { is_total, .. }) if !have_all_lost(&group, is_total) => {
+            vec![group.split_off(group.len() / 2), group]
+        }
         Err(obstacle) => {
             for failed in &group {
                 state.release(failed, Some(obstacle.clone()));
@@ -88,6 +92,29 @@ fn settle(state: &mut State, mut group: Group, fetched: Result<Page, Obstacle>) 
     }
 }
 
-fn are_alike(group: &[Lagging]) -> bool {
-    group.array_windows().all(|[one, next]| one.position == next.position && one.interest.keys == next.interest.keys)
+fn have_all_lost(group: &[Lagging], is_total: bool) -> bool {
+    group.array_windows().all(|[one, next]| one.position == next.position && (is_total || one.interest.keys == next.interest.keys))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::watch::index::WatcherId;
+    use crate::watch::registry::Interest;
+    use pbft_services::kv::Interval;
+
+    #[test]
+    fn r26_a_group_is_cancelled_at_once_only_if_each_watcher_has_lost_its_events() {
+        let retried = [([2, 2], true), ([2, 2], false), ([2, 8], true)].map(|(starts, is_total)| {
+            let mut state = State::new(9, RightsVersion::default());
+            for (id, start) in (0..).zip(starts) {
+                let watcher = WatcherId { stream: 0, id };
+                state.add(watcher, Interest { keys: Interval::prefix(id.to_string()), wants_previous: false, start });
+                assert!(state.read(watcher, &(start..9), RightsVersion::default()).is_err());
+            }
+            let group = std::mem::take(&mut state.lagging);
+            settle(&mut state, group, Err(Obstacle::Compacted { oldest: 7, is_total })).len()
+        });
+        assert_eq!(retried, [0, 2, 2]);
+    }
 }

@@ -23,6 +23,8 @@ pub enum Obstacle {
     Fetching,
     Compacted {
         oldest: u64,
+        /// Whether this holds for every key that was fetched together with its own.
+        is_total: bool,
     },
     RightsChanged,
     Failed(Status),

@@ -290,7 +290,7 @@ impl WatchStream {
             Err(Obstacle::Fetching) => return Ok(false),
             Err(Obstacle::RightsChanged) if self.has_checked_rights => return Ok(false),
             Err(Obstacle::RightsChanged) => return self.check_rights_again().await.map(|()| false),
-            Err(Obstacle::Compacted { oldest }) => return self.cancel(id, oldest).await.map(|()| true),
+            Err(Obstacle::Compacted { oldest, .. }) => return self.cancel(id, oldest).await.map(|()| true),
             Err(Obstacle::Failed(status)) => return Err(status),
         };
         let has_sent = self.send_batch(id, watcher, &batch).await?;

@@ -33,13 +33,13 @@ impl Backlog {
     pub async fn fetch(self, client: &Client, question: &WatchQuestion) -> Option<WatchPage> {
         let encode = |from: Cursor, end: u64| PageQuestion::Watched(WatchQuestion { from, ..question.clone() }, end).encode();
         if self.span == 0 || client.distance().is_zero() {
-            return codec::decode(&client.fetch(encode(question.from, self.end)).await?).ok();
+            return codec::decode(&client.fetch_urgently(encode(question.from, self.end)).await?).ok();
         }
         let mut fetches = FuturesOrdered::new();
         let mut from = question.from;
         while fetches.len() < DISTANT_PAGES && from.revision < self.end {
             let end = from.revision.saturating_add(self.span).min(self.end);
-            fetches.push_back(async move { (from, client.fetch_ahead(encode(from, end)).await) });
+            fetches.push_back(async move { (from, client.fetch_urgently(encode(from, end)).await) });
             from = Cursor::start_of(end);
         }
 

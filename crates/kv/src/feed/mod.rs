@@ -11,7 +11,7 @@ use pbft_services::kv::{
     Agreement, Command, Interval, KeyRange, PageAssembler, Revision, RightsVersion, Selection, StoreError, Wait, WatchAnswer,
     WatchPage, WatchQuestion,
 };
-use poll::poll;
+use poll::{Patience, poll};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -31,6 +31,8 @@ pub struct Feed {
     /// Whether the replicas have yet to check that the start is not compacted.
     is_new: bool,
     backlog: Option<Backlog>,
+    patience: Patience,
+    has_lost_all: bool,
     legacy_until: Option<Instant>,
 }
 
@@ -49,7 +51,17 @@ impl Store {
     #[doc(hidden)]
     pub fn resume_feed(&self, selection: Selection, revision: u64, rights: RightsVersion) -> Feed {
         let assembler = PageAssembler::new(revision);
-        Feed { store: self.without_receipts(), selection, assembler, rights, is_new: false, backlog: None, legacy_until: None }
+        Feed {
+            store: self.without_receipts(),
+            selection,
+            assembler,
+            rights,
+            is_new: false,
+            backlog: None,
+            patience: Patience::default(),
+            has_lost_all: false,
+            legacy_until: None,
+        }
     }
 }
 
@@ -86,10 +98,10 @@ impl Feed {
         }
     }
 
-    /// Waits for the next revisions, and returns at least the events of some `ranges` in them.
+    /// Waits for the next revisions, and returns at least the events of some `ranges` in them. Replaced entries may be missing.
     #[doc(hidden)]
     pub async fn advance_within(&mut self, ranges: &[KeyRange]) -> Result<Update, Error> {
-        self.select(&Selection::of(ranges.iter().map(|keys| (keys.into(), true))));
+        self.select(&Selection::of(ranges.iter().map(|keys| (keys.into(), false))));
         self.step(Wait::ForRevision).await
     }
 
@@ -108,6 +120,12 @@ impl Feed {
         self.backlog.is_some() || self.assembler.cursor().index > 0
     }
 
+    /// After a failure by compaction, whether a feed of any part of the selection would fail too.
+    #[doc(hidden)]
+    pub const fn has_lost_all(&self) -> bool {
+        self.has_lost_all
+    }
+
     /// The next revisions with selected events. There may be none, and the position may advance all the same. Cancelling the call
     /// loses nothing.
     #[doc(hidden)]
@@ -124,7 +142,10 @@ impl Feed {
                         return Ok(Update::Revisions(revisions));
                     }
                 }
-                Agreement::Answer(WatchAnswer::Compacted { oldest }) => return Err(StoreError::Compacted { oldest }.into()),
+                Agreement::Answer(WatchAnswer::Compacted { oldest, is_total }) => {
+                    self.has_lost_all = is_total;
+                    return Err(StoreError::Compacted { oldest }.into());
+                }
                 Agreement::Answer(WatchAnswer::RightsChanged) => {
                     let rights = current_rights(&self.store).await?;
                     self.rights = rights.version;
@@ -148,7 +169,7 @@ impl Feed {
         }
         // After a declined fetch, this gives the events or the reason.
         self.backlog = None;
-        poll(self.store.client(), question).await
+        poll(self.store.client(), question, &mut self.patience).await
     }
 
     fn accept(&mut self, page: WatchPage) -> Vec<Revision> {

@@ -1,8 +1,9 @@
 //! Tests that unusable answers do not stop a feed.
 
 use super::script::{LONG, deletion, start};
-use pbft_message::{ClientMessage, ReplicaMessage};
-use pbft_services::kv::WatchQuestion;
+use crate::Update;
+use pbft_message::{ClientMessage, ReplicaMessage, codec};
+use pbft_services::kv::{Cursor, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -46,4 +47,35 @@ async fn r26_a_feed_asks_a_lagging_replica_again_if_the_last_one_stays_silent() 
         });
         assert_eq!(key.await, b"true");
     }
+}
+
+#[tokio::test]
+async fn r26_a_liar_that_answers_first_with_tiny_steps_does_not_stop_a_feed() {
+    let key = first_key(false, |replica, question| {
+        let from = WatchQuestion::decode(question)?.from;
+        let step = WatchPage { events: Vec::new(), next: Cursor { index: from.index + 1, ..from }, more_through: None };
+        match replica {
+            0 => Some((0, codec::encode(&WatchAnswer::Page(step)))),
+            1 => Some((0, deletion(3, "true", question))),
+            _ => Some((200, deletion(3, "true", question))),
+        }
+    });
+    assert_eq!(key.await, b"true");
+}
+
+#[tokio::test]
+async fn r26_the_silence_of_waiting_replicas_does_not_confirm_a_compaction() {
+    let store = start(LONG, |replica, _, message| {
+        let ClientMessage::ServiceQuery { query, question } = message else { return None };
+        let answer = match (replica, WatchQuestion::decode(&question)?.wait) {
+            (0 | 1, Wait::ForEvent) => WatchAnswer::Compacted { oldest: 5, is_total: true },
+            (2 | 3, Wait::ForRevision) => {
+                WatchAnswer::Page(WatchPage { events: Vec::new(), next: Cursor::start_of(9), more_through: None })
+            }
+            _ => return None,
+        };
+        Some((Duration::ZERO, ReplicaMessage::ServiceAnswer { query, answer: codec::encode(&answer).into() }))
+    });
+    let mut feed = store.await.resume_feed(Selection::default(), 2, Default::default());
+    assert_eq!((feed.step(Wait::ForEvent).await.unwrap(), feed.position()), (Update::Revisions(Vec::new()), 9));
 }

@@ -66,6 +66,9 @@ impl Watch {
         // Read even if --rev is given: a watch alone would wait silently for a cluster that cannot be reached.
         let next = store.revision().await?.saturating_add(1);
         let mut watch = pbft_kv::Watch::new(store, keys, if self.rev == 0 { next } else { self.rev });
+        if !self.prev_kv {
+            watch.omit_previous();
+        }
         while self.lines(&watch.next().await?).send().await {}
         Ok(())
     }

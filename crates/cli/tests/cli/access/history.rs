@@ -33,12 +33,18 @@ fn r35_watchers_cross_the_revisions_that_only_a_neighbour_has_lost() {
     assert_eq!(watch("alpha/key", 3).next()["compact_revision"], "7");
 
     // A gateway's snapshot follows several ranges.
-    let update = tokio::runtime::Runtime::new().unwrap().block_on(async {
+    let revisions = tokio::runtime::Runtime::new().unwrap().block_on(async {
         let store = Store::new(Client::open(network.folder().join("net/client-1")).unwrap());
         let mut feed = store.feed_under(3, store.rights().await.unwrap().version);
-        feed.advance_within(&["beta/", "shared/"].map(KeyRange::prefix)).await.unwrap()
+        let mut revisions = Vec::new();
+        while feed.position() <= 12 {
+            let update = feed.advance_within(&["beta/", "shared/"].map(KeyRange::prefix)).await.unwrap();
+            let Update::Revisions(found) = update else { panic!("{update:?}") };
+            revisions.extend(found.iter().map(|one| one.revision));
+        }
+        revisions
     });
-    assert!(matches!(update, Update::Revisions(found) if found.iter().map(|one| one.revision).eq([3, 4])));
+    assert_eq!(revisions, [3, 4, 12]);
 
     eventually("the finding", || network.line("doctor").text().find("HistoryDiscarded: the writes of the account alpha"));
     eventually("the metric", || {

@@ -47,7 +47,7 @@ fn r34_ranges_and_past_events_of_several_pages_are_exact_while_a_replica_lies() 
     assert_contains(gateway.get("/metrics").1, "\npbft_gateway_watch_catch_up_pages_total 1\n");
 
     // A client may resume after any header.
-    let mut busy = gateway.watch(json!({ "key": base64("a"), "range_end": base64("b"), "start_revision": 2 }));
+    let mut busy = gateway.watch(json!({ "key": base64("a"), "range_end": base64("b"), "start_revision": 2, "prev_kv": true }));
     assert_eq!([(); 6].map(|()| busy.next()["header"].take()), ["2", "3", "4", "5", "6", "7"]);
 }
 

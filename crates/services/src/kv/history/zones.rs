@@ -56,9 +56,13 @@ impl Zones {
 
     /// The highest floor among the zones that a range touches.
     pub fn floor_of(&self, keys: &KeyRange) -> Floor {
+        self.floors_of(keys).max().unwrap_or_default()
+    }
+
+    pub(in crate::kv) fn floors_of(&self, keys: &KeyRange) -> impl Iterator<Item = Floor> {
         let touched = self.iter().skip(self.position(&keys.start));
         let touched = touched.take_while(|zone| zone.start <= keys.start || keys.contains(&zone.start));
-        touched.map(|zone| zone.floor).max().unwrap_or_default()
+        touched.map(|zone| zone.floor)
     }
 
     /// The floor above which no change of any key is missing.

@@ -33,7 +33,9 @@ impl KeyValueStore {
         let stop = if starts_too_early { Stop::Loss } else { search.step(state, reader, self.budget().for_answer()) };
         let is_empty = search.page.events.is_empty();
         match stop {
-            Stop::Loss if is_empty => Some(WatchAnswer::Compacted { oldest: search.oldest(state) }),
+            Stop::Loss if is_empty => {
+                Some(WatchAnswer::Compacted { oldest: search.oldest(state), is_total: search.has_lost_all(state) })
+            }
             Stop::End if is_empty && question.wait == Wait::ForEvent => {
                 *bookmark = search.page.next.revision;
                 None

@@ -91,7 +91,7 @@ fn r26_a_compaction_ends_only_the_watches_that_are_new_or_may_have_lost_an_event
         answer(&fixture, &WatchQuestion { is_first: true, ..question("quiet", 2) }),
         answer(&fixture.restored(), &question("quiet", 2)),
     ];
-    assert_eq!(ended, ["Some(Compacted { oldest: 4 })"; 3]);
+    assert_eq!(ended, [false, false, true].map(|is_total| format!("Some(Compacted {{ oldest: 4, is_total: {is_total} }})")));
     for revision in [3, 4] {
         assert_eq!(fetch(&mut fixture, &PageQuestion::Watched(question("busy", revision), 6), |_| {}), FetchStep::Declined);
     }
@@ -106,9 +106,12 @@ fn r26_a_watch_ends_when_the_replica_no_longer_knows_the_dropped_keys() {
         fixture.run(transaction((0..100).map(|number| Action::Put(Put::new(format!("{number:04000}"), ""))).collect())).unwrap();
     }
     compact(&mut fixture);
-    assert_eq!([2, 10].map(|from| answer(&fixture, &question("quiet", from))), ["Some(Compacted { oldest: 25 })", "to 26"]);
+    assert_eq!(
+        [2, 10].map(|from| answer(&fixture, &question("quiet", from))),
+        ["Some(Compacted { oldest: 25, is_total: true })", "to 26"]
+    );
     fixture.store.skip_revisions(5);
-    assert_eq!(answer(&fixture, &question("quiet", 26)), "Some(Compacted { oldest: 31 })");
+    assert_eq!(answer(&fixture, &question("quiet", 26)), "Some(Compacted { oldest: 31, is_total: true })");
 }
 
 #[test]

@@ -43,6 +43,8 @@ pub enum WatchAnswer {
     Compacted {
         /// The oldest revision from which all are available.
         oldest: u64,
+        /// Whether the replica would say so for each selected key alone.
+        is_total: bool,
     },
     /// The client's rights have a later version.
     RightsChanged,

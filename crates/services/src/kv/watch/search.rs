@@ -80,6 +80,13 @@ impl Search {
         floors.max().unwrap_or(0)
     }
 
+    /// Whether every selected key may have lost an event.
+    pub fn has_lost_all(&self, state: &State) -> bool {
+        let revision = self.page.next.revision;
+        let is_lost = |keys: KeyRange| state.history.zones().floors_of(&keys).all(|floor| revision < floor.oldest_event);
+        !state.history.knows_changed_keys_from(revision) && self.ranges().all(is_lost)
+    }
+
     pub fn step(&mut self, state: &State, reader: Reader<'_>, budget: Budget) -> Stop {
         let revision = self.page.next.revision;
         if !state.history.knows_changed_keys_from(revision) && revision < self.oldest(state) {

@@ -23,6 +23,7 @@ pub struct WatchTally {
     quorum: usize,
     pages: Vec<WatchPage>,
     floors: Vec<u64>,
+    total_losses: usize,
     changed_rights: usize,
     unsupported: usize,
     /// The number of all other answers, impossible ones included.
@@ -32,7 +33,17 @@ pub struct WatchTally {
 impl WatchTally {
     /// A tally for a question at the position `from`.
     pub const fn new(from: Cursor, weak_quorum: usize, quorum: usize) -> Self {
-        Self { from, weak_quorum, quorum, pages: Vec::new(), floors: Vec::new(), changed_rights: 0, unsupported: 0, answered: 0 }
+        Self {
+            from,
+            weak_quorum,
+            quorum,
+            pages: Vec::new(),
+            floors: Vec::new(),
+            total_losses: 0,
+            changed_rights: 0,
+            unsupported: 0,
+            answered: 0,
+        }
     }
 
     /// Adds the answer of a replica that has not answered yet.
@@ -44,7 +55,10 @@ impl WatchTally {
         self.answered = self.answered.saturating_add(1);
         match codec::decode(answer) {
             Ok(WatchAnswer::Page(page)) if is_in_order(self.from, &page) => self.pages.push(page),
-            Ok(WatchAnswer::Compacted { oldest }) if oldest > self.from.revision => self.floors.push(oldest),
+            Ok(WatchAnswer::Compacted { oldest, is_total }) if oldest > self.from.revision => {
+                self.floors.push(oldest);
+                self.total_losses = self.total_losses.saturating_add(is_total.into());
+            }
             Ok(WatchAnswer::RightsChanged) => self.changed_rights = self.changed_rights.saturating_add(1),
             _ => {}
         }
@@ -57,7 +71,7 @@ impl WatchTally {
         } else if let Some(page) = self.longest_shared_page() {
             WatchAnswer::Page(page)
         } else if let Some(oldest) = nth_highest(self.floors.clone(), self.weak_quorum) {
-            WatchAnswer::Compacted { oldest }
+            WatchAnswer::Compacted { oldest, is_total: self.total_losses >= self.weak_quorum }
         } else if self.pages_without_progress() >= self.weak_quorum {
             WatchAnswer::Page(WatchPage { events: Vec::new(), next: self.from, more_through: None })
         } else {

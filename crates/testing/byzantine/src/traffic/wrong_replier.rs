@@ -144,7 +144,7 @@ fn false_selection(query: u64, mut page: WatchPage) -> WatchAnswer {
         }
         (5, _) => page.more_through = Some(u64::MAX),
         (6, _) => return WatchAnswer::RightsChanged,
-        (7, _) => return WatchAnswer::Compacted { oldest: later },
+        (7, _) => return WatchAnswer::Compacted { oldest: later, is_total: true },
         _ => page = WatchPage { events: Vec::new(), next: Cursor::start_of(later), more_through: None },
     }
     WatchAnswer::Page(page)

@@ -97,7 +97,7 @@ impl World {
                     .reach_if(start < watch.position().min(model.floor().oldest_event), Situation::WatchOutlivesCompaction);
                 is_backlog_real && are_exact(model, &watch.selection, start..watch.position(), &revisions)
             }
-            WatchAnswer::Compacted { oldest } => {
+            WatchAnswer::Compacted { oldest, .. } => {
                 watch.assembler = PageAssembler::new(oldest);
                 start < oldest && oldest <= model.floor().oldest_event
             }
