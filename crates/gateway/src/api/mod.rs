@@ -30,6 +30,7 @@ use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::{OnceCell, Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use tonic::{Code, Status};
@@ -86,6 +87,7 @@ pub struct WatchStart {
     /// They are read when the first watcher needs them.
     pub zones: OnceCell<Option<Zones>>,
     read_at: Instant,
+    lifetime: Duration,
     administrative_changes: u64,
 }
 

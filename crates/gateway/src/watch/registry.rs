@@ -115,6 +115,10 @@ impl Registry {
         self.streams.get_mut(&watcher.stream)?.watchers.get_mut(&watcher.id)
     }
 
+    pub fn is_watched(&self, key: &[u8]) -> bool {
+        self.index.watchers_of(key).next().is_some()
+    }
+
     pub fn interests(&self) -> impl Iterator<Item = &Interest> {
         self.streams.values().flat_map(|stream| stream.watchers.values()).map(|tracked| &*tracked.interest)
     }

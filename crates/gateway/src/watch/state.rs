@@ -23,6 +23,8 @@ pub struct State {
     selected_from: u64,
     /// Whether the watchers have changed since the selection was last made from all of them.
     may_narrow: bool,
+    /// Whether an event has arrived that nobody watches. Until then, a short selection is as good as an exact one.
+    needs_precision: bool,
     /// Pages of older revisions, the newest first.
     cache: VecDeque<Page>,
     /// The feed does not wait for an event until it has reached this.
@@ -128,6 +130,7 @@ impl State {
     }
 
     fn select(&mut self, selection: Selection) {
+        let selection = if self.needs_precision { selection } else { selection.shortened() };
         if self.selection != selection {
             self.selection = selection;
             self.selected_from = self.ring.end();
@@ -137,6 +140,11 @@ impl State {
     /// Adds the selected events before the revision `end`.
     pub fn finish_step(&mut self, revisions: Vec<Revision>, end: u64) {
         self.finished_step = self.begun_steps;
+        let mut events = revisions.iter().flat_map(|revision| &revision.events);
+        if !self.needs_precision && events.any(|event| !self.registry.is_watched(&event.key)) {
+            self.needs_precision = true;
+            self.may_narrow = true;
+        }
         self.registry.mark_concerned(&(self.ring.end()..end), &revisions, self.ring.rights);
         self.ring.extend(revisions, end);
         self.ring.trim(EVENT_RING_BYTES);
@@ -252,6 +260,17 @@ mod tests {
         state.begin_step();
         state.finish_step(Vec::new(), 10);
         assert_eq!(behind(&mut state), [(0, 5, false)]);
+    }
+
+    #[test]
+    fn r26_the_first_unwatched_event_makes_the_selection_exact() {
+        let mut state = State::new(5, RightsVersion::default());
+        (0..100).for_each(|id| add(&mut state, id, &format!("{id:02}/own"), 5, false));
+        state.narrow();
+        assert!(state.selection.keys.contains(b"95/other"));
+        state.finish_step(vec![deletion(5, b"95/other")], 6);
+        state.narrow();
+        assert_eq!((state.selection.keys.contains(b"95/other"), state.selection.keys.intervals().len()), (false, 100));
     }
 
     #[test]

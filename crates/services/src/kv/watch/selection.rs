@@ -9,6 +9,8 @@ use std::collections::BTreeSet;
 /// The limits on the two encoded sets. Together they fit into a question.
 const MAX_KEYS_BYTES: usize = 12 << 10;
 const MAX_PREVIOUS_BYTES: usize = 3 << 10;
+/// With keys of this size, a question fits into one packet.
+const SHORT_KEYS_BYTES: usize = 768;
 /// A longer bound of an interval is rounded outwards.
 const MAX_BOUND_BYTES: usize = 512;
 
@@ -39,6 +41,12 @@ impl Selection {
             keys.push(interval);
         }
         Self { keys: cover(keys, MAX_KEYS_BYTES), with_previous: cover(with_previous, MAX_PREVIOUS_BYTES) }
+    }
+
+    /// A selection of at least the same keys that is cheap to send and to decode.
+    #[must_use]
+    pub fn shortened(self) -> Self {
+        Self { keys: cover(self.keys.intervals().to_vec(), SHORT_KEYS_BYTES), ..self }
     }
 
     /// Whether the selected events hold all that a watcher of `keys` needs.
