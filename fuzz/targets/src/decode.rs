@@ -9,7 +9,7 @@ use pbft_message::{
     batch_digest, codec,
 };
 use pbft_protocol::agreement::Record;
-use pbft_services::kv::{Command, EventPage, KvResult, Operation, PageQuestion, Query, Response, StoreError, WatchAnswer};
+use pbft_services::kv::{Command, EventPage, FetchQuestion, KvResult, Operation, Query, Response, StoreError, WatchAnswer};
 use serde::{Serialize, de::DeserializeOwned};
 
 /// Memory allowed for any input. A decoder may preallocate 1 MiB for a list from its claimed length, and lists nest.
@@ -46,7 +46,7 @@ pub fn run(data: &[u8]) {
         canonical::<Receipt>,
         canonical::<Query>,
         canonical::<EventPage>,
-        canonical::<PageQuestion>,
+        canonical::<FetchQuestion>,
         canonical::<WatchAnswer>,
         canonical::<Result<Response, StoreError>>,
         envelope,

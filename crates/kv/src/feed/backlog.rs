@@ -4,7 +4,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use pbft_client::Client;
 use pbft_message::codec;
-use pbft_services::kv::{Cursor, PageQuestion, WatchPage, WatchQuestion};
+use pbft_services::kv::{Cursor, FetchQuestion, WatchPage, WatchQuestion};
 
 /// The pages that a distant client fetches at once. Each covers a span of revisions.
 const DISTANT_PAGES: usize = 8;
@@ -31,7 +31,7 @@ impl Backlog {
 
     /// The next events, or `None` if the replicas decline.
     pub async fn fetch(self, client: &Client, question: &WatchQuestion) -> Option<WatchPage> {
-        let encode = |from: Cursor, end: u64| PageQuestion::Watched(WatchQuestion { from, ..question.clone() }, end).encode();
+        let encode = |from: Cursor, end: u64| FetchQuestion::Watched(WatchQuestion { from, ..question.clone() }, end).encode();
         if self.span == 0 || client.distance().is_zero() {
             return codec::decode(&client.fetch_urgently(encode(question.from, self.end)).await?).ok();
         }

@@ -3,7 +3,7 @@
 use crate::retry::execute_until_answered;
 use crate::{Error, Store};
 use pbft_message::codec;
-use pbft_services::kv::{Command, EventsQuestion, PageQuestion, RETRY_PAUSE, RangeEvents, ResponseBody, StoreError};
+use pbft_services::kv::{Command, EventsQuestion, FetchQuestion, RETRY_PAUSE, RangeEvents, ResponseBody, StoreError};
 use tokio::time::sleep;
 
 /// The number of fetches after which a gap counts as final. A compaction or a change of epoch can spoil one.
@@ -16,7 +16,7 @@ impl Store {
     pub async fn past_events(&self, question: EventsQuestion) -> Option<RangeEvents> {
         let mut all = RangeEvents { events: Vec::new(), next: question.from };
         loop {
-            let next = PageQuestion::Events(EventsQuestion { from: all.next, ..question.clone() });
+            let next = FetchQuestion::Events(EventsQuestion { from: all.next, ..question.clone() });
             all.append(codec::decode(&self.client().fetch(next.encode()).await?).ok()?);
             if !all.needs_more() {
                 return Some(all);

@@ -2,7 +2,7 @@
 
 use crate::Store;
 use pbft_message::{Blob, codec};
-use pbft_services::kv::{Outline, PageQuestion, Range, RangeResult};
+use pbft_services::kv::{FetchQuestion, Outline, Range, RangeResult};
 use std::collections::VecDeque;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -22,7 +22,7 @@ impl ReadAhead {
     pub async fn read(&mut self, store: &Store, range: &Range) -> Option<RangeResult> {
         if self.started.is_empty() {
             let first = start(store, range.clone());
-            let question = PageQuestion::Outline(store.login().cloned(), range.clone());
+            let question = FetchQuestion::Outline(store.login().cloned(), range.clone());
             let outline: Outline = codec::decode(&store.client().fetch_ahead(question.encode()).await?).ok()?;
             *self = Self { planned: outline.reads(range).into(), started: [(0, first)].into(), passed: 0 };
         }
@@ -45,7 +45,7 @@ impl ReadAhead {
 }
 
 fn start(store: &Store, range: Range) -> AbortOnDropHandle<Option<Blob>> {
-    let question = PageQuestion::Part(store.login().cloned(), range).encode();
+    let question = FetchQuestion::Part(store.login().cloned(), range).encode();
     let client = store.client().clone();
     AbortOnDropHandle::new(tokio::spawn(async move { client.fetch_ahead(question).await }))
 }

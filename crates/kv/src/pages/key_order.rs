@@ -3,7 +3,7 @@
 use super::ahead::ReadAhead;
 use super::pinned::{Attempt, attempt, fetch, page_of, unless_failing};
 use crate::{Error, Store};
-use pbft_services::kv::{PageQuestion, Range, RangeResult, StoreError};
+use pbft_services::kv::{FetchQuestion, Range, RangeResult, StoreError};
 
 /// The number of declined fetches after which a page is ordered. Frequent compaction could otherwise starve a read.
 const FETCH_ATTEMPTS: usize = 2;
@@ -49,7 +49,7 @@ impl KeyOrder {
         }
         let mut declined_at = None;
         for _ in 0..FETCH_ATTEMPTS {
-            if let Some(page) = fetch(store, range, &mut pinned, PageQuestion::Range).await? {
+            if let Some(page) = fetch(store, range, &mut pinned, FetchQuestion::Range).await? {
                 return Ok(page);
             }
             // A new pin gives any error.

@@ -3,7 +3,7 @@
 use crate::{Error, Store};
 use futures_util::future::maybe_done;
 use pbft_message::codec;
-use pbft_services::kv::{ActionResult, Command, Login, PageQuestion, Range, RangeResult, Response, ResponseBody};
+use pbft_services::kv::{ActionResult, Command, FetchQuestion, Login, Range, RangeResult, Response, ResponseBody};
 use std::future::pending;
 use std::pin::pin;
 use tokio::time::sleep;
@@ -40,7 +40,7 @@ pub(super) async fn fetch(
     store: &Store,
     range: &Range,
     pinned: &mut Option<u64>,
-    question: impl Fn(Option<Login>, Range) -> PageQuestion,
+    question: impl Fn(Option<Login>, Range) -> FetchQuestion,
 ) -> Result<Option<RangeResult>, Error> {
     let pin = async {
         match *pinned {

@@ -4,7 +4,7 @@ use super::key_order::KeyOrder;
 use super::pinned::{Attempt, attempt, fetch};
 use super::sorter::{Merge, Sorter};
 use crate::{Error, Store};
-use pbft_services::kv::{PageQuestion, Range, RangeResult, Rank, Sort, SortField, StoreError};
+use pbft_services::kv::{FetchQuestion, Range, RangeResult, Rank, Sort, SortField, StoreError};
 use std::io;
 use tokio::task::spawn_blocking;
 
@@ -58,7 +58,7 @@ impl Sorted {
     }
 
     async fn pick(&mut self, store: &Store, range: &Range, after: Option<Rank>) -> Result<Option<RangeResult>, Error> {
-        let question = |login, range| PageQuestion::First(login, Range { offset: 0, ..range }, after.clone());
+        let question = |login, range| FetchQuestion::First(login, Range { offset: 0, ..range }, after.clone());
         let Some(page) = fetch(store, range, &mut self.pinned, question).await? else { return Ok(None) };
         let is_short = range.limit.min(page.count) <= MAX_PICKED_PAGES.saturating_mul(page.entries.len() as u64);
         // The rank of a value may not fit into a question.

@@ -24,6 +24,7 @@ mod bounds;
 mod changes;
 mod command;
 mod commit;
+mod compat;
 mod draft;
 mod entries;
 mod evaluate;
@@ -63,9 +64,12 @@ pub use command::{
     Login, MAX_IMPORTED_REVISION, Operand, Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody,
     Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError, TimedHistory, Transaction, UserCommand,
 };
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use compat::PageQuestion;
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
-pub use fetch::{EventsQuestion, Outline, PageQuestion, RangeEvents, Rank};
+pub use fetch::{EventsQuestion, FetchQuestion, Outline, RangeEvents, Rank};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
 pub use limits::MAX_TRANSACTION_STEPS;

@@ -16,7 +16,7 @@ pub(super) use events::{EventsJob, MAX_INDEXED_KEYS, event_of};
 pub(super) use first::FirstJob;
 pub use outline::Outline;
 pub(super) use outline::OutlineJob;
-pub use question::{EventsQuestion, PageQuestion, RangeEvents};
+pub use question::{EventsQuestion, FetchQuestion, RangeEvents};
 pub(super) use range::RangeJob;
 pub use rank::Rank;
 

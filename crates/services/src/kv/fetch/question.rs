@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// The question of a fetch.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum PageQuestion {
+#[non_exhaustive]
+pub enum FetchQuestion {
     /// Asks for the [`RangeResult`] of a range in key order, at the revision that it names.
     Range(Option<Login>, Range),
     /// Asks for [`RangeEvents`].
@@ -46,7 +47,7 @@ pub struct RangeEvents {
     pub next: Cursor,
 }
 
-impl PageQuestion {
+impl FetchQuestion {
     /// The range that is read, if any, and the login for which.
     pub const fn range(&self) -> Option<(Option<&Login>, &Range)> {
         match self {

@@ -5,7 +5,7 @@ use super::queries::MAX_PAGE_WORK;
 use super::watches::feed_reader;
 use crate::kv::fetch::{Budget, EventsJob, FirstJob, OutlineJob, RangeJob};
 use crate::kv::work::Work;
-use crate::kv::{Action, Command, EventsQuestion, Login, PageQuestion, Range};
+use crate::kv::{Action, Command, EventsQuestion, FetchQuestion, Login, Range};
 use pbft_message::{ClientId, codec};
 use pbft_protocol::service::{FetchProgress, FetchStep};
 
@@ -15,7 +15,7 @@ impl KeyValueStore {
         step.unwrap_or(FetchStep::Declined)
     }
 
-    fn try_fetch_step(&self, client: ClientId, question: PageQuestion, progress: &mut FetchProgress) -> Option<FetchStep> {
+    fn try_fetch_step(&self, client: ClientId, question: FetchQuestion, progress: &mut FetchProgress) -> Option<FetchStep> {
         let Self { state, counts, .. } = self;
         if let Some((login, range)) = question.range() {
             if range.revision > state.revision {
@@ -25,18 +25,18 @@ impl KeyValueStore {
         }
         let budget = self.budget();
         let page = match question {
-            PageQuestion::Events(question) => return self.fetch_events(client, question, progress),
-            PageQuestion::Watched(question, end) => return self.fetch_watched(client, question, end, progress),
-            PageQuestion::Range(_, range @ Range { sort: None, .. }) => {
+            FetchQuestion::Events(question) => return self.fetch_events(client, question, progress),
+            FetchQuestion::Watched(question, end) => return self.fetch_watched(client, question, end, progress),
+            FetchQuestion::Range(_, range @ Range { sort: None, .. }) => {
                 job(progress, || RangeJob::new(range, counts))?.step(state, counts, budget).map(codec::encode)
             }
-            PageQuestion::Part(_, range @ Range { sort: None, .. }) => {
+            FetchQuestion::Part(_, range @ Range { sort: None, .. }) => {
                 job(progress, || RangeJob::new(range, counts).without_count())?.step(state, counts, budget).map(codec::encode)
             }
-            PageQuestion::Outline(_, range @ Range { sort: None, .. }) => {
+            FetchQuestion::Outline(_, range @ Range { sort: None, .. }) => {
                 job(progress, || OutlineJob::new(range))?.step(state, budget).map(codec::encode)
             }
-            PageQuestion::First(_, range @ Range { sort: Some(sort), offset: 0, count_only: false, .. }, after) => {
+            FetchQuestion::First(_, range @ Range { sort: Some(sort), offset: 0, count_only: false, .. }, after) => {
                 job(progress, || FirstJob::new(range, sort, after))?.step(state, budget).map(codec::encode)
             }
             _ => return None,

@@ -334,8 +334,8 @@ fn r34_pins_and_fetches_need_the_right_to_read_the_whole_range() {
         };
         let is_pinned = fixture.run(range.pin()).is_ok();
         let has_page =
-            |question: PageQuestion| matches!(fixture.store.fetch(client(1), &question.encode(), &mut None), FetchStep::Page(_));
-        assert_eq!([is_pinned, has_page(PageQuestion::Range(None, range)), has_page(PageQuestion::Events(events))], allowed);
+            |question: FetchQuestion| matches!(fixture.store.fetch(client(1), &question.encode(), &mut None), FetchStep::Page(_));
+        assert_eq!([is_pinned, has_page(FetchQuestion::Range(None, range)), has_page(FetchQuestion::Events(events))], allowed);
     }
 }
 

@@ -34,7 +34,7 @@ pub fn write(fixture: &mut Fixture, rng: &mut Rng) {
     fixture.run(Command::Action(action)).unwrap();
 }
 
-pub fn fetch(fixture: &mut Fixture, question: &PageQuestion, mut between_steps: impl FnMut(&mut Fixture)) -> FetchStep {
+pub fn fetch(fixture: &mut Fixture, question: &FetchQuestion, mut between_steps: impl FnMut(&mut Fixture)) -> FetchStep {
     let mut progress = None;
     loop {
         match fixture.store.fetch(fixture.context.client, &question.encode(), &mut progress) {
@@ -45,7 +45,7 @@ pub fn fetch(fixture: &mut Fixture, question: &PageQuestion, mut between_steps: 
 }
 
 /// A page, which must be the same with and without writes between its steps.
-pub fn page(fixture: &mut Fixture, rng: &mut Rng, question: &PageQuestion) -> Vec<u8> {
+pub fn page(fixture: &mut Fixture, rng: &mut Rng, question: &FetchQuestion) -> Vec<u8> {
     let disturbed = fetch(fixture, question, |fixture| write(fixture, rng));
     assert_eq!(disturbed, fetch(fixture, question, |_| {}));
     let FetchStep::Page(page) = disturbed else { panic!("{disturbed:?}") };
@@ -72,7 +72,7 @@ fn r34_the_pages_of_a_range_add_up_to_its_ordered_result() {
             let mut all = RangeResult { is_partial: true, ..RangeResult::default() };
             while all.is_partial {
                 let next: RangeResult =
-                    codec::decode(&page(&mut fixture, &mut rng, &PageQuestion::Range(None, range.clone()))).unwrap();
+                    codec::decode(&page(&mut fixture, &mut rng, &FetchQuestion::Range(None, range.clone()))).unwrap();
                 range = range.after(&next);
                 all = RangeResult { entries: [all.entries, next.entries].concat(), count: all.count + next.count, ..next };
             }
@@ -102,7 +102,7 @@ fn r34_the_events_of_a_range_are_those_of_the_feed() {
                 compacted: 0,
                 rights: RightsVersion::default(),
             };
-            all.append(codec::decode(&page(&mut fixture, &mut rng, &PageQuestion::Events(question))).unwrap());
+            all.append(codec::decode(&page(&mut fixture, &mut rng, &FetchQuestion::Events(question))).unwrap());
             assert!(expected.starts_with(&all.revisions()));
         }
         assert_eq!(all.revisions(), expected);
@@ -127,11 +127,11 @@ fn r34_an_outline_leads_to_the_pages_that_are_read_in_turn() {
     for _ in 0..50 {
         let range = Range { offset: rng.below(2), ..random_range(&mut rng) };
         let mut ask = |question| page(&mut fixture, &mut rng, &question);
-        let outline: Outline = codec::decode(&ask(PageQuestion::Outline(None, range.clone()))).unwrap();
+        let outline: Outline = codec::decode(&ask(FetchQuestion::Outline(None, range.clone()))).unwrap();
         let mut all = RangeResult { is_partial: true, ..RangeResult::default() };
         for (before, read) in [(0, range.clone())].into_iter().chain(outline.reads(&range)) {
             assert_eq!((all.entries.len() as u64, all.is_partial), (before, true));
-            let next: RangeResult = codec::decode(&ask(PageQuestion::Part(None, read))).unwrap();
+            let next: RangeResult = codec::decode(&ask(FetchQuestion::Part(None, read))).unwrap();
             all = RangeResult { entries: [all.entries, next.entries].concat(), ..next };
         }
         assert_eq!(all, RangeResult { revision: range.revision, count: 0, ..fixture.range(range) });
@@ -151,7 +151,7 @@ fn r34_picked_pages_add_up_to_the_ordered_result_for_every_order() {
         let expected = RangeResult { revision: range.revision, ..fixture.range(range.clone()) };
         let mut all = RangeResult { is_partial: true, ..RangeResult::default() };
         while all.is_partial {
-            let question = PageQuestion::First(None, range.clone(), all.entries.last().map(|last| Rank::of(last, sort)));
+            let question = FetchQuestion::First(None, range.clone(), all.entries.last().map(|last| Rank::of(last, sort)));
             let next: RangeResult = codec::decode(&page(&mut fixture, &mut rng, &question)).unwrap();
             range = Range { offset: 0, ..range.after(&next) };
             all = RangeResult { entries: [all.entries, next.entries].concat(), ..next };
@@ -174,7 +174,7 @@ fn r34_only_the_first_page_of_a_list_counts_all_keys_and_absent_keys_take_steps_
     let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 300);
     let steps = [("0000", 2), ("0002", 2), ("0004", 2), ("0000", 1)].map(|(start, revision)| {
         let mut steps = 1;
-        fetch(&mut fixture, &PageQuestion::Range(None, all_from(start, revision)), |_| steps += 1);
+        fetch(&mut fixture, &FetchQuestion::Range(None, all_from(start, revision)), |_| steps += 1);
         steps
     });
     assert_eq!(steps, [101, 2, 2, 199]);
@@ -183,11 +183,11 @@ fn r34_only_the_first_page_of_a_list_counts_all_keys_and_absent_keys_take_steps_
 #[test]
 fn r34_a_fetch_waits_for_its_revision_and_ends_with_a_compaction_whose_error_the_pin_gives() {
     let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 30);
-    assert_eq!(fetch(&mut fixture, &PageQuestion::Range(None, all_from("0", 3)), |_| {}), FetchStep::Behind);
+    assert_eq!(fetch(&mut fixture, &FetchQuestion::Range(None, all_from("0", 3)), |_| {}), FetchStep::Behind);
     assert_eq!(fixture.run(all_from("0", 3).pin()), Err(StoreError::FutureRevision { current: 2 }));
     let revision = fixture.put("a", "");
     let compact = |fixture: &mut Fixture| drop(fixture.run(Command::Compact { revision }));
-    assert_eq!(fetch(&mut fixture, &PageQuestion::Range(None, all_from("0", 2)), compact), FetchStep::Declined);
+    assert_eq!(fetch(&mut fixture, &FetchQuestion::Range(None, all_from("0", 2)), compact), FetchStep::Declined);
     assert_eq!(fixture.run(all_from("0", 2).pin()), Err(StoreError::Compacted { oldest: 3 }));
     assert_eq!(fixture.run(all_from("", 0).pin()).unwrap().revision, 3);
 }

@@ -56,7 +56,7 @@ fn r26_answers_and_fetched_pages_hold_exactly_the_selected_events() {
             let question = WatchQuestion { selection: selection.clone(), from: assembler.cursor(), ..question("", 0) };
             found.extend(assembler.extend(match ask(&fixture, &question, &mut 0) {
                 Some(WatchAnswer::Page(page)) if rng.percent(50) => page,
-                _ => codec::decode(&page(&mut fixture, &mut rng, &PageQuestion::Watched(question, wanted.end))).unwrap(),
+                _ => codec::decode(&page(&mut fixture, &mut rng, &FetchQuestion::Watched(question, wanted.end))).unwrap(),
             }));
         }
         found.retain(|revision| revision.revision < wanted.end);
@@ -93,7 +93,7 @@ fn r26_a_compaction_ends_only_the_watches_that_are_new_or_may_have_lost_an_event
     ];
     assert_eq!(ended, [false, false, true].map(|is_total| format!("Some(Compacted {{ oldest: 4, is_total: {is_total} }})")));
     for revision in [3, 4] {
-        assert_eq!(fetch(&mut fixture, &PageQuestion::Watched(question("busy", revision), 6), |_| {}), FetchStep::Declined);
+        assert_eq!(fetch(&mut fixture, &FetchQuestion::Watched(question("busy", revision), 6), |_| {}), FetchStep::Declined);
     }
 }
 
@@ -122,7 +122,7 @@ fn r26_any_number_of_watched_keys_fits_into_a_question_that_leaves_out_other_pre
         let selection = Selection::of(watched.clone());
         assert!(watched.iter().all(|(keys, _)| selection.covers(keys, true)));
         assert!(!selection.keys.contains(b"b/1"));
-        assert!(PageQuestion::Watched(WatchQuestion { selection, ..question("", 2) }, 2).encode().len() <= MAX_FETCH_BYTES);
+        assert!(FetchQuestion::Watched(WatchQuestion { selection, ..question("", 2) }, 2).encode().len() <= MAX_FETCH_BYTES);
     }
 }
 

@@ -68,7 +68,7 @@ fn r35_a_flood_shortens_only_its_own_zone_also_after_a_switch_from_version_3() {
         let from = Cursor { revision: 2, index: 1 };
         let question =
             EventsQuestion { keys: KeyRange::key("b"), from, end: 5, compacted: 0, rights: RightsVersion { policy: 2, users: 0 } };
-        let question = PageQuestion::Events(question).encode();
+        let question = FetchQuestion::Events(question).encode();
         let mut progress = None;
         let step = || fixture.store.fetch(fixture.context.client, &question, &mut progress);
         let Some(FetchStep::Page(page)) = std::iter::repeat_with(step).find(|step| *step != FetchStep::Unfinished) else {

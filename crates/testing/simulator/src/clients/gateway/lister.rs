@@ -9,7 +9,7 @@ use crate::world::World;
 use pbft_message::{ClientMessage, Epoch, FETCH_VERSION, Fetch, FetchAnswer, ReplicaId, codec};
 use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally, Fetched};
 use pbft_services::kv::{
-    Cursor, Event, EventsQuestion, KeyRange, PageQuestion, Range, RangeEvents, RangeResult, RightsVersion, Wait, WatchQuestion,
+    Cursor, Event, EventsQuestion, FetchQuestion, KeyRange, Range, RangeEvents, RangeResult, RightsVersion, Wait, WatchQuestion,
 };
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub struct Lister {
 struct OpenFetch {
     query: u64,
     epoch: Epoch,
-    question: PageQuestion,
+    question: FetchQuestion,
     plan: FetchPlan,
     tally: FetchTally,
     began: Duration,
@@ -62,25 +62,25 @@ impl World {
     }
 
     /// Prefers the newest revision that a pin could give, which replicas may still lack, and the oldest, which they may soon lose.
-    fn draw_question(&mut self) -> PageQuestion {
+    fn draw_question(&mut self) -> FetchQuestion {
         let model = &self.history.reference.store.model;
         let recent = model.revision().saturating_sub(self.rng.below(12));
         let revision = self.rng.pick(&[model.revision(), recent, model.floor().compacted]).max(1);
         let keys = if self.rng.percent(50) { KeyRange::prefix(self.rng.pick(&["", "data/"])) } else { draw_range(&mut self.rng) };
         if self.rng.percent(70) {
-            return PageQuestion::Range(None, Range { revision, limit: self.rng.pick(&[0, 2, 5]), ..Range::new(keys) });
+            return FetchQuestion::Range(None, Range { revision, limit: self.rng.pick(&[0, 2, 5]), ..Range::new(keys) });
         }
         let from = Cursor { revision: revision.max(FIRST_CHANGE), index: 0 };
         if self.rng.percent(50) {
             let selection = draw_selection(&mut self.rng);
             let question = WatchQuestion { selection, from, rights: RightsVersion::default(), wait: Wait::No, is_first: false };
-            return PageQuestion::Watched(question, model.revision() + 1);
+            return FetchQuestion::Watched(question, model.revision() + 1);
         }
         let compacted = model.floor_of(&keys).compacted;
-        PageQuestion::Events(EventsQuestion { keys, from, end: model.revision() + 1, compacted, rights: RightsVersion::default() })
+        FetchQuestion::Events(EventsQuestion { keys, from, end: model.revision() + 1, compacted, rights: RightsVersion::default() })
     }
 
-    fn start_fetch(&mut self, id: u32, question: PageQuestion) {
+    fn start_fetch(&mut self, id: u32, question: FetchQuestion) {
         self.gateways.last_query += 1;
         let head = self.clients[id as usize].session.chain().head();
         let lister = &mut self.gateways.gateways[id as usize].lister;
@@ -119,13 +119,13 @@ impl World {
         lister.sources.record(&plan, vouchers, self.now - began);
         let model = &self.history.reference.store.model;
         let next = match question.clone() {
-            PageQuestion::Range(_, range) => {
+            FetchQuestion::Range(_, range) => {
                 codec::decode(&page).ok().filter(|page| is_true_page(model, &range, page)).map(|page| next_range(range, &page))
             }
-            PageQuestion::Events(asked) => {
+            FetchQuestion::Events(asked) => {
                 codec::decode(&page).ok().filter(|page| are_true_events(model, &asked, page)).map(|page| next_events(asked, &page))
             }
-            PageQuestion::Watched(asked, _) => {
+            FetchQuestion::Watched(asked, _) => {
                 codec::decode(&page).is_ok_and(|page| is_true_selection(model, &asked, page)).then_some(None)
             }
             other => unreachable!("no gateway asks {other:?}"),
@@ -139,12 +139,12 @@ impl World {
     }
 
     /// No liar can force a read onto the ordered path.
-    fn check_decline(&self, question: &PageQuestion) {
+    fn check_decline(&self, question: &FetchQuestion) {
         let model = &self.history.reference.store.model;
         let is_compacted = match question {
-            PageQuestion::Range(_, range) => range.revision < model.floor_of(&range.keys).compacted,
-            PageQuestion::Events(asked) => asked.from.revision <= model.floor_of(&asked.keys).compacted,
-            PageQuestion::Watched(asked, _) => asked.from.revision <= model.floor().compacted,
+            FetchQuestion::Range(_, range) => range.revision < model.floor_of(&range.keys).compacted,
+            FetchQuestion::Events(asked) => asked.from.revision <= model.floor_of(&asked.keys).compacted,
+            FetchQuestion::Watched(asked, _) => asked.from.revision <= model.floor().compacted,
             other => unreachable!("no gateway asks {other:?}"),
         };
         // A lagging replica may still run version 1.
@@ -163,14 +163,14 @@ fn is_true_page(model: &Model, range: &Range, page: &RangeResult) -> bool {
 }
 
 /// Goes on after the limit too, as Kubernetes does. Each such page has a count of its own.
-fn next_range(range: Range, page: &RangeResult) -> Option<PageQuestion> {
+fn next_range(range: Range, page: &RangeResult) -> Option<FetchQuestion> {
     let mut next = range.after(page);
     if !page.is_partial {
         next.keys.start = [&*next.keys.start, &[0]].concat().into();
         next.offset = 0;
         next.limit = 4;
     }
-    page.more.then_some(PageQuestion::Range(None, next))
+    page.more.then_some(FetchQuestion::Range(None, next))
 }
 
 fn are_true_events(model: &Model, asked: &EventsQuestion, page: &RangeEvents) -> bool {
@@ -186,6 +186,6 @@ fn are_true_events(model: &Model, asked: &EventsQuestion, page: &RangeEvents) ->
     page.events == expected && page.next <= Cursor { revision: asked.end, index: 0 }
 }
 
-fn next_events(asked: EventsQuestion, page: &RangeEvents) -> Option<PageQuestion> {
-    (page.next.revision < asked.end).then_some(PageQuestion::Events(EventsQuestion { from: page.next, ..asked }))
+fn next_events(asked: EventsQuestion, page: &RangeEvents) -> Option<FetchQuestion> {
+    (page.next.revision < asked.end).then_some(FetchQuestion::Events(EventsQuestion { from: page.next, ..asked }))
 }

@@ -11,7 +11,7 @@ use pbft_protocol::service::FetchStep;
 use pbft_random::Rng;
 use pbft_replica::{ArrivedRead, Reads};
 use pbft_services::kv::{
-    Action, Command, Cursor, EventPage, Interval, KeyRange, Operation, PageQuestion, Query, Range, RightsVersion, Selection, Wait,
+    Action, Command, Cursor, EventPage, FetchQuestion, Interval, KeyRange, Operation, Query, Range, RightsVersion, Selection, Wait,
     WatchAnswer, WatchQuestion,
 };
 
@@ -39,7 +39,7 @@ impl World {
             access.sender(client.signing_key, login.as_ref()).is_some_and(|sender| sender.keys.includes(Keys::of_action(&action)));
         let revision = self.history.reference.revision_at(running.execution.executed()).unwrap_or(1);
         let keys = KeyRange { start: start.clone(), end: end.clone() };
-        let question = PageQuestion::Range(login.clone(), Range { revision, ..Range::new(keys) });
+        let question = FetchQuestion::Range(login.clone(), Range { revision, ..Range::new(keys) });
         let step = running.execution.fetch_from(client.transport_key, &question.encode(), &mut None);
         self.verdict.expect(is_allowed || matches!(step, FetchStep::Declined | FetchStep::Behind), Invariant::RightsHold, || {
             format!("client {} fetches {question:?} without the right", client.signing_key)
