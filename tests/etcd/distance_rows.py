@@ -150,11 +150,11 @@ def quiet_watch(trial: Trial) -> Figures:
     return {"median after the put's answer, ms": median(lags), "worst, ms": max(lags), "written, MB/s": _megabytes_per_second(load)}
 
 
-def busy_watch(trial: Trial) -> Figures:
+def busy_watch(trial: Trial, in_flight: int) -> Figures:
     connection = trial.connect()
     watcher = _Watcher(connection, LOAD_KEYS)
     first = trial.put(b"key-first")
-    load = trial.start_load("--payload=4KiB --in-flight=128 --keys=1000")
+    load = trial.start_load(f"--payload=4KiB --in-flight={in_flight} --keys=1000")
     while load.is_running():
         poll([connection], 0.01)
     last = trial.put(b"key-last")
@@ -296,7 +296,8 @@ ROWS = {
     "leases": Row("one stream renews 8,000 leases of 10 s", partial(leases, count=8000, ttl=10), client_site=0),
     "more-leases": Row("one stream renews 30,000 leases of 60 s", partial(leases, count=30_000, ttl=60), client_site=0),
     "quiet-watch": Row("events of a small key beside 1 MB/s of unrelated writes", quiet_watch, round_trip=150),
-    "busy-watch": Row("a watcher of 128 puts of 4 KiB in flight", busy_watch),
+    "busy-watch": Row("a watcher of 128 puts of 4 KiB in flight", partial(busy_watch, in_flight=128)),
+    "saturated-watch": Row("a watcher of 2,000 puts of 4 KiB in flight", partial(busy_watch, in_flight=2000), round_trip=150),
     # At another site, etcd's client would spend a round trip on each watch.
     "open-watches": Row("etcdctl opens 300 watches", partial(open_watches, count=300), client_site=0),
     "list": Row("a list of 16 MB", partial(large_list, is_descending=False)),

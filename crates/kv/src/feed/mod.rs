@@ -30,7 +30,7 @@ pub struct Feed {
     rights: RightsVersion,
     /// Whether the replicas have yet to check that the start is not compacted.
     is_new: bool,
-    backlog: Option<Backlog>,
+    backlog: Backlog,
     patience: Patience,
     has_lost_all: bool,
     legacy_until: Option<Instant>,
@@ -57,7 +57,7 @@ impl Store {
             assembler,
             rights,
             is_new: false,
-            backlog: None,
+            backlog: Backlog::default(),
             patience: Patience::default(),
             has_lost_all: false,
             legacy_until: None,
@@ -117,7 +117,7 @@ impl Feed {
     /// Whether the replicas are known to have more, so that the next step will not wait for a write.
     #[doc(hidden)]
     pub const fn is_behind(&self) -> bool {
-        self.backlog.is_some() || self.assembler.cursor().index > 0
+        !self.backlog.is_empty() || self.assembler.cursor().index > 0
     }
 
     /// After a failure by compaction, whether a feed of any part of the selection would fail too.
@@ -162,20 +162,15 @@ impl Feed {
         let wait = if self.is_behind() || (self.is_new && wait == Wait::ForEvent) { Wait::ForRevision } else { wait };
         let from = self.assembler.cursor();
         let question = WatchQuestion { selection: self.selection.clone(), from, rights: self.rights, wait, is_first: self.is_new };
-        if let Some(backlog) = self.backlog
-            && let Some(page) = Box::pin(backlog.fetch(self.store.client(), &question)).await
-        {
+        if let Some(page) = Box::pin(self.backlog.fetch(self.store.client(), &question)).await {
             return Ok(Agreement::Answer(WatchAnswer::Page(page)));
         }
         // After a declined fetch, this gives the events or the reason.
-        self.backlog = None;
         poll(self.store.client(), question, &mut self.patience).await
     }
 
     fn accept(&mut self, page: WatchPage) -> Vec<Revision> {
-        let announced_end = page.more_through.map(|last| last.saturating_add(1));
-        let end = announced_end.or(self.backlog.map(|backlog| backlog.end));
-        self.backlog = end.and_then(|end| Backlog::after(self.assembler.cursor(), &page, end));
+        self.backlog.advance(self.assembler.cursor(), &page);
         self.is_new = false;
         self.assembler.extend(page)
     }
@@ -183,6 +178,7 @@ impl Feed {
     /// Drops the start of an unfinished revision, which was selected by other keys or rights.
     fn restart_revision(&mut self) {
         self.assembler = PageAssembler::new(self.position());
+        self.backlog.restart();
     }
 
     async fn step_on_older_replicas(&mut self, wait: Wait) -> Result<Update, Error> {
