@@ -12,7 +12,7 @@ use crate::transport::{Inbound, Outbound};
 use futures_util::future::join_all;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tonic::Status;
 
@@ -39,29 +39,13 @@ impl Api {
         while let Some(LeaseReference { id }) = inbound.next().await? {
             let slot = inbound.buffer_during(async { Ok(groups.reserve().await.map_err(|_| EtcdError::Stopped)?) }).await?;
             let mut requested = vec![id];
-            let memory = self.add_waiting_requests(&mut requested, &mut inbound)?;
+            let memory = add_waiting_requests(&mut requested, &self.common.grouped_renewals, || inbound.next_buffered())?;
             let leases: BTreeSet<i64> = requested.iter().copied().collect();
             let turns = self.common.renewals.clone().acquire_many_owned(leases.len() as u32);
             let turns = inbound.buffer_during(async { Ok(turns.await.map_err(|_| EtcdError::Stopped)?) }).await?;
             slot.send(Group { requested, renewed: tokio::spawn(self.clone().renew_all(leases, turns)), _memory: memory });
         }
         Ok(())
-    }
-
-    /// Returns the permit for the added requests. It adds only a few while clients that read no answers hold all permits.
-    fn add_waiting_requests(
-        &self,
-        requested: &mut Vec<i64>,
-        inbound: &mut Inbound,
-    ) -> Result<Option<OwnedSemaphorePermit>, Status> {
-        let memory = self.common.grouped_renewals.clone().try_acquire_many_owned(MAX_GROUP_RENEWALS as u32).ok();
-        let limit = if memory.is_some() { MAX_GROUP_RENEWALS } else { MIN_GROUP_RENEWALS };
-        while requested.len() < limit
-            && let Some(LeaseReference { id }) = inbound.next_buffered()?
-        {
-            requested.push(id);
-        }
-        Ok(memory.and_then(|mut memory| memory.split(requested.len().saturating_sub(MIN_GROUP_RENEWALS))))
     }
 
     async fn renew_all(
@@ -87,5 +71,40 @@ impl Api {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the permit for the added requests. It adds only a few while clients that read no answers hold all permits.
+fn add_waiting_requests(
+    requested: &mut Vec<i64>,
+    budget: &Arc<Semaphore>,
+    mut next: impl FnMut() -> Result<Option<LeaseReference>, Status>,
+) -> Result<Option<OwnedSemaphorePermit>, Status> {
+    let memory = budget.clone().try_acquire_many_owned(MAX_GROUP_RENEWALS as u32).ok();
+    let limit = if memory.is_some() { MAX_GROUP_RENEWALS } else { MIN_GROUP_RENEWALS };
+    while requested.len() < limit
+        && let Some(LeaseReference { id }) = next()?
+    {
+        requested.push(id);
+    }
+    Ok(memory.and_then(|mut memory| memory.split(requested.len().saturating_sub(MIN_GROUP_RENEWALS))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn renewals_still_form_groups_while_unread_answers_hold_the_budget() {
+        let budget = Arc::new(Semaphore::new(MAX_GROUP_RENEWALS));
+        let group = || {
+            let mut requested = Vec::new();
+            let permit = add_waiting_requests(&mut requested, &budget, || Ok(Some(LeaseReference { id: 7 }))).unwrap();
+            (requested.len(), permit)
+        };
+        let (size, unread) = group();
+        assert_eq!((size, group().0), (1024, 16));
+        drop(unread);
+        assert_eq!(group().0, 1024);
     }
 }

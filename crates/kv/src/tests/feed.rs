@@ -2,7 +2,8 @@
 
 use super::script::{LONG, deletion, start};
 use crate::Update;
-use pbft_message::{ClientMessage, ReplicaMessage, codec};
+use futures_util::future::{join, join_all};
+use pbft_message::{ClientMessage, FetchAnswer, ReplicaMessage, codec};
 use pbft_services::kv::{Cursor, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -78,4 +79,20 @@ async fn r26_the_silence_of_waiting_replicas_does_not_confirm_a_compaction() {
     });
     let mut feed = store.await.resume_feed(Selection::default(), 2, Default::default());
     assert_eq!((feed.step(Wait::ForEvent).await.unwrap(), feed.position()), (Update::Revisions(Vec::new()), 9));
+}
+
+#[tokio::test]
+async fn r34_a_page_of_events_does_not_wait_for_the_pages_of_lists() {
+    let store = start(LONG, |_, _, message| {
+        let ClientMessage::Fetch(fetch) = message else { return None };
+        let page = ReplicaMessage::Fetched { query: fetch.query, answer: FetchAnswer::Page(b"page".to_vec().into()) };
+        (fetch.question[..] == *b"events").then_some((Duration::ZERO, page))
+    });
+    let client = store.await.client().clone();
+    let lists = (0..20).map(|_| join(client.fetch(b"list".to_vec()), client.fetch_ahead(b"list".to_vec())));
+    tokio::select! {
+        biased;
+        _ = join_all(lists) => panic!("no replica has answered the lists"),
+        page = timeout(LONG, client.fetch_urgently(b"events".to_vec())) => assert_eq!(page.unwrap().unwrap()[..], *b"page"),
+    }
 }

@@ -15,7 +15,8 @@ use serde_json::json;
 /// Print the changes of a key or range as they happen.
 ///
 /// Each change is printed once and in order, after f + 1 replicas have reported it alike. The watch continues through outages,
-/// until Ctrl-C. An event has three lines: PUT or DELETE, the key and the value. `-o json` prints one line per revision.
+/// until Ctrl-C. An event has three lines: PUT or DELETE, the key and the value. --prev-kv adds two for a replaced
+/// entry. `-o json` prints one line per revision.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft watch --home net/client-0 colour\

@@ -1,7 +1,9 @@
 //! Tests the paths that only a distant gateway or tool takes, beside a replica that lies.
 
+use super::grpc::Connection;
 use super::http::{Gateway, base64};
-use crate::harness::{Network, path, pbft_json};
+use crate::background::Background;
+use crate::harness::{Network, eventually, path, pbft_json};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -103,4 +105,38 @@ fn an_import_in_waves_copies_every_key_and_a_range_reads_them_at_one_revision() 
         );
         assert_eq!([&read["more"], &read["revision"]], [&json!(count < 1500), &summary["revision"]]);
     }
+}
+
+#[test]
+fn a_stream_takes_a_value_of_500_kb_without_a_further_round_trip() {
+    assert_eq!(Connection::open(&Distant::start().gateway).stream_window, 512 << 10);
+}
+
+#[test]
+fn a_backup_loads_in_waves_and_a_watcher_gets_more_pages_of_it_than_are_fetched_at_once() {
+    let network = Network::start(None);
+    let source = Gateway::start(&network, "net/client-1", &[]);
+    let keys = Vec::from_iter((0..48).map(|number| format!("a{number:02}")));
+    for key in &keys {
+        source.put(key, key.repeat(80_000));
+    }
+    let file = network.folder().join("backup.snapshot");
+    network.succeed("status --wait-stable");
+    let save = || pbft_json(&["snapshot", "save", path(&network.home(2)), path(&file)]).1;
+    eventually("a backup that is current", || (save()["current"] == true).then_some(()));
+
+    let distant = Distant::start();
+    let loaded = distant.pbft(&["snapshot", "load", path(&file), "--genesis", path(&network.genesis())]);
+    assert_eq!(loaded, json!({ "ok": true, "loaded": 48, "already_there": 0 }));
+
+    let home = distant.folder.path().join("net/client-1");
+    let watch = Background::start(&network, &format!("watch a --prefix --rev 2 -o json --home {}", path(&home)));
+    let mut watched = Vec::new();
+    for revision in watch.documents(keys.len()) {
+        let key = revision["events"][0]["key"].as_str().unwrap().to_owned();
+        assert!(revision["events"][0]["value"] == key.repeat(80_000), "{key}");
+        watched.push(key);
+    }
+    watched.sort();
+    assert_eq!(watched, keys);
 }

@@ -1,15 +1,13 @@
-//! Tests what watches and renewals cost the cluster, and which watchers a compaction ends.
+//! Tests what watches, renewals and locks cost the cluster, and which watchers a compaction ends.
 
 use super::http::{Gateway, base64};
 use crate::harness::Network;
 use pbft_localnet::Signal;
 use serde_json::json;
 
-/// The most operations that any replica has executed.
-fn ordered_operations(network: &Network) -> u64 {
-    let count = |replica| {
-        network.metrics(replica).lines().find_map(|line| line.strip_prefix("pbft_operations_executed_total ")?.parse().ok())
-    };
+/// The highest value of a counter at any replica.
+fn most(network: &Network, counter: &str) -> u64 {
+    let count = |replica| network.metrics(replica).lines().find_map(|line| line.strip_prefix(counter)?.trim().parse().ok());
     (0..4).filter_map(count).max().unwrap()
 }
 
@@ -44,6 +42,20 @@ fn r25_a_backlog_of_repeated_renewals_is_answered_in_order_by_few_operations() {
     for id in ids {
         assert_eq!(stream.next(), json!({ "header": "1", "ID": id, "TTL": id }));
     }
-    let operations = ordered_operations(&network);
+    let operations = most(&network, "pbft_operations_executed_total");
     assert!(operations < 1000, "{operations}");
+}
+
+#[test]
+fn a_free_lock_needs_no_read_after_its_put() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    gateway.call("lease/grant", json!({ "ID": 1, "TTL": 600 }));
+    for number in 0..50 {
+        let held = gateway.call("lock/lock", json!({ "name": base64(number.to_string()), "lease": 1 }));
+        assert_eq!(held["key"], base64(format!("{number}/1")));
+    }
+    // The gateway's own checks of the cluster read too.
+    let reads = most(&network, "pbft_unordered_reads_total");
+    assert!(reads < 50, "{reads}");
 }
