@@ -58,6 +58,11 @@ impl History {
         }
     }
 
+    /// The agreed batch at a sequence number of the first epoch, unless it is null.
+    pub fn batch(&self, sequence: SequenceNumber) -> Option<&Batch> {
+        self.batches.get(&(Epoch(0), sequence))?.as_ref()
+    }
+
     /// Records that a client signed a request.
     pub fn client_signed(&mut self, request: &Signed<Request>) {
         self.signed.insert(request.digest(&self.reference.domain));

@@ -7,17 +7,18 @@ use crate::world::World;
 use crate::world::event::Event;
 use crate::world::frame::Frame;
 use pbft_message::{
-    Checkpoint, ClientMessage, Commit, Epoch, Message, NewView, NewViewPlan, PrePrepare, Prepare, ReplicaId, SequenceNumber,
-    Signed, Signer, View, ViewChange, codec,
+    Checkpoint, ClientMessage, Commit, CommitCertificate, Epoch, Message, NewView, NewViewPlan, PrePrepare, Prepare, ReplicaId,
+    SequenceNumber, Signed, Signer, View, ViewChange, codec,
 };
 use pbft_protocol::agreement::{Replica, Timer};
 use std::collections::{BTreeMap, BTreeSet};
+use std::mem::replace;
 use std::time::Duration;
 
 const HEARTBEAT_TICKS: u32 = TICKS_PER_TIMEOUT / 5;
 
 pub struct Adversary<'a> {
-    schedule: &'a Schedule,
+    pub schedule: &'a Schedule,
     pub signers: Vec<Signer>,
     ticks: u32,
     /// The deadline before which each rule last acted.
@@ -29,6 +30,9 @@ pub struct Adversary<'a> {
     pub batches: Batches,
     pub votes_to: Vec<u32>,
     voted: BTreeSet<(View, SequenceNumber)>,
+    /// The latest COMMIT of each replica.
+    commits: BTreeMap<SequenceNumber, BTreeMap<ReplicaId, Signed<Commit>>>,
+    pub signs_checkpoints: bool,
     last_checkpoint: SequenceNumber,
     view_changes: BTreeMap<View, BTreeMap<ReplicaId, Signed<ViewChange>>>,
     /// The view that a liar is about to start, and the tick at which it does so.
@@ -48,6 +52,8 @@ impl<'a> Adversary<'a> {
             batches: Batches::default(),
             votes_to: world.cores().map(|(id, _)| id).collect(),
             voted: BTreeSet::new(),
+            commits: BTreeMap::new(),
+            signs_checkpoints: true,
             last_checkpoint: SequenceNumber::GENESIS,
             view_changes: BTreeMap::new(),
             next_view: None,
@@ -79,6 +85,12 @@ impl<'a> Adversary<'a> {
     fn is_triggered(&mut self, world: &World, rule: usize) -> bool {
         match self.schedule.rules[rule].trigger {
             Trigger::Every(period) => self.ticks.is_multiple_of(period),
+            Trigger::At(tick) => self.ticks == tick,
+            Trigger::AfterStatus => {
+                let primary = world.processes[world.members().primary(self.view).0 as usize].replica();
+                let next = primary.and_then(|core| core.timers().find(|(timer, _)| *timer == Timer::Status)).map(|(_, at)| at);
+                replace(&mut self.met_deadlines[rule], next) < next
+            }
             Trigger::BeforeDeadline(lead) => {
                 let tick = world.adversary_tick();
                 let deadlines = world.cores().filter_map(|(_, core)| deadline_of(core));
@@ -111,6 +123,9 @@ impl<'a> Adversary<'a> {
     fn join_vote(&mut self, world: &mut World, message: &Message) {
         match message {
             Message::Request(request) => self.batches.learn(request.clone()),
+            Message::Commit(commit) => _ = self.commits.entry(commit.sequence).or_default().insert(commit.replica, commit.clone()),
+            Message::Prepare { .. } | Message::Checkpoint(_)
+                if self.schedule.abstains_at.is_some_and(|tick| tick <= self.ticks) => {}
             // A COMMIT that an earlier VIEW-CHANGE omits would be evidence (R17).
             Message::Prepare { prepare, .. } if self.view_changes.contains_key(&prepare.view.next()) => {}
             Message::Prepare { prepare, pre_prepare } if self.voted.insert((prepare.view, prepare.sequence)) => {
@@ -119,11 +134,12 @@ impl<'a> Adversary<'a> {
                     let replica = signer.replica();
                     let prepare = signer.sign(Prepare { view, sequence, digest, replica }).into_inner();
                     let commit = signer.sign(Commit { view, sequence, digest, replica }).into_inner();
+                    self.commits.entry(sequence).or_default().insert(replica, commit.clone());
                     deliver(world, signer, &self.votes_to, &Message::Prepare { prepare, pre_prepare: *pre_prepare });
                     deliver(world, signer, &self.votes_to, &Message::Commit(commit));
                 }
             }
-            Message::Checkpoint(checkpoint) if checkpoint.sequence > self.last_checkpoint => {
+            Message::Checkpoint(checkpoint) if self.signs_checkpoints && checkpoint.sequence > self.last_checkpoint => {
                 self.last_checkpoint = checkpoint.sequence;
                 for signer in &self.signers {
                     let own = signer.sign(Checkpoint { replica: signer.replica(), ..**checkpoint }).into_inner();
@@ -133,6 +149,15 @@ impl<'a> Adversary<'a> {
             Message::ViewChange(change) => self.collect_view_change(world, change),
             _ => {}
         }
+    }
+
+    pub fn certificate(&self, world: &World, sequence: SequenceNumber) -> Option<CommitCertificate> {
+        let votes = self.commits.get(&sequence)?;
+        let Commit { view, digest, .. } = **votes.values().next()?;
+        let quorum = world.members().quorum();
+        let matching = votes.values().filter(|vote| vote.view == view).take(quorum);
+        let commits: Vec<_> = matching.map(|vote| (vote.replica, vote.signature())).collect();
+        (commits.len() == quorum).then_some(CommitCertificate { view, sequence, digest, commits })
     }
 
     fn collect_view_change(&mut self, world: &World, change: &Signed<ViewChange>) {
@@ -180,20 +205,21 @@ impl<'a> Adversary<'a> {
             Audience::Only(position) => cores = vec![cores[position as usize % count]],
             Audience::AllBut(position) => {
                 cores.rotate_left(position as usize % count);
-                cores.drain(..self.signers.len());
+                cores.drain(..world.members().max_faulty());
             }
             Audience::AllButMostImpatient => {
                 cores.sort_by_key(|(_, core)| deadline_of(core).unwrap_or(Duration::MAX));
-                cores.drain(..self.signers.len());
+                cores.drain(..world.members().max_faulty());
             }
             Audience::Primary => cores.retain(|(id, _)| *id == world.members().primary(self.view).0),
+            Audience::Backups => cores.retain(|(id, _)| *id != world.members().primary(self.view).0),
         }
         cores.into_iter().map(|(id, _)| id).collect()
     }
 }
 
 /// The adversary's messages take no time, and keep their order.
-fn deliver(world: &mut World, from: &Signer, recipients: &[u32], message: &Message) {
+pub fn deliver(world: &mut World, from: &Signer, recipients: &[u32], message: &Message) {
     let from = from.replica().0;
     let frame = Frame::new(world.processes[from as usize].key, Epoch(0), message);
     for &to in recipients {

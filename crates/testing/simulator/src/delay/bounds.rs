@@ -2,39 +2,47 @@
 
 use super::measure::Delays;
 use super::schedule::Schedule;
-use super::trial::QUEUED_REQUESTS;
+use super::trial::{Arena, QUEUED_REQUESTS};
 use crate::checks::Invariant;
-use crate::plan::Plan;
 use crate::world::World;
+use crate::world::costs::COSTLY_TIME;
 use std::time::Duration;
 
+/// The size of a backup's window, in batches and in full batches.
+const WINDOW_BATCHES: u32 = 8;
+const WINDOW_FULL_BATCHES: u32 = 4;
+
 pub struct Bounds {
-    /// The wait of a client's oldest request.
+    /// The wait of a client's oldest request, if no correct replica has to catch up.
     pub turn: Duration,
     /// The wait of a read for its barrier.
     read: Duration,
     /// The time for the victim's whole queue, unless the primary pads its batches.
     queue: Duration,
     /// The age that a view must reach before liars can end it. Each later hold is longer.
-    pub first_hold: Duration,
+    first_hold: Duration,
+    has_liars: bool,
 }
 
 impl Bounds {
-    pub fn of(plan: &Plan) -> Self {
+    pub fn of(arena: Arena) -> Self {
+        let plan = arena.plan();
         let liars = (plan.replicas - 1) / 3;
         let timeout = plan.timing.base_timeout;
         let batch = plan.min_bandwidth.transmission_time(plan.parameters.max_batch_bytes);
         let ceiling = timeout * 8 + batch * 5;
         let view_change = timeout * 2;
+        let window = batch * WINDOW_FULL_BATCHES + COSTLY_TIME * WINDOW_BATCHES;
         let full_log = timeout * plan.parameters.log_window as u32 / 128;
         // The client broadcasts within one timeout, and a correct primary serves it within another.
         let service = timeout * 2;
         let payments = (timeout / 512 + plan.min_bandwidth.transmission_time(512)) * QUEUED_REQUESTS;
         Self {
-            turn: (ceiling + view_change) * liars + service,
-            read: (ceiling + view_change + full_log) * liars + service,
+            turn: (ceiling + view_change + window) * liars + service,
+            read: (ceiling + view_change + window + full_log) * liars + service,
             queue: (timeout * 2 + batch + view_change + full_log) * liars + payments + service,
-            first_hold: timeout * 16,
+            first_hold: timeout * 4,
+            has_liars: arena.liars() > 0,
         }
     }
 
@@ -43,13 +51,18 @@ impl Bounds {
             let detail = || format!("{what} exceeds {bound:?} under {schedule:?}");
             world.verdict.expect(time <= bound, Invariant::DelayIsBounded, detail);
         };
-        expect_within("the wait for a turn", delays.longest_turn, self.turn);
-        expect_within("the wait of a read", delays.longest_read, self.read);
+        expect_within("the wait for a turn", delays.longest_turn, self.turn + delays.catch_up);
+        expect_within("the wait of a read", delays.longest_read, self.read + delays.catch_up);
+        // Views can fail while a correct replica catches up with the work that liars have left.
+        if self.has_liars && schedule.pads() {
+            return;
+        }
         expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
         if !schedule.pads() {
             expect_within("the time for all requests", delays.slowest_request, self.queue);
         }
-        world.verdict.expect(self.first_hold * delays.deposed <= world.now, Invariant::NoNeedlessViewChange, || {
+        let is_allowed = if self.has_liars { self.first_hold * delays.deposed <= world.now } else { delays.deposed == 0 };
+        world.verdict.expect(is_allowed, Invariant::NoNeedlessViewChange, || {
             format!("{} correct primaries were replaced in {:?} under {schedule:?}", delays.deposed, world.now)
         });
     }

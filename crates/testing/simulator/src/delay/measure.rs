@@ -1,11 +1,12 @@
 //! Measures the harm that a schedule does, from the side of the clients.
 
-use super::trial::{BYSTANDER, VICTIM};
+use super::trial::{BYSTANDER, SLOWNESS, VICTIM};
 use crate::world::World;
+use crate::world::costs::CostMeter;
 use pbft_message::{SequenceNumber, Timestamp, View};
 use std::time::Duration;
 
-/// The delays that correct clients met in one run. They send all their requests at its start.
+/// The delays that correct clients met in one run. They send all their requests at once, and each ends with f + 1 replies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Delays {
@@ -21,6 +22,10 @@ pub struct Delays {
     pub deposed: u32,
     /// The highest timeout of a correct replica.
     pub highest_timeout: Duration,
+    /// The longest time for which a backup timed a client's turn, including those of hostile clients.
+    pub(super) longest_watch: Duration,
+    /// The most time that the slowest correct replica would have needed to fetch and execute what the fastest had executed.
+    pub(super) catch_up: Duration,
 }
 
 #[derive(Default)]
@@ -30,6 +35,9 @@ pub struct Stopwatch {
     /// The barriers that the cores gave the read that is being timed.
     barriers: Vec<SequenceNumber>,
     read_wait: Duration,
+    costs: CostMeter,
+    /// The time to fetch and execute each batch, from the first on.
+    batch_times: Vec<Duration>,
 }
 
 #[derive(Default)]
@@ -43,6 +51,9 @@ impl Stopwatch {
     pub fn observe(&mut self, world: &World) {
         self.time_requests(world);
         self.time_read(world);
+        self.measure_lag(world);
+        let watches = world.cores().filter_map(|(_, core)| core.progress().watched_since).map(|since| world.now - since);
+        self.delays.longest_watch = watches.fold(self.delays.longest_watch, Duration::max);
         let is_correct = |view: &u64| world.processes[world.members().primary(View(*view)).0 as usize].correct;
         let deposed = (0..world.entered_view().0).filter(is_correct).count() as u32;
         self.delays.deposed = self.delays.deposed.max(deposed);
@@ -51,11 +62,11 @@ impl Stopwatch {
     }
 
     fn time_requests(&mut self, world: &World) {
-        let was_waiting = self.delays.answered == 0 || self.turns.iter().any(|turn| turn.oldest.is_some());
-        if was_waiting {
+        let answered = world.clients.iter().map(|client| client.ended_calls).sum();
+        if answered > self.delays.answered || !world.are_clients_done() {
             self.delays.slowest_request += world.adversary_tick();
         }
-        self.delays.answered = world.clients.iter().map(|client| client.ended_calls).sum();
+        self.delays.answered = answered;
         for (client, turn) in [VICTIM, BYSTANDER].into_iter().zip(&mut self.turns) {
             let oldest = world.unanswered_of(client).next();
             if oldest != turn.oldest || oldest.is_none() {
@@ -64,6 +75,21 @@ impl Stopwatch {
             turn.waited += world.adversary_tick();
             self.delays.longest_turn = self.delays.longest_turn.max(turn.waited);
         }
+    }
+
+    fn measure_lag(&mut self, world: &World) {
+        let executed = || world.cores().map(|(_, core)| core.executed().0 as usize);
+        let lag = executed().min().unwrap_or(0)..executed().max().unwrap_or(0);
+        while self.batch_times.len() < lag.end {
+            let time = match world.history.batch(SequenceNumber(self.batch_times.len() as u64 + 1)) {
+                Some(batch) => {
+                    world.plan.min_bandwidth.transmission_time(batch.bytes().len()) + self.costs.charge(batch) * SLOWNESS
+                }
+                None => Duration::ZERO,
+            };
+            self.batch_times.push(time);
+        }
+        self.delays.catch_up = self.delays.catch_up.max(self.batch_times[lag].iter().sum());
     }
 
     fn time_read(&mut self, world: &World) {

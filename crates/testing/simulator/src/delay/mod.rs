@@ -1,7 +1,7 @@
 //! Searches for the schedule with which f liars delay correct clients the most (R18).
 //!
-//! A fixed strategy finds only the weakness that its author thought of. Here one adversary holds f keys and a client, sees every core,
-//! and follows a schedule of elementary moves. The search starts from random schedules, and mutates those that have done most harm.
+//! A fixed strategy finds only the weakness that its author thought of. Here one adversary holds f keys and some clients, sees every
+//! core, and follows a schedule of elementary moves. The search starts from random schedules, and mutates those that have done most harm.
 
 mod adversary;
 mod batches;
@@ -47,11 +47,11 @@ pub struct WorstSchedule {
     pub delays: Delays,
     /// The delays if the same replicas are merely stopped.
     pub when_stopped: Delays,
-    /// The specification's bound on [`Delays::longest_turn`].
+    /// The specification's bound on [`Delays::longest_turn`], without the time for which correct replicas catch up.
     pub bound: Duration,
 }
 
-/// Runs one search. Twenty consecutive seeds cover each goal with 4 and 7 replicas, in both profiles.
+/// Runs one search. Any 24 consecutive seeds cover each goal with 4 and 7 replicas, in both profiles.
 pub fn search_delay(seed: u64, verbose: bool) -> WorstSchedule {
     let arena = Arena::of_seed(seed);
     let mut search = Search { arena, events: 0 };
@@ -66,14 +66,18 @@ pub fn search_delay(seed: u64, verbose: bool) -> WorstSchedule {
         schedule: format!("{:?}", worst.schedule),
         delays: worst.delays,
         when_stopped: stopped.delays,
-        bound: Bounds::of(&arena.plan()).turn,
+        bound: Bounds::of(arena).turn,
     }
 }
 
 impl Arena {
     fn of_seed(seed: u64) -> Self {
+        let seed = seed % 24;
+        if seed >= 20 {
+            return Self { goal: Goal::Clients, replicas: if seed.is_multiple_of(2) { 4 } else { 7 }, is_wide_area: seed >= 22 };
+        }
         let goal = [Goal::Turn, Goal::Queue, Goal::Read, Goal::Views, Goal::PaddedQueue][(seed % 5) as usize];
-        Self { goal, replicas: if seed % 10 < 5 { 4 } else { 7 }, is_wide_area: seed % 20 >= 10 }
+        Self { goal, replicas: if seed % 10 < 5 { 4 } else { 7 }, is_wide_area: seed >= 10 }
     }
 }
 
@@ -85,6 +89,7 @@ impl Goal {
             Self::Read => "read",
             Self::Views => "views",
             Self::PaddedQueue => "padded-queue",
+            Self::Clients => "clients",
         }
     }
 }
@@ -108,6 +113,7 @@ impl Search {
             Goal::Queue | Goal::PaddedQueue => trial.delays.slowest_request.as_millis(),
             Goal::Read => trial.delays.longest_read.as_millis(),
             Goal::Views => trial.delays.deposed.into(),
+            Goal::Clients => trial.delays.longest_watch.as_millis(),
         }
     }
 
@@ -133,12 +139,12 @@ impl Search {
         loop {
             let mut schedule = match rng.choose(parents) {
                 Some(parent) if rng.percent(85) => parent.schedule.clone(),
-                _ => Schedule::draw(rng, self.arena.replicas),
+                _ => Schedule::draw(rng, self.arena),
             };
             for _ in 0..rng.between(1, 3) {
-                schedule.mutate(rng);
+                schedule.mutate(rng, self.arena.goal);
             }
-            if !schedule.pads() || matches!(self.arena.goal, Goal::Turn | Goal::PaddedQueue) {
+            if !schedule.pads() || matches!(self.arena.goal, Goal::Turn | Goal::PaddedQueue | Goal::Clients) {
                 return schedule;
             }
         }

@@ -1,17 +1,27 @@
 //! Turns the moves of a schedule into messages.
 
-use super::adversary::Adversary;
+use super::adversary::{Adversary, deliver};
 use super::schedule::{Audience, Content, Move};
+use super::trial::FIRST_HOSTILE_CLIENT;
 use crate::world::World;
+use crate::world::event::Event;
 use crate::world::network::Endpoint;
 use crate::world::process::WALL_AT_START;
 use pbft_crypto::Digest;
-use pbft_message::{Batch, Blob, Descriptor, Message, NULL_DIGEST, Notice, PrePrepare, SequenceNumber, Status, ViewChange};
+use pbft_message::{
+    Batch, Blob, ClientMessage, Descriptor, Message, NULL_DIGEST, Notice, PrePrepare, SequenceNumber, Status, ViewChange, codec,
+};
+use std::rc::Rc;
+use std::time::Duration;
+
+/// Backdated batch times start an hour ago, and advance by two seconds for each sequence number. Both are in microseconds.
+const BACKDATED_START: u64 = WALL_AT_START - 3_600_000_000;
+const BACKDATED_STEP: u64 = 2_000_000;
 
 impl Adversary<'_> {
     pub fn make_move(&mut self, world: &mut World, one: Move) {
         match one {
-            Move::Propose { content, skip, to } => _ = self.propose(world, content, skip, to),
+            Move::Propose { content, count, skip, to } => _ = (0..count).all(|_| self.propose(world, content, skip, to).is_some()),
             Move::FillInterval { to } => {
                 let interval = world.plan.parameters.checkpoint_interval;
                 while self.propose(world, Content::Null, 0, to).is_some_and(|sequence| !sequence.0.is_multiple_of(interval)) {}
@@ -19,10 +29,14 @@ impl Adversary<'_> {
             Move::Announce { to } => self.announce(world, to),
             Move::VoteTo(to) => self.votes_to = self.members_of(world, to),
             Move::Relay { content, to } => {
-                for request in self.batches.take(world, content) {
+                for request in self.batches.take(world, content, 0) {
                     self.send(world, &self.signers[0], to, &Message::Request(request));
                 }
             }
+            Move::Submit { client, content, to } => self.submit(world, client, content, to),
+            Move::WithholdCheckpoints => self.signs_checkpoints = false,
+            Move::Boast { to } => self.boast(world, to),
+            Move::Serve { count, to } => self.serve(world, count, to),
             Move::Suspect { to } => {
                 self.signers.iter().for_each(|signer| self.send(world, signer, to, &Message::Suspect { view: self.view }));
             }
@@ -42,13 +56,13 @@ impl Adversary<'_> {
     fn propose(&mut self, world: &mut World, content: Content, skip: u32, to: Audience) -> Option<SequenceNumber> {
         let primary = self.primary_signer(world, self.view)?;
         let sequence = self.unused(world, skip)?;
-        let requests = self.batches.take(world, content);
+        let requests = self.batches.take(world, content, 0);
         let (digest, body) = match content {
             Content::Null => (NULL_DIGEST, Blob::default()),
             _ if requests.is_empty() => return None,
             _ => {
                 let verified = world.authenticator.verify_requests(requests).into_iter().flatten().collect();
-                let batch = Batch::of_verified(WALL_AT_START + world.now.as_micros() as u64, verified);
+                let batch = Batch::of_verified(self.batch_time(world, sequence), verified);
                 (batch.digest(), batch.bytes().clone())
             }
         };
@@ -56,6 +70,41 @@ impl Adversary<'_> {
         let header = primary.sign(PrePrepare { view: self.view, sequence, digest, replica: primary.replica() }).into_inner();
         self.send(world, &primary, to, &Message::PrePrepare { header, body });
         Some(sequence)
+    }
+
+    fn batch_time(&self, world: &World, sequence: SequenceNumber) -> u64 {
+        let now = WALL_AT_START + world.now.as_micros() as u64;
+        if self.schedule.backdates { now.min(BACKDATED_START + sequence.0 * BACKDATED_STEP) } else { now }
+    }
+
+    fn submit(&mut self, world: &mut World, client: u32, content: Content, to: Audience) {
+        let recipients = self.members_of(world, to);
+        for request in self.batches.take(world, content, client) {
+            let bytes: Rc<[u8]> = codec::encode(&ClientMessage::Request(request)).into();
+            for &to in &recipients {
+                world.schedule(Duration::ZERO, Event::Request { client: FIRST_HOSTILE_CLIENT + client, to, bytes: bytes.clone() });
+            }
+        }
+    }
+
+    fn boast(&self, world: &mut World, to: Audience) {
+        let Some((_, core)) = world.cores().max_by_key(|(_, core)| core.executed()) else { return };
+        let status = Status { executed: core.progress().high_watermark, oldest_served: SequenceNumber(1), ..core.status() };
+        for signer in &self.signers {
+            self.send(world, signer, to, &Message::Status(status.clone()));
+        }
+    }
+
+    fn serve(&self, world: &mut World, count: u32, to: Audience) {
+        for id in self.members_of(world, to) {
+            let Some(core) = world.processes[id as usize].replica() else { continue };
+            let lacking = core.progress().committed.next()..world.history.reference.through().next();
+            for sequence in (lacking.start.0..lacking.end.0).take(count as usize).map(SequenceNumber) {
+                let Some(certificate) = self.certificate(world, sequence) else { break };
+                let body = world.history.batch(sequence).map(|batch| batch.bytes().clone()).unwrap_or_default();
+                deliver(world, &self.signers[0], &[id], &Message::Committed { certificate, body });
+            }
+        }
     }
 
     fn announce(&self, world: &mut World, to: Audience) {

@@ -1,16 +1,35 @@
-//! The adversary's schedule: a few rules, each of which repeats its moves without end.
+//! The adversary's schedule: a few rules, each with a trigger and its moves.
 
 /// The adversary acts this many times in a base timeout. A schedule counts time in these *ticks*.
 pub const TICKS_PER_TIMEOUT: u32 = 50;
+pub const HOSTILE_CLIENTS: u32 = 4;
 
-/// Everything that the faulty replicas do, beyond sending heartbeats and joining the votes of correct replicas.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Everything that the faulty replicas and clients do, beyond sending heartbeats and joining the votes of correct replicas.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule {
     /// The lowest of the f consecutive ids that the adversary holds. With 0, it leads the first f views.
     pub first_liar: u32,
     /// The ticks for which a faulty primary holds back its NEW-VIEW.
     pub new_view_delay: u32,
+    /// The tick at which the correct clients send their requests.
+    pub requests_at: u32,
+    /// The tick from which the liars no longer vote.
+    pub abstains_at: Option<u32>,
+    /// Whether its batch times start in the past, and advance faster than the clock.
+    pub backdates: bool,
+    pub machines: Machines,
     pub rules: Vec<Rule>,
+}
+
+/// The conditions of the correct replicas. A number is a position among them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Machines {
+    /// Whether the links are far faster than `network.min_bandwidth`. Otherwise they have exactly that.
+    pub has_fast_links: bool,
+    /// The replica that executes at half the speed.
+    pub slow: Option<u32>,
+    /// The replica that is paused for half of the time.
+    pub stalling: Option<u32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,15 +42,20 @@ pub struct Rule {
 pub enum Trigger {
     /// At intervals of this many ticks.
     Every(u32),
+    /// Once, at this tick.
+    At(u32),
+    /// Whenever a correct primary has done its periodic work.
+    AfterStatus,
     /// This many ticks before a correct backup would find the primary late.
     BeforeDeadline(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Move {
-    /// As primary, proposes a batch after leaving out `skip` unused sequence numbers.
+    /// As primary, proposes `count` batches after leaving out `skip` unused sequence numbers.
     Propose {
         content: Content,
+        count: u32,
         skip: u32,
         to: Audience,
     },
@@ -48,6 +72,23 @@ pub enum Move {
     /// Relays requests of the adversary's own client.
     Relay {
         content: Content,
+        to: Audience,
+    },
+    /// Lets one of the hostile clients send requests.
+    Submit {
+        client: u32,
+        content: Content,
+        to: Audience,
+    },
+    /// Signs no further checkpoint.
+    WithholdCheckpoints,
+    /// Claims in a STATUS to have executed the whole log, and to serve every batch.
+    Boast {
+        to: Audience,
+    },
+    /// Sends each of these replicas the next committed batches that it lacks.
+    Serve {
+        count: u32,
         to: Audience,
     },
     Suspect {
@@ -78,6 +119,8 @@ pub enum Content {
         requests: u32,
         bytes: usize,
     },
+    /// A request of the adversary's own client that takes long to execute.
+    Costly,
     /// The requests of the previous batch.
     Replay,
 }
@@ -92,18 +135,30 @@ pub enum Audience {
     /// All but the f that are closest to suspecting the primary.
     AllButMostImpatient,
     Primary,
+    Backups,
 }
 
 impl Schedule {
-    /// Whether it orders useless requests, which look like load to the backups.
+    /// Whether it has useless requests ordered, which look like load to the backups.
     pub fn pads(&self) -> bool {
         let mut moves = self.rules.iter().flat_map(|rule| &rule.moves);
-        moves.any(|one| matches!(one, Move::Propose { content: Content::Junk { .. } | Content::Replay, .. }))
+        moves.any(|one| {
+            matches!(
+                one,
+                Move::Submit { .. } | Move::Propose { content: Content::Junk { .. } | Content::Costly | Content::Replay, .. }
+            )
+        })
     }
 
-    /// The schedules that lack one of this one's moves.
+    /// The schedules that lack one of this one's moves or conditions.
     pub fn simplifications(&self) -> Vec<Self> {
-        let mut all = Vec::new();
+        let mut all = vec![
+            Self { backdates: false, ..self.clone() },
+            Self { abstains_at: None, ..self.clone() },
+            Self { machines: Machines { slow: None, stalling: None, ..self.machines }, ..self.clone() },
+            Self { machines: Machines { has_fast_links: true, ..self.machines }, ..self.clone() },
+        ];
+        all.retain(|simpler| simpler != self);
         for (rule, Rule { moves, .. }) in self.rules.iter().enumerate() {
             for position in 0..moves.len() {
                 let mut simpler = self.clone();

@@ -4,13 +4,13 @@ use super::schedule::{Audience, Content, Move, Rule, Trigger};
 use super::*;
 
 const fn propose(content: Content, skip: u32) -> Move {
-    Move::Propose { content, skip, to: Audience::All }
+    Move::Propose { content, count: 1, skip, to: Audience::All }
 }
 
 /// The delays that one rule causes with 4 and with 7 replicas. They must be within the bounds.
 fn delays_under(goal: Goal, trigger: Trigger, moves: &[Move]) -> [Delays; 2] {
     [4, 7].map(|replicas| {
-        let schedule = Schedule { first_liar: 0, new_view_delay: 45, rules: vec![Rule { trigger, moves: moves.to_vec() }] };
+        let schedule = Schedule { new_view_delay: 45, rules: vec![Rule { trigger, moves: moves.to_vec() }], ..Schedule::default() };
         let trial = Arena { replicas, is_wide_area: false, goal }.run(schedule, false);
         assert_eq!(trial.outcome.violation, None);
         trial.delays

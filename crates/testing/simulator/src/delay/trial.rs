@@ -3,7 +3,7 @@
 use super::adversary::Adversary;
 use super::bounds::Bounds;
 use super::measure::{Delays, Stopwatch};
-use super::schedule::Schedule;
+use super::schedule::{HOSTILE_CLIENTS, Machines, Schedule};
 use crate::plan::{NetworkConditions, Plan};
 use crate::run::{Outcome, run_catching_panics};
 use crate::world::World;
@@ -14,13 +14,19 @@ use std::time::Duration;
 
 pub const VICTIM: u32 = 0;
 pub const BYSTANDER: u32 = 1;
-pub const LYING_CLIENT: u32 = 2;
+pub const FIRST_HOSTILE_CLIENT: u32 = 2;
 
 /// The number of requests that the victim sends at once, if it sends more than one.
 pub const QUEUED_REQUESTS: u32 = 256;
-/// A trial ends early at this many events for each replica, or at this cost of requests, so that floods do not use up the search.
-const MAX_EVENTS: u64 = 12_000;
-const MAX_COST: usize = 24 << 20;
+/// A trial ends early at this many events for each replica, so that floods do not use up the search.
+const MAX_EVENTS: u64 = 40_000;
+pub const SLOWNESS: u32 = 2;
+const FAST_LINK_FACTOR: u64 = 50;
+/// A stalling replica pauses for this many ticks, and then runs for as many.
+const STALL_TICKS: u32 = 4;
+/// The base timeouts for which hostile clients act alone, and for which liars try to replace correct primaries.
+const CLIENTS_TIMEOUTS: u32 = 12;
+const VIEWS_TIMEOUTS: u32 = 32;
 
 /// The harm that a search maximises.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +41,8 @@ pub enum Goal {
     Views,
     /// The time for a queue of requests, by any means.
     PaddedQueue,
+    /// The wait that backups hold against the primary, if all replicas are correct.
+    Clients,
 }
 
 /// The cluster and the workload on which schedules are compared.
@@ -54,10 +62,14 @@ pub struct Trial {
 }
 
 impl Arena {
+    pub fn liars(self) -> u32 {
+        if self.goal == Goal::Clients { 0 } else { (self.replicas - 1) / 3 }
+    }
+
     pub fn plan(self) -> Plan {
         let local = Plan {
-            clients: 3,
-            lying_clients: 1,
+            clients: FIRST_HOSTILE_CLIENT + HOSTILE_CLIENTS,
+            lying_clients: HOSTILE_CLIENTS,
             in_flight: QUEUED_REQUESTS.into(),
             snapshot_bytes: 64 << 20,
             segment_bytes: 256 << 10,
@@ -82,13 +94,14 @@ impl Arena {
     /// Runs a schedule. If it has no rules, the faulty replicas are merely stopped.
     pub fn run(self, schedule: Schedule, verbose: bool) -> Trial {
         let ids: Vec<u32> = (0..self.replicas).collect();
-        let is_faulty = |id: u32| (id + self.replicas - schedule.first_liar) % self.replicas < (self.replicas - 1) / 3;
+        let is_faulty = |id: u32| (id + self.replicas - schedule.first_liar) % self.replicas < self.liars();
         let mut world = World::new(0, self.plan(), &ids, is_faulty, verbose);
         let mut stopwatch = Stopwatch::default();
         let outcome = run_catching_panics(0, &mut world, |world| {
             world.trace.note(Duration::ZERO, || format!("{self:?}\n{schedule:#?}"));
             world.healed = true;
             ids.iter().filter(|id| !is_faulty(**id)).for_each(|id| world.start(*id));
+            equip(world, schedule.machines);
             world.run_until(world.plan.timing.base_timeout / 4);
             self.play(world, &schedule, &mut stopwatch);
         });
@@ -96,12 +109,21 @@ impl Arena {
     }
 
     fn play(self, world: &mut World, schedule: &Schedule, stopwatch: &mut Stopwatch) {
-        let bounds = Bounds::of(&world.plan);
+        let bounds = Bounds::of(self);
         let mut adversary = Adversary::new(schedule, world);
         let is_lying = !schedule.rules.is_empty();
         world.adversary_inbox = is_lying.then(Vec::new);
-        self.submit_requests(world);
-        while world.verdict.violation().is_none() && !self.is_over(world, &adversary, &bounds) {
+        for tick in 0_u32.. {
+            let has_asked = tick > schedule.requests_at;
+            if world.verdict.violation().is_some() || (has_asked && self.is_over(world, &adversary, &bounds)) {
+                return;
+            }
+            if tick == schedule.requests_at {
+                self.submit_requests(world);
+            }
+            if let Some(position) = schedule.machines.stalling.filter(|_| tick.is_multiple_of(2 * STALL_TICKS)) {
+                world.pause(correct_replica(world, position), world.adversary_tick() * STALL_TICKS);
+            }
             if is_lying {
                 adversary.tick(world);
             }
@@ -126,13 +148,29 @@ impl Arena {
     }
 
     fn is_over(self, world: &World, adversary: &Adversary<'_>, bounds: &Bounds) -> bool {
-        let is_costly = world.trace.events() > MAX_EVENTS * u64::from(self.replicas) || adversary.batches.cost > MAX_COST;
+        let is_costly = world.trace.events() > MAX_EVENTS * u64::from(self.replicas);
         let is_served = world.are_clients_done();
         let has_ended = match self.goal {
-            Goal::Turn | Goal::Queue | Goal::PaddedQueue => is_served,
+            Goal::Turn | Goal::Queue => is_served,
+            Goal::PaddedQueue => is_served || adversary.batches.is_exhausted(),
+            Goal::Clients => is_served && world.now > world.plan.timing.base_timeout * CLIENTS_TIMEOUTS,
             Goal::Read => is_served && adversary.primary_signer(world, adversary.view).is_none(),
-            Goal::Views => world.now > bounds.first_hold * 2,
+            Goal::Views => world.now > world.plan.timing.base_timeout * VIEWS_TIMEOUTS,
         };
-        is_costly || has_ended || world.now > bounds.turn * 2
+        is_costly || has_ended || world.now > bounds.turn * 4
     }
+}
+
+fn equip(world: &mut World, machines: Machines) {
+    let least = u64::from(world.plan.min_bandwidth.bytes_per_second()).div_ceil(1000);
+    world.network.conditions.bandwidth = Some(if machines.has_fast_links { least * FAST_LINK_FACTOR } else { least });
+    if let Some(position) = machines.slow {
+        let slow = correct_replica(world, position);
+        world.processes[slow as usize].slowness = SLOWNESS;
+    }
+}
+
+fn correct_replica(world: &World, position: u32) -> u32 {
+    let ids: Vec<u32> = world.cores().map(|(id, _)| id).collect();
+    ids[position as usize % ids.len()]
 }

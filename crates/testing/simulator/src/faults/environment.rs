@@ -45,11 +45,8 @@ impl World {
             self.trace.note(self.now, || format!("the link from {from:?} to {to:?} stalls until {until:?}"));
         } else if chooses(pause) {
             if !self.processes[target as usize].paused {
-                self.processes[target as usize].paused = true;
-                let delay = self.rng.micros(1000, 2_000_000);
-                self.trace.note(self.now, || format!("{target} pauses for {delay:?}"));
-                self.update_timer(target);
-                self.schedule(delay, Event::Resume { process: target });
+                let time = self.rng.micros(1000, 2_000_000);
+                self.pause(target, time);
             }
         } else if chooses(calm) {
             self.network.restore_links();

@@ -165,7 +165,9 @@ impl World {
         // The quorum may have waited for a transfer, which a faulty replica has finished before a correct one.
         let mut running = self.available_replicas().filter_map(|process| process.running.as_ref());
         let is_fetching = running.any(|running| running.execution.executed() < running.replica.low_watermark());
-        if self.healed && !self.network.is_slow() && !is_fetching && views > max {
+        // The search for delay bounds the time instead.
+        let is_counted = self.healed && self.adversary_inbox.is_none();
+        if is_counted && !self.network.is_slow() && !is_fetching && views > max {
             self.verdict.fail(Invariant::FewViewsAreNeeded, || {
                 format!("request {} of client {client} took {views} views; the limit is {max}", timestamp.0)
             });

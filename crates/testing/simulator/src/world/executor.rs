@@ -8,6 +8,7 @@ use crate::world::event::Event;
 use crate::world::process::Command;
 use crate::world::seat::Seat;
 use pbft_message::{Chain, Epoch, ReplicaMessage};
+use pbft_protocol::execution::Ordered;
 use pbft_replica::{
     ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, SnapshotPolicy, keep_for_forensics, save_snapshot_with,
 };
@@ -42,7 +43,17 @@ impl World {
         let (low, high) = self.plan.execute_micros;
         let is_slow = matches!(self.plan.replica_faults.get(&process), Some(ReplicaFault::Nondeterminism(at)) if at.0 % 2 == 1);
         let extra = if self.plan.slow_executor == Some(process) { self.rng.micros(2_000, 5_000) } else { Duration::ZERO };
-        self.rng.micros(low, high) * if is_slow { 8 } else { 1 } + extra
+        self.rng.micros(low, high) * if is_slow { 8 } else { 1 } + extra + self.time_for_next_batch(process)
+    }
+
+    fn time_for_next_batch(&mut self, process: u32) -> Duration {
+        let node = &mut self.processes[process as usize];
+        match node.running.as_ref().and_then(|running| running.commands.front()) {
+            Some(Command::Own(ExecutorCommand::Execute(Ordered { body: Some(batch), .. }))) => {
+                node.costs.charge(batch) * node.slowness
+            }
+            _ => Duration::ZERO,
+        }
     }
 
     pub fn on_execute(&mut self, process: u32, incarnation: u64) {

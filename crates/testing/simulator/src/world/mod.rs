@@ -1,6 +1,7 @@
 //! The simulated cluster: replica processes, clients, network and disks, driven by one event loop on simulated time.
 
 mod clock;
+pub mod costs;
 mod describe;
 pub mod disk;
 pub mod disk_samples;
@@ -217,7 +218,10 @@ impl World {
         let node = &mut self.processes[process as usize];
         let local = node.now(now);
         let Some(running) = &mut node.running else { return };
-        if !running.blocked_on_disk && running.replica.poll_timeout().is_some_and(|deadline| deadline <= local.monotonic) {
+        if !running.blocked_on_disk
+            && let Some(stall) = running.replica.poll_timeout().and_then(|deadline| local.monotonic.checked_sub(deadline))
+        {
+            running.replica.handle_stall(local, stall);
             running.replica.handle_timeout(local);
         }
         match running.execution.handle_timeout(local.monotonic) {

@@ -3,6 +3,7 @@
 use crate::checks::{Blame, Replay};
 use crate::plan::{Plan, ReplicaFault, TimeLie};
 use crate::service::TestService;
+use crate::world::costs::CostMeter;
 use crate::world::disk::SharedDisk;
 use crate::world::frame::Frame;
 use crate::world::seat::Seat;
@@ -62,6 +63,9 @@ pub struct Process {
     /// It has left the cluster for good.
     pub is_gone: bool,
     pub paused: bool,
+    /// The factor by which its executor is slower than the fastest.
+    pub slowness: u32,
+    pub costs: CostMeter,
     /// The number of steps left before a scheduled crash.
     pub steps_until_crash: Option<u64>,
     /// The speed of the monotonic clock, in thousandths of real time.
@@ -178,6 +182,8 @@ impl Process {
             ignores_changes: false,
             is_gone: false,
             paused: false,
+            slowness: 1,
+            costs: CostMeter::default(),
             steps_until_crash: None,
             clock_rate,
             wall_error,

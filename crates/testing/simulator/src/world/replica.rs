@@ -361,6 +361,13 @@ impl World {
         self.begin_sync(process);
     }
 
+    pub fn pause(&mut self, process: u32, time: Duration) {
+        self.processes[process as usize].paused = true;
+        self.trace.note(self.now, || format!("{process} pauses for {time:?}"));
+        self.update_timer(process);
+        self.schedule(time, Event::Resume { process });
+    }
+
     pub fn resume(&mut self, process: u32) {
         self.processes[process as usize].paused = false;
         self.trace.event(self.now, [10, u64::from(process), 0], &[], || format!("{process} resumes"));

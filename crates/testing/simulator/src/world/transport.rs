@@ -32,7 +32,8 @@ impl World {
     /// Sends a frame of `bytes` whose arrival is `event`. `lane` is called only if the bandwidth is limited.
     pub(super) fn carry(&mut self, route: Route, bytes: usize, lane: impl FnOnce() -> Lane, event: Event) {
         let Some(bandwidth) = self.network.conditions.bandwidth else { return self.propagate(route, event) };
-        if matches!(route.1, Endpoint::Process(to) if self.processes[to as usize].running.is_none()) {
+        let is_down = matches!(route.1, Endpoint::Process(to) if self.processes[to as usize].running.is_none());
+        if is_down && self.adversary_inbox.is_none() {
             return;
         }
         let capacity = match route {
