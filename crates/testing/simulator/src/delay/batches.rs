@@ -5,10 +5,11 @@ use super::trial::{BYSTANDER, FIRST_HOSTILE_CLIENT, VICTIM};
 use crate::genesis::client_key;
 use crate::world::World;
 use crate::world::costs::COSTLY_OPERATION;
-use pbft_message::{Blobs, ClientId, Request, Signed, Timestamp};
-use pbft_services::kv::{Expected, Operation};
+use pbft_message::{Blobs, ClientId, LARGE_BODY_BYTES, Request, Signed, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// No operation starts with this byte, so junk leaves the state small.
+const JUNK: u8 = b'j';
 /// The cost of simulating a request, in bytes, besides its size.
 const REQUEST_COST: usize = 16 << 10;
 /// The adversary makes no more requests beyond this cost, so that floods do not use up the search. It suffices to fill a log.
@@ -41,6 +42,7 @@ impl Batches {
 
     /// New requests come from the hostile client with the number `author`.
     pub fn take(&mut self, world: &mut World, content: Content, author: u32) -> Vec<Signed<Request>> {
+        let scale = world.network.body_scale;
         let clients = [VICTIM, BYSTANDER].into_iter();
         let requests: Vec<Signed<Request>> = match content {
             Content::Null => return Vec::new(),
@@ -48,12 +50,20 @@ impl Batches {
             Content::Newest => clients.filter_map(|client| self.waiting(world, client).last()).collect(),
             Content::AllButVictim => self.waiting(world, BYSTANDER).collect(),
             _ if self.is_exhausted() => return Vec::new(),
-            Content::Junk { requests, bytes } => (0..requests).map(|_| self.sign(world, author, &junk(bytes))).collect(),
+            Content::Junk { requests, bytes } if bytes >= LARGE_BODY_BYTES => {
+                (0..requests).map(|_| self.sign(world, author, &vec![JUNK; bytes / scale])).collect()
+            }
+            Content::Junk { requests, bytes } => {
+                (0..requests.div_ceil(scale as u32)).map(|_| self.sign(world, author, &vec![JUNK; bytes])).collect()
+            }
             Content::Costly => vec![self.sign(world, author, &COSTLY_OPERATION)],
             Content::Replay => self.previous.clone(),
         };
         self.proposed.extend(requests.iter().map(|request| (request.client, request.timestamp)));
-        self.cost += requests.iter().map(|request| request.size() + REQUEST_COST).sum::<usize>();
+        self.cost += match content {
+            Content::Junk { requests, bytes } => requests as usize * (bytes + REQUEST_COST),
+            _ => requests.iter().map(|request| request.size() * scale + REQUEST_COST).sum(),
+        };
         self.previous.clone_from(&requests);
         requests
     }
@@ -74,9 +84,4 @@ impl Batches {
         world.history.client_signed(&request);
         request
     }
-}
-
-/// A comparison that fails, and so leaves the state small.
-fn junk(bytes: usize) -> Vec<u8> {
-    Operation::compare_and_swap("junk", Expected::Value(vec![b'j'; bytes].into()), "").encode()
 }

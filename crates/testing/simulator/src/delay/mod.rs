@@ -101,7 +101,7 @@ struct Search {
 
 impl Search {
     fn run(&mut self, schedule: Schedule) -> Trial {
-        let trial = self.arena.run(schedule, false);
+        let trial = self.arena.estimate(schedule);
         self.events += trial.outcome.events;
         trial
     }
@@ -144,6 +144,8 @@ impl Search {
             for _ in 0..rng.between(1, 3) {
                 schedule.mutate(rng, self.arena.goal);
             }
+            // Clients that overload the links do cost views, until the timeout fits (R10).
+            schedule.machines.has_fast_links |= self.arena.goal == Goal::Clients;
             if !schedule.pads() || matches!(self.arena.goal, Goal::Turn | Goal::PaddedQueue | Goal::Clients) {
                 return schedule;
             }

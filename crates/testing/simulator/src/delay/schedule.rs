@@ -24,7 +24,7 @@ pub struct Schedule {
 /// The conditions of the correct replicas. A number is a position among them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Machines {
-    /// Whether the links are far faster than `network.min_bandwidth`. Otherwise they have exactly that.
+    /// Whether the links are far faster than `network.min_bandwidth`. Otherwise they have that, and a tenth more for the votes.
     pub has_fast_links: bool,
     /// The replica that executes at half the speed.
     pub slow: Option<u32>,

@@ -20,6 +20,7 @@ pub const FIRST_HOSTILE_CLIENT: u32 = 2;
 pub const QUEUED_REQUESTS: u32 = 256;
 /// A trial ends early at this many events for each replica, so that floods do not use up the search.
 const MAX_EVENTS: u64 = 40_000;
+const SCALE: usize = 16;
 pub const SLOWNESS: u32 = 2;
 const FAST_LINK_FACTOR: u64 = 50;
 /// A stalling replica pauses for this many ticks, and then runs for as many.
@@ -93,9 +94,24 @@ impl Arena {
 
     /// Runs a schedule. If it has no rules, the faulty replicas are merely stopped.
     pub fn run(self, schedule: Schedule, verbose: bool) -> Trial {
+        self.run_at_scale(schedule, 1, verbose)
+    }
+
+    /// Runs a schedule more quickly. Hashing full batches takes most of a run, so this divides their size, the memory and the
+    /// bandwidth alike. A violation counts only at full size.
+    pub fn estimate(self, schedule: Schedule) -> Trial {
+        if !schedule.pads() || self.goal == Goal::Clients {
+            return self.run(schedule, false);
+        }
+        let trial = self.run_at_scale(schedule, SCALE, false);
+        if trial.outcome.violation.is_some() { self.run(trial.schedule, false) } else { trial }
+    }
+
+    fn run_at_scale(self, schedule: Schedule, scale: usize, verbose: bool) -> Trial {
         let ids: Vec<u32> = (0..self.replicas).collect();
         let is_faulty = |id: u32| (id + self.replicas - schedule.first_liar) % self.replicas < self.liars();
-        let mut world = World::new(0, self.plan(), &ids, is_faulty, verbose);
+        let mut world = World::new(0, scaled(self.plan(), scale), &ids, is_faulty, verbose);
+        world.network.body_scale = scale;
         let mut stopwatch = Stopwatch::default();
         let outcome = run_catching_panics(0, &mut world, |world| {
             world.trace.note(Duration::ZERO, || format!("{self:?}\n{schedule:#?}"));
@@ -161,9 +177,18 @@ impl Arena {
     }
 }
 
+fn scaled(mut plan: Plan, scale: usize) -> Plan {
+    plan.parameters.max_batch_bytes /= scale;
+    plan.parameters.max_request_bytes /= scale;
+    plan.limits.body_bytes /= scale;
+    plan.limits.pending_bytes /= scale;
+    plan.min_bandwidth = Bandwidth::new(plan.min_bandwidth.bytes_per_second() / scale as u32);
+    plan
+}
+
 fn equip(world: &mut World, machines: Machines) {
-    let least = u64::from(world.plan.min_bandwidth.bytes_per_second()).div_ceil(1000);
-    world.network.conditions.bandwidth = Some(if machines.has_fast_links { least * FAST_LINK_FACTOR } else { least });
+    let least = (u64::from(world.plan.min_bandwidth.bytes_per_second()) * world.network.body_scale as u64).div_ceil(1000);
+    world.network.conditions.bandwidth = Some(if machines.has_fast_links { least * FAST_LINK_FACTOR } else { least + least / 10 });
     if let Some(position) = machines.slow {
         let slow = correct_replica(world, position);
         world.processes[slow as usize].slowness = SLOWNESS;

@@ -16,6 +16,8 @@ pub enum Endpoint {
 #[derive(Debug)]
 pub struct Network {
     pub conditions: NetworkConditions,
+    /// The factor by which bodies stand for larger ones on a link with limited bandwidth.
+    pub body_scale: usize,
     rng: Rng,
     /// Directed links that drop everything.
     cut: BTreeSet<(Endpoint, Endpoint)>,
@@ -25,7 +27,7 @@ pub struct Network {
 
 impl Network {
     pub fn new(conditions: NetworkConditions, rng: Rng) -> Self {
-        Self { conditions, rng, cut: BTreeSet::new(), clogged: BTreeMap::new() }
+        Self { conditions, body_scale: 1, rng, cut: BTreeSet::new(), clogged: BTreeMap::new() }
     }
 
     /// The arrival times of a message that leaves now: none if it is lost, several if it is duplicated.

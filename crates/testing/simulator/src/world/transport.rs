@@ -3,7 +3,7 @@
 use super::event::Route;
 use crate::world::World;
 use crate::world::event::Event;
-use crate::world::link::{Lane, Link};
+use crate::world::link::{Lane, Link, PAYLOAD_BYTES};
 use crate::world::network::Endpoint;
 use pbft_crypto::Digest;
 use pbft_message::{Message, TRANSFER_VERSION};
@@ -38,13 +38,15 @@ impl World {
         }
         let capacity = match route {
             (Endpoint::Process(_), Endpoint::Process(_)) => {
-                self.authenticator.genesis().max_message_bytes() * REPLICA_QUEUE_MESSAGES
+                self.authenticator.genesis().max_message_bytes() * REPLICA_QUEUE_MESSAGES * self.network.body_scale
             }
             _ => CLIENT_QUEUE_BYTES,
         };
         self.links.entry(route).or_insert_with(|| Link::new(bandwidth, capacity));
         let now = self.now;
-        self.update_link(route, |link| link.push(now, lane(), bytes, event));
+        let lane = lane();
+        let bytes = if lane != Lane::Votes && bytes >= PAYLOAD_BYTES { bytes * self.network.body_scale } else { bytes };
+        self.update_link(route, |link| link.push(now, lane, bytes, event));
     }
 
     /// Aborts a transfer at the receiver's request.
