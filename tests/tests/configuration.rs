@@ -90,6 +90,7 @@ fn document() -> String {
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         section("StorageConfig", "storage", defaults(&StorageConfig::default())),
+        section("PrimaryConfig", "primary", toml::toml! { decline = false }),
         "## A client's `config.toml`\n\n".to_owned(),
         Section::new("crates/client/src/home.rs", "ConfigFile", "", none()).rows(),
         "## Both kinds of `config.toml`\n\n".to_owned(),

@@ -141,6 +141,9 @@ pub fn start<S: Service>(
     let Recovered { mut journal, mut snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
     let Resources { authenticator, owner, pool, clock, shared, inspector, sender, bandwidth } = resources;
     replica.set_min_bandwidth(bandwidth);
+    if home.primary()?.decline {
+        replica.decline_to_lead();
+    }
     let forensics = journal.disk_mut().share();
     let (fail, failed) = mpsc::channel(8);
     let (for_core_replicas, core_replicas) = queue("core_replicas", REPLICA_QUEUE_CAPACITY, queues);

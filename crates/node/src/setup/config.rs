@@ -16,8 +16,8 @@ use std::time::Duration;
 /// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
-/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]` and `[storage]` tables
-/// are accepted but not held here; [`Home::network`](crate::Home::network) and [`Home::storage`](crate::Home::storage) read them.
+/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]`, `[storage]` and
+/// `[primary]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ConfigFile")]
 pub struct ReplicaConfig {
@@ -58,6 +58,8 @@ struct ConfigFile {
     _network: NetworkConfig,
     #[serde(default, rename = "storage")]
     _storage: StorageConfig,
+    #[serde(default, rename = "primary")]
+    _primary: PrimaryConfig,
 }
 
 impl From<ConfigFile> for ReplicaConfig {
@@ -136,6 +138,15 @@ pub struct StorageConfig {
     /// data. Any value works, but reads are slower if the index does not fit.
     #[serde(deserialize_with = "size::deserialize")]
     pub cache_bytes: u64,
+}
+
+/// Settings for this replica's turns as the primary.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct PrimaryConfig {
+    /// Whether this replica passes the primary's role on to the next one. Set it at a distant site. The replica still votes, and
+    /// it leads if the others have no quorum without it, or if all decline.
+    pub decline: bool,
 }
 
 impl Default for StorageConfig {

@@ -1,6 +1,6 @@
 //! Loading, checking and initialising a replica's home directory.
 
-use crate::setup::config::{ReplicaConfig, StorageConfig};
+use crate::setup::config::{PrimaryConfig, ReplicaConfig, StorageConfig};
 use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
@@ -34,6 +34,7 @@ pub struct Home {
 struct ExtraTables {
     network: NetworkConfig,
     storage: StorageConfig,
+    primary: PrimaryConfig,
 }
 
 impl Home {
@@ -72,6 +73,10 @@ impl Home {
     /// Reads the `[storage]` table of `config.toml`, in the same way.
     pub fn storage(&self) -> Result<StorageConfig, HomeError> {
         self.extra_tables().map(|tables| tables.storage)
+    }
+
+    pub(crate) fn primary(&self) -> Result<PrimaryConfig, HomeError> {
+        self.extra_tables().map(|tables| tables.primary)
     }
 
     fn extra_tables(&self) -> Result<ExtraTables, HomeError> {

@@ -6,6 +6,7 @@ use super::epoch::state::Retirement;
 use super::liveness::backoff::Backoff;
 use super::liveness::local_delays::LocalDelays;
 use super::recovery::state::{NonVotingReason, Repair, VotingState};
+use super::view_change::willingness::Willingness;
 use crate::{Bandwidth, Now};
 use pbft_message::{Chain, Genesis, NEWEST_PROTOCOL, ReplicaId, Signer, View};
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub(crate) struct Context {
     pub active: bool,
     pub backoff: Backoff,
     pub local_delays: LocalDelays,
+    pub willingness: Willingness,
     pub voting: VotingState,
     /// Set once a change has removed this replica's key (R22).
     pub retirement: Option<Retirement>,
@@ -43,6 +45,7 @@ impl Context {
             active: true,
             backoff: Backoff::new(now.monotonic),
             local_delays: LocalDelays::default(),
+            willingness: Willingness::default(),
             voting: VotingState::default(),
             retirement: None,
         }

@@ -87,8 +87,11 @@ impl Replica {
             VerifiedMessage::Status(status) => {
                 if status.asks.is_some() {
                     self.context.backoff.peer_restarted(from);
+                    self.context.willingness.forget_resignation();
                 }
-                self.responder().on_status(from, status)
+                self.responder().on_status(from, status)?;
+                self.lag_detector().fetch_state_if_batch_is_gone();
+                Ok(())
             }
             VerifiedMessage::Request(request) => self.relayer().on_relayed_request(request),
             VerifiedMessage::FetchBody { digest } => self.responder().on_fetch_body(from, digest),
@@ -198,6 +201,8 @@ impl Replica {
         if self.retirement().is_some() {
             return self.output.take(None, false);
         }
+        self.fill_window();
+        self.decline_if_due();
         self.as_primary().propose();
         self.relayer().relay_new_lowest();
         self.watch_primary();

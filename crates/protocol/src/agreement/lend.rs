@@ -8,6 +8,7 @@ use super::ordering::memory::BodyMemory;
 use super::ordering::propose::Primary;
 use super::ordering::verify::VoteVerifier;
 use super::ordering::vote::Voter;
+use super::ordering::window::Window;
 use super::recovery::rollback::RollbackCheck;
 use super::replica::Replica;
 use super::requests::relay::Relayer;
@@ -55,6 +56,11 @@ impl Replica {
             timers,
             output,
         }
+    }
+
+    pub(super) fn window(&self) -> Window<'_> {
+        let Self { context, log, bodies, ordering, .. } = self;
+        Window { context, log, bodies, ordering }
     }
 
     pub(super) fn voter(&mut self) -> Voter<'_> {

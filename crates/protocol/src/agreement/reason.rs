@@ -36,8 +36,8 @@ pub enum Reason {
     /// This replica restarted as primary, and may have sent proposals that its journal lacks (R15).
     #[error("restarted as primary")]
     Restarted,
-    /// This replica is the primary and is shutting down.
-    #[error("the primary hands over before it stops")]
+    /// This replica is the primary and is shutting down, or declines to lead.
+    #[error("the primary hands over before it stops, or declines to lead")]
     HandedOver,
 }
 

@@ -284,11 +284,11 @@ fn serve_next(cluster: &mut Cluster) {
 }
 
 #[test]
-fn r14_a_peer_that_trickles_old_batches_cannot_prevent_a_state_transfer() {
+fn r14_a_peer_that_trickles_old_batches_cannot_delay_a_state_transfer() {
     let mut cluster = served_by_one();
-    for _ in 0..8 {
+    for _ in 0..6 {
         serve_next(&mut cluster);
-        cluster.run(1_000);
+        cluster.run(100);
     }
     assert_eq!((cluster.transfers.len(), cluster.requests_executed(3)), (1, 80), "{}", cluster.describe());
 }

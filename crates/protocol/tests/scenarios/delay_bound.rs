@@ -163,11 +163,17 @@ fn r18_a_primary_that_pads_its_batches_loses_office_when_its_term_ends() {
 #[test]
 fn r18_padding_does_not_pay_for_the_time_in_which_a_client_was_passed_over() {
     let mut liar = Liar::on_slow_links();
-    let queue = liar.queue(16, 1);
-    let tenths = liar.tenths_in_office(400, |liar, round| {
-        liar.propose(vec![queue[round].clone()]);
+    let mut waiting = liar.queue(1, 1);
+    let tenths = liar.tenths_in_office(250, |liar, round| {
+        if round % 2 == 1 {
+            let padding = liar.cluster.request(2, &"x".repeat(1 << 10));
+            liar.propose(vec![waiting.remove(0), padding]);
+            liar.cluster.run(10);
+            waiting = liar.queue(1, 1);
+            return;
+        }
         // The last batch is fair in itself.
-        for client in [1, 1, 1, 1, 1, 2] {
+        for client in [1, 1, 1, 1, 1, 1, 1, 1, 2] {
             let padding = liar.cluster.request(client, &"x".repeat(1 << 10));
             liar.propose(vec![padding]);
         }

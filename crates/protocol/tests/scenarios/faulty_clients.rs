@@ -103,3 +103,35 @@ fn r24_a_faulty_backup_cannot_frame_the_primary_with_a_queue_of_large_requests()
     cluster.run_until(500, |cluster| cluster.all_executed(32));
     assert_eq!(cluster.count_sent(|_, _, message| message.name() == "suspect"), 0);
 }
+
+fn cluster_with_offers() -> Cluster {
+    let mut cluster = Cluster::with(4, Parameters::default());
+    for id in 0..4 {
+        cluster
+            .with_replica(id, |replica, _| (0..4).for_each(|peer| replica.handle_peer_version(ReplicaId(peer), TRANSFER_VERSION)));
+    }
+    cluster
+}
+
+#[test]
+fn r24_the_offers_of_one_client_do_not_crowd_out_those_of_another() {
+    for bytes in [1 << 10, LARGE_BODY_BYTES] {
+        let mut cluster = cluster_with_offers();
+        (0..256).for_each(|_| cluster.submit_as(0, [1], &"x".repeat(1 << 10)));
+        cluster.submit_as(1, [1], &"x".repeat(bytes));
+        cluster.run(4);
+        assert_eq!(cluster.count_sent(|_, to, message| to == 0 && message.name() == "request"), 257);
+    }
+}
+
+#[test]
+fn r18_a_backlog_that_the_primary_has_refused_is_relayed_again_beside_a_trickle_of_other_requests() {
+    let mut cluster = cluster_with_offers();
+    cluster.delay = Box::new(|_, _, _| MS * 10);
+    cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
+    (0..100).for_each(|_| cluster.submit_as(1, 1..4, "refused"));
+    cluster.clear_filter();
+    cluster.submit_spaced(150, 7, "");
+    cluster.run(100);
+    assert_eq!((cluster.views(), cluster.requests_executed(1)), (vec![0; 4], 250));
+}

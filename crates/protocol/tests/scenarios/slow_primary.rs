@@ -254,6 +254,12 @@ fn r10_a_slow_service_does_not_save_a_primary_that_serves_others_meanwhile() {
         let left_out = cluster.request(1, "left out");
         (1..4).for_each(|id| cluster.send_request(id, &left_out).unwrap());
         for number in 0..count {
+            // Each executor is always one batch behind.
+            for id in 1..4 {
+                cluster.nodes[id as usize].executor.stalled = false;
+                cluster.execute_waiting(id);
+                cluster.nodes[id as usize].executor.stalled = true;
+            }
             let _ = cluster.submit(0, &format!("{number}"));
             cluster.run(pause);
         }

@@ -55,10 +55,23 @@ fn r10_a_replica_that_restarts_stranded_is_followed() {
 }
 
 #[test]
-fn r10_the_hold_grows_each_time_that_a_replica_is_followed() {
+fn r10_the_hold_grows_each_time_that_the_same_replica_is_stranded() {
     let mut cluster = Cluster::new(4);
-    let seconds = [3, 3, 3].map(|replica| (time_to_follow(&mut cluster, replica).as_millis() + 250) / 1_000);
-    assert_eq!(seconds, [8, 32, 128]);
+    let seconds = [3, 3, 3, 2].map(|replica| (time_to_follow(&mut cluster, replica).as_millis() + 250) / 1_000);
+    assert_eq!(seconds, [2, 16, 128, 2]);
+}
+
+#[test]
+fn r10_the_end_of_long_views_does_not_lengthen_the_hold() {
+    let mut cluster = Cluster::new(4);
+    for primary in [0, 1] {
+        cluster.run(20_000);
+        cluster.isolate(primary, true);
+        cluster.run(600);
+        cluster.isolate(primary, false);
+        cluster.run_until(600, |cluster| cluster.entered(0..4, u64::from(primary) + 1));
+    }
+    assert!(time_to_follow(&mut cluster, 3) < Duration::from_millis(2_100));
 }
 
 /// The view of the correct replicas after 70 s, in which replica 3 tells `targets` that it is stranded in every view.
@@ -81,7 +94,7 @@ fn views_forced(targets: &'static [u32]) -> u64 {
 
 #[test]
 fn r10_a_faulty_replica_forces_ever_fewer_view_changes() {
-    // After holds of 8 and 32 s.
+    // After holds of 2 and 16 s.
     assert_eq!(views_forced(&[0, 1, 2]), 2);
 }
 

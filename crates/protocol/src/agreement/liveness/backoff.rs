@@ -1,19 +1,18 @@
 //! Doubles the timeout while correct primaries keep being replaced, and halves it once half would suffice (R10).
 //!
 //! A replica is *strained* while half of its timeout would be too short. Only a view that ends under strain counts against the
-//! timeout, and only a period without strain lowers it. The *hold* sets the pace of both lowering and following stranded peers.
+//! timeout, and only a *calm period* without strain lowers it.
 
 use crate::agreement::config::Timing;
-use crate::agreement::timers::fraction;
 use pbft_message::ReplicaId;
 use std::time::Duration;
 
-/// The shortest and the longest hold, in base timeouts.
-const MIN_HOLD: u32 = 16;
-const MAX_HOLD: u32 = 2048;
-const HOLD_FACTOR: u32 = 4;
-/// A view that lasts this many base timeouts restores the shortest hold.
-const RESET_HOLD_AFTER: u32 = 4 * MAX_HOLD;
+/// The shortest and the longest calm period, in base timeouts.
+const MIN_CALM: u32 = 8;
+const MAX_CALM: u32 = 1024;
+const CALM_FACTOR: u32 = 4;
+/// A view that lasts this many base timeouts restores the shortest calm period.
+const RESET_CALM_AFTER: u32 = 8 * MAX_CALM;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Backoff {
@@ -30,8 +29,8 @@ struct Level {
     doublings: u32,
     /// The views that have failed since the last doubling.
     failures: usize,
-    /// The hold, in base timeouts.
-    hold: u32,
+    /// The calm period, in base timeouts.
+    calm: u32,
 }
 
 /// A view that ends although its primary has neither resigned nor been proven faulty.
@@ -45,7 +44,7 @@ pub(crate) struct EndedView {
 
 impl Backoff {
     pub const fn new(now: Duration) -> Self {
-        let level = Level { doublings: 0, failures: 0, hold: MIN_HOLD };
+        let level = Level { doublings: 0, failures: 0, calm: MIN_CALM };
         Self { level, last_replaced: None, view_began: now, strained_at: None, calm_since: now }
     }
 
@@ -64,11 +63,7 @@ impl Backoff {
 
     /// The time without strain that undoes one doubling.
     pub fn calm_period(&self, timing: &Timing) -> Duration {
-        fraction(timing.base_timeout.saturating_mul(self.level.hold), 2)
-    }
-
-    pub fn has_hold_passed(&self, now: Duration, timing: &Timing) -> bool {
-        now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(self.level.hold)
+        timing.base_timeout.saturating_mul(self.level.calm)
     }
 
     pub const fn begin_view(&mut self, now: Duration) {
@@ -81,7 +76,7 @@ impl Backoff {
     pub fn end_view(&mut self, view: EndedView, max_faulty: usize, timing: &Timing) {
         self.last_replaced = Some((view.primary, self.level));
         if view.was_entered && view.at.saturating_sub(self.view_began) >= self.calm_period(timing) {
-            self.level.hold = self.level.hold.saturating_mul(HOLD_FACTOR).min(MAX_HOLD);
+            self.level.calm = self.level.calm.saturating_mul(CALM_FACTOR).min(MAX_CALM);
         }
         let is_strained = self.strained_at.is_some_and(|at| view.at.saturating_sub(at) <= view.timeout);
         if is_strained || !view.was_entered {
@@ -114,8 +109,8 @@ impl Backoff {
         // If halving was a mistake, a single failed view corrects it.
         self.level.failures = if self.level.doublings > 0 { max_faulty } else { 0 };
         self.level.doublings = self.level.doublings.saturating_sub(1);
-        if now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(RESET_HOLD_AFTER) {
-            self.level.hold = MIN_HOLD;
+        if now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(RESET_CALM_AFTER) {
+            self.level.calm = MIN_CALM;
         }
     }
 }

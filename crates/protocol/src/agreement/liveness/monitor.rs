@@ -33,8 +33,11 @@ pub(crate) struct PrimaryMonitor {
     /// The time at which the oldest wait was due then, and whether the debt has stood still since.
     pub(super) oldest_due: Option<Duration>,
     pub(super) is_paused: bool,
+    pub(super) is_executing: bool,
     /// The time at which the longest wait was due, if the primary has passed it over unfairly.
     pub(super) passed_over_due: Option<Duration>,
+    /// The time at which all overdue requests were last relayed again.
+    pub(super) relayed_all_at: Duration,
     /// The smoothed time from accepting a proposal to committing it (R23). The primary controls it, so no deadline depends on it.
     pub commit_latency: Duration,
 }
@@ -48,6 +51,16 @@ pub(super) struct AwaitedSlot {
 }
 
 impl PrimaryMonitor {
+    pub const fn view_age(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.began)
+    }
+
+    /// Whether every client that waited when the view began has had a turn. If the view ended earlier, such a client could meet the
+    /// same faulty primary again.
+    pub fn has_served_first_round(&self, requests: &RequestPool) -> bool {
+        requests.waits().iter().all(|wait| wait.since > self.began)
+    }
+
     /// Starts the wait for a proposal, unless it has begun. It gets time for the proposals directly below it, but none for a gap.
     pub fn await_proposal(&mut self, context: &Context, sequence: SequenceNumber, bytes: usize) {
         let below = self.slots.range(..sequence).rev().zip(1..);

@@ -47,7 +47,7 @@ impl Payments {
         let mut bytes: usize = 0;
         self.was_unfair = false;
         for request in batch.requests() {
-            let longest = requests.waits().longest().filter(|wait| wait.due < due_before);
+            let longest = requests.waits().longest().filter(|wait| wait.relayed_by < due_before);
             let is_new = requests.mark_ordered(request, now);
             let is_fair = match longest {
                 None => true,

@@ -104,7 +104,11 @@ impl Watcher<'_> {
                 self.monitor.trial_debt.accrue(period, context.tolerance_under(fraction(timeout, 2)), max);
             }
         }
-        let payment = take(&mut self.monitor.payments.unsettled);
+        let mut payment = take(&mut self.monitor.payments.unsettled);
+        // The primary's executor may need longer for the same work.
+        if self.monitor.is_executing {
+            payment = payment.saturating_add(period.end.saturating_sub(period.start));
+        }
         self.monitor.debt.pay(payment);
         self.monitor.trial_debt.pay(fraction(payment, 2));
         self.monitor.debt = self.monitor.debt.max(self.monitor.unfair_debt);
@@ -113,8 +117,8 @@ impl Watcher<'_> {
         self.monitor.passed_over_due = self.monitor.payments.wronged(self.requests).map(|wait| wait.turn_due);
         self.monitor.oldest_due = earlier(self.request_due(), self.slot_due());
         // A correct primary waits for execution (R19), and a slow service is not its fault.
-        let is_executing = self.ordering.executed < self.ordering.dispatched && !self.monitor.payments.was_unfair;
-        self.monitor.is_paused = self.monitor.oldest_due.is_some() && (is_executing || self.is_behind());
+        self.monitor.is_executing = self.ordering.executed < self.ordering.dispatched && !self.monitor.payments.was_unfair;
+        self.monitor.is_paused = self.monitor.oldest_due.is_some() && (self.monitor.is_executing || self.is_behind());
     }
 
     fn request_due(&self) -> Option<Duration> {
@@ -184,14 +188,16 @@ impl Watcher<'_> {
     }
 
     /// The number of each overdue client's requests to relay again. Under mere load, relays would only add to the load.
-    pub fn relays_per_client(&self) -> usize {
+    pub fn relays_per_client(&mut self) -> usize {
         let is_in_debt = self.monitor.debt.exceeds(fraction(self.context.timeout(), RELAY_DIVISOR).saturating_add(self.advance()));
-        let is_primary_idle = self.monitor.slots.is_empty() && !self.monitor.is_paused;
-        match self.monitor.passed_over_due {
-            _ if is_in_debt && is_primary_idle => usize::MAX,
-            Some(_) => 1,
-            None => usize::from(is_in_debt),
+        let now = self.context.now.monotonic;
+        // A primary with batches in flight may just be overloaded, but a client can also keep it busy with a trickle.
+        let pause = if self.monitor.slots.is_empty() { Duration::ZERO } else { fraction(self.context.timeout(), 4) };
+        if is_in_debt && !self.monitor.is_paused && now >= self.monitor.relayed_all_at.saturating_add(pause) {
+            self.monitor.relayed_all_at = now;
+            return usize::MAX;
         }
+        usize::from(is_in_debt || self.monitor.passed_over_due.is_some())
     }
 
     fn adapt_timeout(&mut self) {

@@ -56,7 +56,7 @@ impl Replica {
         self.output.record(Record::Committed((*certificate).clone()));
         self.ordering.insert(certificate, self.context.now.monotonic);
         if !self.bodies.holds(&digest) {
-            self.downloader().request_body(digest);
+            self.downloader().request_body(sequence, digest);
         }
         self.dispatcher().advance_frontier();
         self.dispatcher().dispatch();

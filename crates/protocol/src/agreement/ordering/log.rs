@@ -50,7 +50,7 @@ pub(crate) struct Slot {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
     pub signed: Verified<Signed<PrePrepare>>,
-    /// False while the pre-prepare is parked: its body is missing, its time is too far ahead, or it waits for a checkpoint.
+    /// False while the pre-prepare is parked: its body is missing, its time is too far ahead, or there is no room for it (R19).
     pub accepted: bool,
 }
 
@@ -127,10 +127,12 @@ impl Slot {
 
     /// The replicas whose prepare for the accepted proposal has arrived, verified or not.
     pub fn prepare_senders(&self) -> impl Iterator<Item = ReplicaId> {
-        self.accepted().into_iter().flat_map(|header| {
-            let verified = self.prepares.iter().filter(|(_, (vote, _))| (vote.view, vote.digest) == (header.view, header.digest));
-            verified.map(|(sender, _)| *sender).chain(self.unverified_senders(StatementKind::Prepare, header.view, header.digest))
-        })
+        self.accepted().into_iter().flat_map(|header| self.prepare_senders_for(header))
+    }
+
+    pub fn prepare_senders_for(&self, header: &PrePrepare) -> impl Iterator<Item = ReplicaId> {
+        let verified = self.prepares.iter().filter(|(_, (vote, _))| (vote.view, vote.digest) == (header.view, header.digest));
+        verified.map(|(sender, _)| *sender).chain(self.unverified_senders(StatementKind::Prepare, header.view, header.digest))
     }
 
     /// The replicas whose commit for this view and digest has arrived, verified or not.
@@ -173,8 +175,15 @@ impl Slot {
 pub(crate) struct Bodies {
     held: BTreeMap<Digest, Held>,
     bytes: usize,
-    /// Missing bodies, each with the number of fetch attempts.
-    pub wanted: BTreeMap<Digest, u32>,
+    pub wanted: BTreeMap<Digest, Wanted>,
+}
+
+/// A missing body.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Wanted {
+    /// The lowest sequence number that needs it.
+    pub sequence: SequenceNumber,
+    pub attempts: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -256,7 +265,7 @@ mod tests {
         let batches: Vec<_> = (1..4).map(|time| Batch::of_verified(time, vec![])).collect();
         let size = batches[0].bytes().len();
         for batch in [&batches[0], &batches[1], &batches[0], &batches[2]] {
-            bodies.wanted.insert(batch.digest(), 1);
+            bodies.wanted.insert(batch.digest(), Wanted::default());
             bodies.hold(batch.clone(), false);
         }
         assert_eq!((bodies.bytes(), bodies.wanted.len()), (3 * size, 0));
@@ -270,9 +279,9 @@ mod tests {
     fn r19_a_body_that_is_no_longer_needed_is_no_longer_fetched() {
         let mut bodies = Bodies::default();
         let [needed, left_out] = [1, 2].map(|time| Batch::of_verified(time, vec![]).digest());
-        bodies.wanted.extend([(needed, 3), (left_out, 3)]);
+        bodies.wanted.extend([needed, left_out].map(|digest| (digest, Wanted::default())));
         bodies.retain(&BTreeSet::from([needed]));
-        assert_eq!(bodies.wanted, BTreeMap::from([(needed, 3)]));
+        assert_eq!(bodies.wanted, BTreeMap::from([(needed, Wanted::default())]));
     }
 
     #[test]

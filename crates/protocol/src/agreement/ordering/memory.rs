@@ -124,7 +124,7 @@ impl BodyMemory<'_> {
 }
 
 /// Whether the proposals above h take half of the memory limit. The rest is headroom for backups, whose h may be lower.
-pub(super) fn is_log_memory_full(context: &Context, log: &Log, bodies: &Bodies) -> bool {
+pub(crate) fn is_log_memory_full(context: &Context, log: &Log, bodies: &Bodies) -> bool {
     proposed_bytes(log, bodies) >= context.config.limits.body_bytes / 2
 }
 

@@ -16,3 +16,4 @@ mod tally;
 pub(super) mod unverified;
 pub(super) mod verify;
 pub(super) mod vote;
+pub(super) mod window;

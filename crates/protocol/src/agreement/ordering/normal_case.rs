@@ -65,9 +65,13 @@ impl Replica {
             return;
         }
         if !self.bodies.holds(&header.digest) {
-            return self.downloader().request_body(header.digest);
+            return self.downloader().request_body(sequence, header.digest);
         }
         if self.is_from_the_future(&header) || !self.body_memory().has_log_memory_for(&header) {
+            return;
+        }
+        if sequence > self.view_changes.reproposed_through && !self.window().admits(&header) {
+            self.ordering.beyond_window.insert(sequence);
             return;
         }
         self.bodies.journal(&header.digest, &mut self.output);
@@ -110,6 +114,16 @@ impl Replica {
             .collect();
         for sequence in parked {
             self.try_accept(sequence);
+        }
+    }
+
+    /// Accepts the parked proposals for which the window now has room, lowest first.
+    pub(crate) fn fill_window(&mut self) {
+        while let Some(sequence) = self.ordering.beyond_window.pop_first() {
+            self.try_accept(sequence);
+            if self.ordering.beyond_window.contains(&sequence) {
+                return;
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use super::idle::IdleDelay;
 use crate::agreement::requests::delays::NotCompared;
 use pbft_crypto::Digest;
 use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// A batch is large if it reaches the maximum size divided by this.
@@ -59,6 +59,8 @@ pub(crate) struct Ordering {
     pub transferring: Option<SequenceNumber>,
     /// Consecutive status periods that ended below h with nothing executed.
     pub stalled_periods: u32,
+    /// The proposals that were parked because the window had no room (R19).
+    pub beyond_window: BTreeSet<SequenceNumber>,
 }
 
 /// A committed batch.

@@ -32,6 +32,10 @@ impl Replica {
 
     /// Commits the batch if all replicas have sent PREPARE. Sends COMMIT if it is prepared and that round is needed.
     pub(crate) fn count_prepares(&mut self, sequence: SequenceNumber) {
+        // The votes of other backups admit a proposal that this one has no room for (R19).
+        if self.ordering.beyond_window.remove(&sequence) {
+            self.try_accept(sequence);
+        }
         self.try_fast_commit(sequence);
         let quorum = self.context.genesis().quorum();
         if self.log.slot(sequence).is_some_and(|slot| slot.own_commit.is_none() && slot.can_prepare(quorum)) {

@@ -127,9 +127,10 @@ impl Replica {
         self.dispatcher().advance_frontier();
         self.dispatcher().dispatch();
         let committed = self.ordering.committed_above(self.ordering.frontier);
-        let missing: Vec<Digest> = committed.map(|(_, entry)| entry.certificate.digest).collect();
-        for digest in missing.into_iter().filter(|digest| !self.bodies.holds(digest)).collect::<Vec<_>>() {
-            self.downloader().request_body(digest);
+        let mut missing: Vec<(SequenceNumber, Digest)> = committed.map(|(at, entry)| (at, entry.certificate.digest)).collect();
+        missing.retain(|(_, digest)| !self.bodies.holds(digest));
+        for (sequence, digest) in missing {
+            self.downloader().request_body(sequence, digest);
         }
         self.timers.set(Timer::Status, now);
         if !self.context.is_recovering() {

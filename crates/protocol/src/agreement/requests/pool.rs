@@ -428,7 +428,7 @@ impl RequestPool {
         };
         // Ordering a higher request must not restart the ceiling of a lower one that arrived during the wait.
         let start = if lowest.request.timestamp < timestamp { wait.since.max(lowest.since) } else { now };
-        self.waits.start(&lowest.request, lowest.since, start);
+        self.waits.start(&lowest.request, lowest.since, start, self.bytes);
         if lowest.request.size() >= LARGE_BODY_BYTES && !self.is_direct(client, lowest.request.timestamp) {
             self.next_large.insert(client, lowest.request.timestamp);
         }
@@ -436,7 +436,7 @@ impl RequestPool {
 
     fn restart_wait(&mut self, client: ClientId, now: Duration) {
         match self.waiting.get(&client).and_then(ClientQueue::lowest_watched) {
-            Some(lowest) => self.waits.start(&lowest.request, lowest.since, now),
+            Some(lowest) => self.waits.start(&lowest.request, lowest.since, now, self.bytes),
             None => self.waits.end(client),
         }
     }
@@ -491,7 +491,7 @@ impl RequestPool {
             waiting.unproposed = waiting.requests.keys().copied().collect();
             waiting.requests.values_mut().for_each(|pending| pending.watched = true);
             if let Some(lowest) = waiting.lowest_watched() {
-                self.waits.start(&lowest.request, now, now);
+                self.waits.start(&lowest.request, now, now, self.bytes);
             }
             waiting.reminded = None;
         }

@@ -18,6 +18,8 @@ pub(crate) struct Wait {
     pub since: Duration,
     /// The time by which the primary had the request. A turn does not move it, so a trickle of turns still causes debt.
     pub due: Duration,
+    /// The same if its relay has queued behind all other waiting requests. Until then, serving other clients is not unfair.
+    pub relayed_by: Duration,
 }
 
 impl Wait {
@@ -48,21 +50,22 @@ pub(crate) struct Waits {
 }
 
 impl Waits {
-    /// Starts the wait of a request's client, in place of its previous one.
-    pub(super) fn start(&mut self, request: &Signed<Request>, arrived: Duration, now: Duration) {
+    /// Starts the wait of a request's client, in place of its previous one. All waiting requests total `pool_bytes`.
+    pub(super) fn start(&mut self, request: &Signed<Request>, arrived: Duration, now: Duration, pool_bytes: usize) {
         let RelayTime { bandwidth, attempts, pauses, rounds } = self.relay_time;
         let transmission = bandwidth.transmission_time(request.size());
         let (due, turn_due) = if request.size() >= LARGE_BODY_BYTES {
             let relay = pauses.saturating_add(multiple(transmission, attempts));
             let latest = now.saturating_add(relay);
-            // The primary pulls a client's large requests one at a time, but does not lose time to faulty peers on each.
+            // The primary pulls and proposes a client's large requests one at a time, but does not lose time to faulty peers on each.
             let previous = self.of(request.client).map_or(Duration::ZERO, |previous| previous.due);
-            let in_queue = previous.saturating_add(transmission).saturating_add(rounds);
+            let in_queue = previous.saturating_add(multiple(transmission, 2)).saturating_add(rounds);
             (in_queue.max(arrived.saturating_add(relay)).min(latest), latest)
         } else {
             (arrived.saturating_add(transmission), now)
         };
-        let wait = Wait { turn_due, client: request.client, timestamp: request.timestamp, since: now, due };
+        let relayed_by = now.saturating_add(bandwidth.transmission_time(pool_bytes)).max(due);
+        let wait = Wait { turn_due, client: request.client, timestamp: request.timestamp, since: now, due, relayed_by };
         self.end(wait.client);
         self.by_client.insert(wait.client, wait);
         self.by_turn.insert(wait);
@@ -86,7 +89,7 @@ impl Waits {
     }
 
     /// All waits, the longest first.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Wait> {
+    pub fn iter(&self) -> impl Iterator<Item = &Wait> {
         self.by_turn.iter()
     }
 

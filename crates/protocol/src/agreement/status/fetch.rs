@@ -1,21 +1,23 @@
 //! Fetching missing batch bodies from peers by digest.
 
 use crate::agreement::effects::Action;
+use crate::agreement::ordering::log::Wanted;
 use crate::agreement::timers::Timer;
 use crate::agreement::transfer::receive::Downloader;
 use pbft_crypto::Digest;
-use pbft_message::{Message, ReplicaId};
+use pbft_message::{Message, ReplicaId, SequenceNumber};
 
 /// Maximum bodies requested each time the fetch timer expires.
 const MAX_FETCHES: usize = 64;
 
 impl Downloader<'_> {
     /// Starts fetching a missing body, from one peer after another.
-    pub fn request_body(&mut self, digest: Digest) {
-        if self.bodies.wanted.contains_key(&digest) {
+    pub fn request_body(&mut self, sequence: SequenceNumber, digest: Digest) {
+        if let Some(wanted) = self.bodies.wanted.get_mut(&digest) {
+            wanted.sequence = wanted.sequence.min(sequence);
             return;
         }
-        self.bodies.wanted.insert(digest, 0);
+        self.bodies.wanted.insert(digest, Wanted { sequence, attempts: 0 });
         self.fetch(digest);
         self.timers.set_if_idle(Timer::Fetch, self.context.now.monotonic.saturating_add(self.context.config.timing.fetch));
     }
@@ -24,7 +26,7 @@ impl Downloader<'_> {
         if self.is_in_transit(&digest) {
             return;
         }
-        let Some(attempt) = self.bodies.wanted.get_mut(&digest) else { return };
+        let Some(Wanted { attempts: attempt, .. }) = self.bodies.wanted.get_mut(&digest) else { return };
         let others: Vec<ReplicaId> = self.peers.keys().copied().collect();
         // Different replicas begin with different peers.
         let turn = usize::try_from(attempt.wrapping_add(self.context.signer.replica().0)).unwrap_or(0);
@@ -37,14 +39,17 @@ impl Downloader<'_> {
     }
 
     pub fn on_fetch_timeout(&mut self) {
-        // Fewest attempts first: a faulty replica can cite many bodies that do not exist.
-        let mut wanted: Vec<(u32, Digest)> = self.bodies.wanted.iter().map(|(digest, attempts)| (*attempts, *digest)).collect();
+        let mut wanted: Vec<(Wanted, Digest)> = self.bodies.wanted.iter().map(|(digest, body)| (*body, *digest)).collect();
         if wanted.is_empty() {
             return;
         }
         wanted.retain(|(_, digest)| !self.is_in_transit(digest));
-        wanted.sort_unstable();
-        for (_, digest) in wanted.into_iter().take(MAX_FETCHES) {
+        // Fewest attempts first: a faulty replica can cite many bodies that do not exist.
+        wanted.sort_by_key(|(body, _)| (body.attempts, body.sequence));
+        wanted.truncate(MAX_FETCHES);
+        // A peer sends the bodies as they were requested, and none is of use before the lower ones have arrived.
+        wanted.sort_by_key(|(body, _)| body.sequence);
+        for (_, digest) in wanted {
             for _ in 0..self.senders_per_batch() {
                 self.fetch(digest);
             }

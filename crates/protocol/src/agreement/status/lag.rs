@@ -11,7 +11,7 @@ use crate::agreement::ordering::dispatch::Dispatcher;
 use crate::agreement::ordering::log::{Bodies, Log};
 use crate::agreement::ordering::state::Ordering;
 use crate::agreement::requests::pool::RequestPool;
-use pbft_message::Status;
+use pbft_message::SequenceNumber;
 
 /// Notices that execution cannot go on from the log, and starts a state transfer or raises an alarm.
 pub(crate) struct LagDetector<'a> {
@@ -28,7 +28,7 @@ pub(crate) struct LagDetector<'a> {
 }
 
 impl LagDetector<'_> {
-    /// Starts a state transfer if the next batch is not held, and peers serve it too slowly or not at all (R9).
+    /// Starts a state transfer if the next batch is not held, and no peer has delivered it for a while (R9).
     pub fn consider_state_transfer(&mut self) {
         let executed = self.ordering.executed;
         let progress = executed > self.catch_up.executed_before;
@@ -45,36 +45,30 @@ impl LagDetector<'_> {
         // During a transfer, a newer target is needed only if no peer has the batch after the current one.
         let next = self.ordering.executed_or_fetching().next();
         let held = self.ordering.committed_digest(next).is_some_and(|digest| self.bodies.holds(&digest));
-        if !held && self.ordering.transferring.is_none() {
-            let window = self.context.genesis().parameters.log_window;
-            if self.catch_up.rate.is_too_slow(window, executed, stable.unwrap_or_default()) {
-                return self.dispatcher().fetch_newest_state();
-            }
-        }
         if stable < Some(next) || progress || held {
             self.ordering.stalled_periods = 0;
             return;
         }
         self.ordering.stalled_periods = self.ordering.stalled_periods.saturating_add(1);
-        let statuses = || self.peers.values().filter_map(|peer| peer.status.as_ref());
-        let serves = |status: &Status| status.executed >= next && status.oldest_served <= next;
-        let known = statuses().count() >= self.context.genesis().weak_quorum();
-        let is_unavailable = known && self.ordering.stalled_periods > 2 && !statuses().any(serves);
+        let is_unavailable = self.ordering.stalled_periods > 2 && self.is_dropped(next);
         if is_unavailable || self.ordering.stalled_periods > MAX_STALLED_PERIODS {
             self.dispatcher().fetch_newest_state();
         }
     }
 
-    /// Starts a state transfer without waiting if a weak quorum has dropped the next batch, and no peer offers it (R14).
+    /// Starts a state transfer without waiting if a weak quorum has dropped the first missing batch (R14). An offer from another
+    /// peer is no reason to wait, because a faulty one could serve the batches as slowly as it likes.
     pub fn fetch_state_if_batch_is_gone(&mut self) {
-        let next = self.ordering.executed.next();
-        let statuses = || self.peers.values().filter_map(|peer| peer.status.as_ref());
-        let dropped = statuses().filter(|status| status.oldest_served > next).count();
-        let is_offered = statuses().any(|status| status.executed >= next && status.oldest_served <= next);
-        let is_missing = self.ordering.frontier < next && self.ordering.transferring.is_none() && !self.context.has_diverged();
-        if is_missing && !is_offered && dropped >= self.context.genesis().weak_quorum() {
+        let missing = self.ordering.frontier.next();
+        let may_fetch = missing <= self.log.low() && self.ordering.transferring.is_none() && !self.context.has_diverged();
+        if may_fetch && self.is_dropped(missing) {
             self.dispatcher().fetch_newest_state();
         }
+    }
+
+    fn is_dropped(&self, sequence: SequenceNumber) -> bool {
+        let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
+        statuses.filter(|status| status.oldest_served > sequence).count() >= self.context.genesis().weak_quorum()
     }
 
     /// Raises an alarm, once, if the log stays full without a stable checkpoint. The quorum is never lowered (R9).

@@ -2,6 +2,7 @@
 
 use crate::agreement::ordering::unverified::UnverifiedVote;
 use crate::agreement::transfer::downloads::Downloads;
+use crate::agreement::view_change::stranded::Strandings;
 use pbft_message::{Genesis, ReplicaId, SequenceNumber, StatementKind, Status, VerifiedMessage, View, Votes};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
@@ -16,8 +17,7 @@ pub(crate) struct Peer {
     pub answered_at: Option<Duration>,
     /// The view whose primary it suspects, and the expiry time. A suspicion lapses unless it is repeated.
     pub suspects: Option<(View, Duration)>,
-    /// The view for which it last waited alone, and the time at which that was first seen (R10).
-    pub stranded: Option<(View, Duration)>,
+    pub strandings: Strandings,
     /// The last view to which this replica followed it.
     pub followed_to: Option<View>,
     /// Its highest heartbeat counter in this view.

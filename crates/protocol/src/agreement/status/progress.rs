@@ -1,5 +1,6 @@
 //! A replica's progress, as shown to operators.
 
+use crate::agreement::ordering::memory::is_log_memory_full;
 use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::delays::RequestDelays;
@@ -122,7 +123,14 @@ impl Replica {
         if !self.bodies.holds(&header.signed.digest) {
             return Some(Awaited::Batch(next));
         }
+        // Agreement waits for the executor, whose lag has its own report.
+        if self.ordering.beyond_window.contains(&next) {
+            return None;
+        }
         if !header.accepted {
+            if is_log_memory_full(&self.context, &self.log, &self.bodies) {
+                return self.awaited_checkpoint();
+            }
             return Some(Awaited::Time(next));
         }
         if !slot.is_prepared_in(self.context.view) {

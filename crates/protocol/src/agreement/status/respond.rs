@@ -93,19 +93,20 @@ impl Responder<'_> {
     /// Asks for a view change on behalf of a peer whose status shows it waiting in the next view, once the hold is over (R10). This
     /// SUSPECT counts only at other replicas: a faulty peer that tells just this one must not strand it in turn.
     fn follow_if_stranded(&mut self, from: ReplicaId, status: &Status) {
+        let Some(peer) = self.peers.get_mut(&from) else { return };
+        let now = self.context.now.monotonic;
+        let base_timeout = self.context.config.timing.base_timeout;
+        let view_age = self.monitor.view_age(now);
+        peer.strandings.forget_after_long_view(view_age, base_timeout);
+
         let view = self.context.view.next();
         let has_asked = self.view_changes.received.get(&from).is_some_and(|change| change.view == view);
         let is_stranded = has_asked && status.view == view && !status.active && status.votes;
         if !is_stranded || !self.context.active || !self.context.is_voting() {
             return;
         }
-        let Some(peer) = self.peers.get_mut(&from) else { return };
-        let now = self.context.now.monotonic;
-        let timing = &self.context.config.timing;
-        peer.stranded.take_if(|(earlier, _)| *earlier != view);
-        let (_, since) = *peer.stranded.get_or_insert((view, now));
-        // In an ordinary view change, some replica is always the first to leave.
-        if now.saturating_sub(since) < timing.base_timeout || !self.context.backoff.has_hold_passed(now, timing) {
+        let Some(hold) = peer.strandings.observe(view, now, base_timeout) else { return };
+        if view_age < hold || !self.monitor.has_served_first_round(self.requests) {
             return;
         }
         if peer.followed_to.replace(view) != Some(view) {

@@ -1,20 +1,24 @@
 //! The bodies that a replica expects from one peer.
 
 use pbft_crypto::Digest;
-use pbft_message::{Descriptor, Item};
+use pbft_message::{ClientId, Descriptor, Item};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Maximum bodies expected from one peer. Further offers are ignored until the peer repeats them.
+/// The most batches, and separately small requests, that are expected from one peer.
 const MAX_DOWNLOADS: usize = 256;
 
 /// A peer that misses a deadline is distrusted for this many times the time that it was allowed.
 const DISTRUST_FACTOR: u32 = 16;
 
-/// The bodies that one peer has announced, or that were pulled from it.
+/// The bodies that one peer has announced, or that were pulled from it. Each kind has its own table, so that none can crowd out
+/// another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Downloads {
-    expected: BTreeMap<Digest, Download>,
+    batches: BTreeMap<Digest, Download>,
+    small_requests: BTreeMap<Digest, Download>,
+    /// A peer sends one large request of each client at a time.
+    large_requests: BTreeMap<ClientId, Download>,
     /// Until this time, a body expected from this peer is requested from others too.
     distrusted_until: Duration,
 }
@@ -29,31 +33,56 @@ pub(super) struct Download {
 }
 
 impl Downloads {
-    /// Expects a body, unless it is expected already or too many are. A peer thus cannot extend a deadline.
+    /// Expects a body, and returns whether to get it. One that is expected already keeps its deadline, so a peer cannot extend it.
     pub(super) fn insert(&mut self, download: Download) -> bool {
-        let is_new = self.expected.len() < MAX_DOWNLOADS && !self.expected.contains_key(&download.body.digest);
-        if is_new {
-            self.expected.insert(download.body.digest, download);
+        if self.get(download.item, download.body).is_some() {
+            return false;
         }
-        is_new
+        match download.item {
+            Some(Item::Request(client, _)) if download.body.is_large() => self.large_requests.insert(client, download),
+            // The entry would only prevent a second copy. Ignoring the offer would let some clients keep the requests of others
+            // from the primary, which the backups would then replace (R18).
+            Some(Item::Request(..)) if self.small_requests.len() >= MAX_DOWNLOADS => return true,
+            Some(Item::Request(..)) => self.small_requests.insert(download.body.digest, download),
+            _ if self.batches.len() >= MAX_DOWNLOADS => return false,
+            _ => self.batches.insert(download.body.digest, download),
+        };
+        true
     }
 
-    /// The download of the body with this digest, if the peer is trusted to deliver it.
-    pub(super) fn promised(&self, digest: &Digest, now: Duration) -> Option<Download> {
-        self.expected.get(digest).filter(|_| self.distrusted_until <= now).copied()
+    /// The entry that occupies the place of this body.
+    pub(super) fn get(&self, item: Option<Item>, body: Descriptor) -> Option<Download> {
+        match item {
+            Some(Item::Request(client, _)) if body.is_large() => self.large_requests.get(&client).copied(),
+            Some(Item::Request(..)) => self.small_requests.get(&body.digest).copied(),
+            _ => self.batch(&body.digest),
+        }
+    }
+
+    pub(super) fn batch(&self, digest: &Digest) -> Option<Download> {
+        self.batches.get(digest).copied()
+    }
+
+    pub(super) fn is_trusted(&self, now: Duration) -> bool {
+        self.distrusted_until <= now
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Download> {
-        self.expected.values()
+        self.batches.values().chain(self.small_requests.values()).chain(self.large_requests.values())
     }
 
-    pub(super) fn remove(&mut self, digest: &Digest) {
-        self.expected.remove(digest);
+    pub(super) fn remove(&mut self, download: &Download) {
+        match download.item {
+            Some(Item::Request(client, _)) if download.body.is_large() => self.large_requests.remove(&client),
+            Some(Item::Request(..)) => self.small_requests.remove(&download.body.digest),
+            _ => self.batches.remove(&download.body.digest),
+        };
     }
 
-    /// Gives up on a body in favour of another. This counts as missing its deadline, or a peer could renew it by alternating.
-    pub(super) fn displace(&mut self, digest: &Digest, now: Duration) {
-        self.give_up(now, |download| download.body.digest == *digest);
+    /// Gives up on a body, and distrusts the peer for it.
+    pub(super) fn miss(&mut self, download: &Download, now: Duration) {
+        self.remove(download);
+        self.distrusted_until = self.distrusted_until.max(now.saturating_add(download.allowed.saturating_mul(DISTRUST_FACTOR)));
     }
 
     /// Gives up on the bodies that are overdue.
@@ -68,8 +97,9 @@ impl Downloads {
     }
 
     fn give_up(&mut self, now: Duration, is_missed: impl Fn(&Download) -> bool) {
-        for (_, missed) in self.expected.extract_if(.., |_, download| is_missed(download)) {
-            self.distrusted_until = self.distrusted_until.max(now.saturating_add(missed.allowed.saturating_mul(DISTRUST_FACTOR)));
+        let missed: Vec<Download> = self.iter().copied().filter(is_missed).collect();
+        for download in &missed {
+            self.miss(download, now);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The receiving side: pulls each offered body from as few peers as possible, and cancels those that are no longer needed (R24).
 
-use super::downloads::Download;
+use super::downloads::{Download, Downloads};
 use super::send::Sender;
 use crate::agreement::context::Context;
 use crate::agreement::effects::Output;
@@ -13,7 +13,7 @@ use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::Timers;
 use crate::agreement::view_change::state::ViewChanges;
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, Descriptor, Item, Notice, ReplicaId, SequenceNumber, Timestamp, View};
+use pbft_message::{Descriptor, Item, Notice, ReplicaId, SequenceNumber, View};
 
 /// Obtains missing bodies and offered requests from peers.
 pub(crate) struct Downloader<'a> {
@@ -47,7 +47,8 @@ impl Downloader<'_> {
         self.check_notice(from, Some(item), body)?;
         // Compare item and size too. A peer could gain time by claiming a larger size, or an item that will become obsolete.
         let is_same = |other: &Download| other.item.map_or(matches!(item, Item::Proposal(..)), |other| other == item);
-        let senders = self.promised(&body.digest).filter(|(_, other)| other.body == body && is_same(other)).count();
+        let promised = self.trusted().filter_map(|(_, downloads)| downloads.get(Some(item), body));
+        let senders = promised.filter(|other| other.body == body && is_same(other)).count();
         // A small request comes from f + 1 peers, so that a faulty one cannot make the primary look slow (R18).
         let enough = match item {
             _ if !body.is_large() => self.context.genesis().weak_quorum(),
@@ -67,21 +68,20 @@ impl Downloader<'_> {
     /// client's others. Fails if the offer is not lower than the request in transit.
     fn cancel_higher_request(&mut self, from: ReplicaId, item: Item, body: Descriptor) -> Result<(), Rejection> {
         let Item::Request(client, timestamp) = item else { return Ok(()) };
-        let Some((at, digest)) = self.large_request_in_transit(from, client).filter(|_| body.is_large()) else { return Ok(()) };
-        if at <= timestamp {
+        let Some(peer) = self.peers.get_mut(&from).filter(|_| body.is_large()) else { return Ok(()) };
+        let Some(earlier @ Download { item: Some(Item::Request(_, at)), .. }) = peer.downloads.get(Some(item), body) else {
+            return Ok(());
+        };
+        if !self.requests.is_new(client, at) {
+            peer.downloads.remove(&earlier);
+        } else if at <= timestamp {
             return Err(Rejection::Duplicate);
+        } else {
+            // This counts as a missed deadline, or a peer could renew its deadline by alternating.
+            peer.downloads.miss(&earlier, self.context.now.monotonic);
         }
-        self.peers.entry(from).and_modify(|peer| peer.downloads.displace(&digest, self.context.now.monotonic));
-        self.sender().notify(from, Notice::Cancel(digest));
+        self.sender().notify(from, Notice::Cancel(earlier.body.digest));
         Ok(())
-    }
-
-    fn large_request_in_transit(&self, from: ReplicaId, client: ClientId) -> Option<(Timestamp, Digest)> {
-        let mut large = self.peers.get(&from)?.downloads.iter().filter(|download| download.body.is_large());
-        large.find_map(|download| match download.item {
-            Some(Item::Request(of, at)) if of == client && self.requests.is_new(client, at) => Some((at, download.body.digest)),
-            _ => None,
-        })
     }
 
     pub fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
@@ -131,22 +131,25 @@ impl Downloader<'_> {
     /// Starts waiting for a body. A batch may queue behind the others from that peer. A request gets no such allowance, because
     /// the backups' timers have none (R10).
     fn expect(&mut self, from: ReplicaId, item: Option<Item>, body: Descriptor) -> Result<(), Rejection> {
-        let queued = self.peers.get(&from).into_iter().flat_map(|peer| peer.downloads.iter());
-        let ahead = queued.filter(|other| !matches!(item, Some(Item::Request(..))) && self.needs(other.item, &other.body.digest));
+        let sender = if matches!(item, Some(Item::Request(..))) { None } else { self.peers.get(&from) };
+        let queued = sender.into_iter().flat_map(|peer| peer.downloads.iter());
+        let ahead = queued.filter(|other| self.needs(other.item, &other.body.digest));
         let allowed = self.context.delivery_time(ahead.fold(body.bytes(), |sum, other| sum.saturating_add(other.body.bytes())));
         let download = Download { body, item, began: self.context.now.monotonic, allowed };
         self.peers.get_mut(&from).is_some_and(|peer| peer.downloads.insert(download)).then_some(()).ok_or(Rejection::Duplicate)
     }
 
-    /// The downloads of this body from trusted peers.
-    fn promised(&self, digest: &Digest) -> impl Iterator<Item = (ReplicaId, Download)> {
-        self.peers.iter().filter_map(move |(id, peer)| Some((*id, peer.downloads.promised(digest, self.context.now.monotonic)?)))
+    /// The downloads from the peers that have kept their deadlines.
+    fn trusted(&self) -> impl Iterator<Item = (ReplicaId, &Downloads)> {
+        let all = self.peers.iter().map(|(id, peer)| (*id, &peer.downloads));
+        all.filter(|(_, downloads)| downloads.is_trusted(self.context.now.monotonic))
     }
 
-    /// Those that are known to bring the batch with this digest. Any other item could become obsolete before its deadline, and
-    /// a faulty peer could then promise the batch again, for ever.
+    /// The downloads that are known to bring the batch with this digest. Any other item could become obsolete before its
+    /// deadline, and a faulty peer could then promise the batch again, for ever.
     fn promised_batch(&self, digest: &Digest) -> impl Iterator<Item = (ReplicaId, Download)> {
-        self.promised(digest).filter(move |(_, download)| match download.item {
+        let promised = self.trusted().filter_map(|(id, downloads)| Some((id, downloads.batch(digest)?)));
+        promised.filter(move |(_, download)| match download.item {
             Some(Item::Proposal(_, at)) => self.ordering.committed_digest(at).or_else(|| self.proposed_digest(at)) == Some(*digest),
             Some(Item::Request(..)) => false,
             None => true,
@@ -174,8 +177,8 @@ impl Downloader<'_> {
     pub fn review_downloads(&mut self) {
         let all = self.peers.iter().flat_map(|(id, peer)| peer.downloads.iter().map(|download| (*id, *download)));
         let obsolete: Vec<(ReplicaId, Download)> = all.filter(|(_, one)| !self.needs(one.item, &one.body.digest)).collect();
-        for (id, Download { body, .. }) in obsolete {
-            self.peers.entry(id).and_modify(|peer| peer.downloads.remove(&body.digest));
+        for (id, download @ Download { body, .. }) in obsolete {
+            self.peers.entry(id).and_modify(|peer| peer.downloads.remove(&download));
             if body.is_large() {
                 self.sender().notify(id, Notice::Cancel(body.digest));
             }

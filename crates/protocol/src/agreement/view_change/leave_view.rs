@@ -132,10 +132,7 @@ impl ViewChanger<'_> {
             reason,
             Reason::Evidence | Reason::FalseNewView | Reason::PrimaryLeft | Reason::Restarted | Reason::HandedOver
         );
-        // The primary may have left only to follow a stranded backup.
-        let mut backups = self.peers.iter().filter(|(id, _)| **id != context.primary());
-        let follows = backups.any(|(_, peer)| peer.stranded.is_some_and(|(view, _)| view == context.view.next()));
-        if is_explained && !follows {
+        if is_explained {
             return;
         }
         let view = EndedView {

@@ -82,12 +82,12 @@ impl Replica {
     fn want_cited_bodies(&mut self) {
         let changes = self.view_changes.received.values().filter(|change| change.view == self.context.view);
         let cited = changes.flat_map(|change| change.certificates());
-        let missing = cited.filter(|entry| self.lacks_body(entry.sequence, &entry.digest)).map(|entry| entry.digest);
+        let missing = cited.filter(|entry| self.lacks_body(entry.sequence, &entry.digest));
         let candidates = self.missing_candidates();
-        let missing: Vec<Digest> = missing.chain(candidates.iter().map(|(_, digest)| *digest)).collect();
+        let missing: BTreeSet<_> = missing.map(|entry| (entry.sequence, entry.digest)).chain(candidates.clone()).collect();
         self.view_changes.fetched_candidates.extend(candidates);
         self.view_changes.fetched_candidates.retain(|sequence, _| self.log.contains(*sequence));
-        missing.into_iter().for_each(|digest| self.downloader().request_body(digest));
+        missing.into_iter().for_each(|(sequence, digest)| self.downloader().request_body(sequence, digest));
     }
 
     pub(crate) fn own_new_view_durable(&mut self, view: View) {

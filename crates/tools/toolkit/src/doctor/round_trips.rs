@@ -1,6 +1,6 @@
-//! Compares the round-trip times between replicas with their timers and their minimum bandwidth.
+//! Compares the round-trip times between replicas with their timers and their minimum bandwidth, and finds a distant primary.
 
-use super::finding::Finding;
+use super::finding::{Finding, Severity};
 use super::observation::{Observation, name_replicas};
 use crate::profile::{Profile, Tuning};
 use pbft_files::{duration, size};
@@ -14,10 +14,12 @@ const ROUND_TRIPS_PER_TIMEOUT: u32 = 5;
 const RELIABLE_WINDOW: f64 = 65_536.0;
 /// The recommendation is the `wan` profile, slowed down by one of these factors.
 const SLOWDOWNS: [u32; 4] = [1, 2, 4, 8];
+/// A primary is distant if its round trip to a quorum is at least twice that of f + 1 other replicas, and longer by this much.
+const MIN_GAIN: Duration = Duration::from_millis(20);
 const HOW: &str = "in config.toml, then restart the replicas one at a time (docs/operate/wide-area.md)";
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    [short_timeouts(observed), high_bandwidths(observed)].into_iter().flatten().collect()
+    [short_timeouts(observed), high_bandwidths(observed), distant_primary(observed)].into_iter().flatten().collect()
 }
 
 fn short_timeouts(observed: &Observation) -> Option<Finding> {
@@ -48,6 +50,37 @@ fn high_bandwidths(observed: &Observation) -> Option<Finding> {
         round_trip.as_millis()
     );
     Some(Finding::warning("BandwidthTooHigh", None, message, format!("Set min_bandwidth = {bandwidth:?} under [network] {HOW}")))
+}
+
+fn distant_primary(observed: &Observation) -> Option<Finding> {
+    let genesis = &observed.genesis;
+    let members_of = |view| observed.reports.values().filter(|report| report.active && report.view == view).count();
+    let view = observed.reports.values().map(|report| report.view).find(|view| members_of(*view) > genesis.quorum())?;
+    let primary = genesis.primary(view);
+    let own = quorum_round_trip(observed, primary)?;
+    let mut all: Vec<Duration> = genesis.replica_ids().filter_map(|id| quorum_round_trip(observed, id)).collect();
+    all.sort_unstable();
+    let near = *all.get(genesis.max_faulty())?;
+    if own < near.saturating_add(near.max(MIN_GAIN)) {
+        return None;
+    }
+    let message = format!(
+        "replica {primary} is the primary, and its round trip to a quorum takes {} ms, whereas other replicas need {} ms: every \
+         write is slower under it",
+        own.as_millis(),
+        near.as_millis()
+    );
+    let action = "Set decline = true under [primary] in that replica's config.toml, and restart it (docs/operate/wide-area.md)";
+    Some(Finding { severity: Severity::Ok, ..Finding::warning("DistantPrimary", Some(primary.0), message, action) })
+}
+
+/// The round trip to the nearest peers that form a quorum with this replica.
+fn quorum_round_trip(observed: &Observation, id: ReplicaId) -> Option<Duration> {
+    let report = observed.links.get(&id)?;
+    let peers = observed.genesis.replica_ids().filter(|peer| *peer != id);
+    let mut times: Vec<Duration> = peers.filter_map(|peer| report.round_trip(peer)).collect();
+    times.sort_unstable();
+    times.get(observed.genesis.quorum().saturating_sub(2)).copied()
 }
 
 fn covers(timeout: Duration, round_trip: Duration) -> bool {
@@ -117,6 +150,23 @@ mod tests {
         assert!(found[0].message.contains("150 ms") && found[0].message.contains("replicas 0, 1, 2 and 3"), "{found:?}");
         let timers = r#"base_timeout = "2s", max_timeout = "16s", heartbeat = "400ms" and status = "400ms""#;
         assert!(found[0].action.contains(timers) && found[1].action.contains(r#"min_bandwidth = "128KiB""#), "{found:?}");
+    }
+
+    #[test]
+    fn only_a_primary_that_is_much_farther_than_the_others_is_told_to_decline() {
+        let found = |far: u32, near_millis, far_micros| {
+            let mut observed = cluster(&Profile::Wan.tuning(), near_millis);
+            for (id, report) in &mut observed.links {
+                report
+                    .round_trips
+                    .iter_mut()
+                    .filter(|(peer, _)| [id.0, peer.0].contains(&far))
+                    .for_each(|link| link.1 = far_micros);
+            }
+            codes(&find(&observed))
+        };
+        assert_eq!(found(0, 20, 150_000), [("DistantPrimary", Some(0))]);
+        assert_eq!([found(3, 20, 150_000), found(0, 80, 150_000), found(0, 1, 20_000)], [[]; 3]);
     }
 
     #[test]

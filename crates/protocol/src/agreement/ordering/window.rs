@@ -1,0 +1,62 @@
+//! The window, which limits the work that a faulty primary can leave for others to fetch and execute (R19).
+
+use super::log::{Bodies, Log, Slot};
+use super::state::Ordering;
+use crate::agreement::config::Limits;
+use crate::agreement::context::Context;
+use pbft_crypto::Digest;
+use pbft_message::{NULL_DIGEST, PrePrepare, SequenceNumber};
+
+/// The batches that a backup has accepted and not yet executed.
+pub(crate) struct Window<'a> {
+    pub context: &'a Context,
+    pub log: &'a Log,
+    pub bodies: &'a Bodies,
+    pub ordering: &'a Ordering,
+}
+
+impl Window<'_> {
+    /// Whether a backup may accept this new proposal.
+    pub fn admits(&self, header: &PrePrepare) -> bool {
+        header.digest == NULL_DIGEST || self.is_accepted_elsewhere(header) || self.has_room_for(header)
+    }
+
+    /// Under a faulty primary, one of f other backups is correct, so the proposal has fitted some correct backup's window. A slow
+    /// or restarted backup thus still votes.
+    fn is_accepted_elsewhere(&self, header: &PrePrepare) -> bool {
+        let senders = self.log.slot(header.sequence).into_iter().flat_map(|slot| slot.prepare_senders_for(header));
+        let backups = senders.filter(|sender| *sender != header.replica).count();
+        backups >= self.context.genesis().max_faulty() || self.ordering.committed(header.sequence).is_some()
+    }
+
+    /// The window holds one pipeline of full batches, or two of smaller ones: one that is being agreed, and one that executes.
+    fn has_room_for(&self, header: &PrePrepare) -> bool {
+        let pipeline = self.context.config.limits.pipeline.max(Limits::default().pipeline) as usize;
+        let max_batches = pipeline.saturating_mul(2);
+        let full_batch = self.context.genesis().parameters.max_batch_bytes;
+        let max_bytes = pipeline.saturating_mul(full_batch);
+
+        let first = self.ordering.executed.max(self.log.low()).next();
+        let mut batches = 1_usize;
+        let mut bytes = self.bodies.size(&header.digest);
+        for sequence in first.0..header.sequence.0 {
+            let digest = self.batch_at(SequenceNumber(sequence));
+            batches = batches.saturating_add(usize::from(digest != Some(NULL_DIGEST)));
+            // A gap could later be filled with a full batch.
+            bytes = bytes.saturating_add(digest.map_or(full_batch, |digest| self.bodies.size(&digest)));
+            if batches > max_batches || bytes > max_bytes {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The committed or accepted batch, if its body is held.
+    fn batch_at(&self, sequence: SequenceNumber) -> Option<Digest> {
+        let digest = match self.ordering.committed_digest(sequence) {
+            Some(committed) => committed,
+            None => self.log.slot(sequence).and_then(Slot::accepted)?.digest,
+        };
+        self.bodies.holds(&digest).then_some(digest)
+    }
+}
