@@ -10,7 +10,7 @@ use pbft_kv::{Error, Pages};
 use pbft_services::kv::{Range, RangeEnd, RangeResult, StoreError};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, SemaphorePermit};
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
@@ -20,25 +20,35 @@ const ATTEMPTS: usize = 4;
 impl Api {
     pub async fn range(&self, request: RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
         let range = requests::range(&request)?;
-        // Any other first page needs no turn here: the client fetches only a few at once, and small ranges must not wait behind them.
-        let _permit = if may_sort_here(&range) { Some(turn(&self.common.ranges).await?) } else { None };
         let mut pages = self.store.pages(range.clone());
-        let first = first_page(&mut pages, &range).await?;
+        // Only a sort needs a turn here. The client fetches only a few first pages at once, and small ranges must not wait for large ones.
+        let unsorted = pages.first_unless_sorting().await.map_err(|error| first_page_status(error, &range))?;
+        let sort_turn = if unsorted.is_none() { Some(turn(&self.common.ranges).await?) } else { None };
+        let first = match unsorted {
+            Some(first) => first,
+            None => first_page(&mut pages, &range).await?,
+        };
         if first.is_partial {
             // The box keeps the future of a simple get small.
-            return Box::pin(self.large_range(range, (first, pages), encoding)).await;
+            return Box::pin(self.large_range(range, (first, pages), sort_turn, encoding)).await;
         }
         encoding.encode(&self.part(first)).map(Encoded::Whole)
     }
 
-    async fn large_range(&self, range: Range, begun: (RangeResult, Pages), encoding: Encoding) -> Result<Encoded, Status> {
+    async fn large_range(
+        &self,
+        range: Range,
+        begun: (RangeResult, Pages),
+        sort_turn: Option<SemaphorePermit<'_>>,
+        encoding: Encoding,
+    ) -> Result<Encoded, Status> {
         let mut begun = Some(begun);
         for _ in 0..ATTEMPTS {
             let permit = match self.common.large_ranges.clone().try_acquire_owned() {
                 Ok(permit) => permit,
                 Err(_) => {
-                    // Wait without holding a page, then start again. A sort is too costly to repeat, and holds a permit.
-                    if !may_sort_here(&range) {
+                    // Wait without holding a page, then start again. A sort is too costly to repeat, and its turn bounds the memory.
+                    if sort_turn.is_none() {
                         begun = None;
                     }
                     self.common.large_ranges.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?
@@ -122,9 +132,13 @@ fn may_sort_here(range: &Range) -> bool {
 }
 
 async fn first_page(pages: &mut Pages, range: &Range) -> Result<RangeResult, Status> {
-    match pages.next().await {
-        Err(Error::Store(StoreError::Compacted { .. })) if range.revision == 0 => Err(overtaken()),
-        page => page.map(Option::unwrap_or_default).map_err(to_status),
+    pages.next().await.map(Option::unwrap_or_default).map_err(|error| first_page_status(error, range))
+}
+
+fn first_page_status(error: Error, range: &Range) -> Status {
+    match error {
+        Error::Store(StoreError::Compacted { .. }) if range.revision == 0 => overtaken(),
+        error => to_status(error),
     }
 }
 

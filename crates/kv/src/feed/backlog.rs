@@ -1,5 +1,6 @@
 //! Fetches the events that did not fit into the replicas' answers (R34). Fetched pages are larger, and only one replica sends each.
 
+use futures_util::future::{MaybeDone, maybe_done};
 use pbft_client::Client;
 use pbft_message::codec;
 use pbft_services::kv::{Cursor, FetchQuestion, WatchPage, WatchQuestion};
@@ -26,7 +27,7 @@ pub(super) struct Backlog {
 struct Span {
     from: Cursor,
     end: u64,
-    page: AbortOnDropHandle<Option<WatchPage>>,
+    page: MaybeDone<AbortOnDropHandle<Option<WatchPage>>>,
 }
 
 impl Backlog {
@@ -53,51 +54,52 @@ impl Backlog {
         self.is_steady = false;
     }
 
-    /// The next events, or `None` if there are none or the replicas decline.
+    /// The next events, or `None` if there are none or the replicas decline. Cancelling the call loses no page.
     pub async fn fetch(&mut self, client: &Client, question: &WatchQuestion) -> Option<WatchPage> {
         let end = self.end?;
         if self.under_way.front().is_some_and(|span| span.from != question.from) {
             self.restart();
         }
-        let page = if self.span == 0 || client.distance().is_zero() {
-            self.restart();
-            fetch_page(client.clone(), question.clone(), end).await
-        } else {
-            self.start_spans(client, question, end);
-            self.collect(question.from).await
-        };
-        if page.is_none() {
-            *self = Self::default();
+        self.start_spans(client, question, end);
+        // A steady reader takes only the first page, and the others keep the link busy meanwhile.
+        let count = if self.is_steady { 1 } else { self.under_way.len() };
+        for span in self.under_way.iter_mut().take(count) {
+            (&mut span.page).await;
         }
-        page
+        self.is_steady = true;
+        let page = self.join(count, question.from);
+        if page.next == question.from {
+            *self = Self::default();
+            return None;
+        }
+        Some(page)
     }
 
     fn start_spans(&mut self, client: &Client, question: &WatchQuestion, end: u64) {
+        let is_split = self.span > 0 && !client.distance().is_zero();
+        let (pages, span) = if is_split { (DISTANT_PAGES, self.span) } else { (1, u64::MAX) };
         let mut from = self.under_way.back().map_or(question.from, |last| Cursor::start_of(last.end));
-        while self.under_way.len() < DISTANT_PAGES && from.revision < end {
-            let end = from.revision.saturating_add(self.span).min(end);
+        while self.under_way.len() < pages && from.revision < end {
+            let end = from.revision.saturating_add(span).min(end);
             // A task of its own returns the client's turn even if the reader pauses.
             let page = tokio::spawn(fetch_page(client.clone(), WatchQuestion { from, ..question.clone() }, end));
-            self.under_way.push_back(Span { from, end, page: AbortOnDropHandle::new(page) });
+            self.under_way.push_back(Span { from, end, page: maybe_done(AbortOnDropHandle::new(page)) });
             from = Cursor::start_of(end);
         }
     }
 
-    /// Joins the pages under way. A steady reader takes only the first, and the others keep the link busy meanwhile.
-    async fn collect(&mut self, from: Cursor) -> Option<WatchPage> {
+    /// Removes the first `count` pages, which have arrived, and joins them up to the first gap.
+    fn join(&mut self, count: usize, from: Cursor) -> WatchPage {
         let mut all = WatchPage { events: Vec::new(), next: from, more_through: None };
-        while let Some(span) = self.under_way.front_mut().filter(|span| span.from == all.next) {
-            let page = (&mut span.page).await;
-            self.under_way.pop_front();
-            let Ok(Some(page)) = page else { break };
-            all.events.extend(page.events);
-            all.next = page.next;
-            if self.is_steady {
+        for span in self.under_way.drain(..count.min(self.under_way.len())) {
+            let MaybeDone::Done(Ok(Some(page))) = span.page else { break };
+            if span.from != all.next {
                 break;
             }
+            all.events.extend(page.events);
+            all.next = page.next;
         }
-        self.is_steady = true;
-        (all.next > from).then_some(all)
+        all
     }
 }
 

@@ -20,8 +20,8 @@ const FIRST_CHANGE: u64 = 2;
 /// The time after which a feed checks whether replicas that could not select keys have been upgraded.
 const LEGACY_TIME: Duration = Duration::from_secs(10);
 
-/// All events that the client may read, in order and without gaps. It fetches only when asked, so a slow reader costs nothing until
-/// its events are compacted.
+/// All events that the client may read, in order and without gaps. It fetches only when asked, and at most eight pages ahead, so a
+/// slow reader costs little until its events are compacted.
 pub struct Feed {
     store: Store,
     selection: Selection,

@@ -65,8 +65,22 @@ impl Pages {
             Source::KeyOrder(source) => Box::pin(source.read(&self.store, &range)).await?,
             Source::Sorted(source) => Box::pin(source.read(&self.store, &range)).await?,
         };
+        Ok(Some(self.advance(range, page)))
+    }
+
+    /// Reads the first page, unless this client must sort the range, which takes memory and a temporary file. In that case
+    /// [`next`](Self::next) does so.
+    #[doc(hidden)]
+    pub async fn first_unless_sorting(&mut self) -> Result<Option<RangeResult>, Error> {
+        let (Source::Sorted(source), Some(range)) = (&mut self.source, &self.next) else { return self.next().await };
+        let range = range.clone();
+        let page = Box::pin(source.begin(&self.store, &range)).await?;
+        Ok(page.map(|page| self.advance(range, page)))
+    }
+
+    fn advance(&mut self, range: Range, page: RangeResult) -> RangeResult {
         let (revision, count) = *self.first.get_or_insert((page.revision, page.count));
         self.next = page.is_partial.then(|| range.after(&page));
-        Ok(Some(RangeResult { revision, count, ..page }))
+        RangeResult { revision, count, ..page }
     }
 }

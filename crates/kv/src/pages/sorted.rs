@@ -21,6 +21,7 @@ pub(super) struct Sorted {
 }
 
 enum Progress {
+    MustSort,
     PickedThrough(Rank),
     Merging(Merge),
 }
@@ -35,6 +36,7 @@ impl Sorted {
         let picked = match self.progress.take() {
             Some(Progress::Merging(merge)) => return self.merge_page(merge).await,
             Some(Progress::PickedThrough(last)) => self.pick(store, range, Some(last)).await?,
+            Some(Progress::MustSort) => None,
             None => self.begin(store, range).await?,
         };
         if let Some(page) = picked {
@@ -49,12 +51,17 @@ impl Sorted {
         self.sort_all(store, range).await
     }
 
-    async fn begin(&mut self, store: &Store, range: &Range) -> Result<Option<RangeResult>, Error> {
+    /// The first page, if the replicas can sort it.
+    pub async fn begin(&mut self, store: &Store, range: &Range) -> Result<Option<RangeResult>, Error> {
         match attempt(store, range).await? {
             Attempt::Read(page) => return Ok(Some(page)),
             Attempt::Failed { pinned } => self.pinned = pinned,
         }
-        if range.limit > 0 && range.offset == 0 { self.pick(store, range, None).await } else { Ok(None) }
+        let picked = if range.limit > 0 && range.offset == 0 { self.pick(store, range, None).await? } else { None };
+        if picked.is_none() {
+            self.progress = Some(Progress::MustSort);
+        }
+        Ok(picked)
     }
 
     async fn pick(&mut self, store: &Store, range: &Range, after: Option<Rank>) -> Result<Option<RangeResult>, Error> {

@@ -82,7 +82,7 @@ async fn r26_the_silence_of_waiting_replicas_does_not_confirm_a_compaction() {
 }
 
 #[tokio::test]
-async fn r34_a_page_of_events_does_not_wait_for_the_pages_of_lists() {
+async fn r34_a_client_asks_for_a_page_of_events_while_its_lists_wait() {
     let store = start(LONG, |_, _, message| {
         let ClientMessage::Fetch(fetch) = message else { return None };
         let page = ReplicaMessage::Fetched { query: fetch.query, answer: FetchAnswer::Page(b"page".to_vec().into()) };

@@ -1,6 +1,7 @@
 //! Tests the feed, the lock and resent writes against replicas that follow a script.
 #![allow(clippy::arithmetic_side_effects)]
 
+mod backlog;
 mod busy;
 mod feed;
 mod lock;

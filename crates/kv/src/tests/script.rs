@@ -11,8 +11,10 @@ use pbft_message::{
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use pbft_samples::hand_off;
 use pbft_services::kv::{Cursor, Event, EventPage, PlacedEvent, WatchAnswer, WatchPage, WatchQuestion};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::UdpSocket;
 use tokio::sync::mpsc;
 
 /// A deadline that only a hanging test reaches.
@@ -60,6 +62,15 @@ pub fn switch_to_version_3() -> HandOff {
 
 /// Starts the replicas, and returns a store that is connected to them.
 pub async fn start(timeout: Duration, script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static) -> Store {
+    start_at(Duration::ZERO, timeout, script).await
+}
+
+/// Like [`start`], with this delay on the way to each replica.
+pub async fn start_at(
+    distance: Duration,
+    timeout: Duration,
+    script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static,
+) -> Store {
     let (genesis, signing_key, transport_key) = (genesis(), key(100), key(101));
     let (domain, script) = (Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) }, Arc::new(script));
     let addresses = [0, 1, 2, 3].map(|id| {
@@ -80,12 +91,38 @@ pub async fn start(timeout: Duration, script: impl Fn(u8, Domain, ClientMessage)
                 });
             }
         });
-        address
+        if distance.is_zero() { address } else { relay(address, distance) }
     });
     let client = Client::connect(ClientConfig { timeout, ..ClientConfig::new(genesis, signing_key, transport_key, addresses) });
     let store = Store::new(client.unwrap());
     store.client().wait_for_quorum(LONG).await.unwrap();
     store
+}
+
+/// Starts a relay between one client and `replica`, and returns its address.
+fn relay(replica: SocketAddr, distance: Duration) -> SocketAddr {
+    let socket = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    socket.set_nonblocking(true).unwrap();
+    let socket = Arc::new(UdpSocket::from_std(socket).unwrap());
+    let address = socket.local_addr().unwrap();
+    tokio::spawn(async move {
+        let mut client = replica;
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok((length, from)) = socket.recv_from(&mut buffer).await {
+            if from == replica {
+                _ = socket.send_to(&buffer[..length], client).await;
+                continue;
+            }
+            client = from;
+            let socket = socket.clone();
+            let datagram = buffer[..length].to_vec();
+            tokio::spawn(async move {
+                tokio::time::sleep(distance).await;
+                socket.send_to(&datagram, replica).await
+            });
+        }
+    });
+    address
 }
 
 /// The encoded page of a revision that deletes `key`, in the form that `question` asks for.

@@ -33,7 +33,8 @@ pub struct Stream {
     pub has_ended: bool,
     /// Whether the gateway has read enough to enlarge the window.
     pub was_read: bool,
-    partial: Vec<u8>,
+    /// The start of the next message.
+    pub partial: Vec<u8>,
 }
 
 fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
@@ -42,9 +43,14 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 
 impl Connection {
     pub fn open(gateway: &Gateway) -> Self {
+        Self::with_window(gateway, RECEIVE_WINDOW)
+    }
+
+    /// A connection that takes only this many bytes of each stream.
+    pub fn with_window(gateway: &Gateway, window: [u8; 4]) -> Self {
         let mut connection = Self { socket: BufReader::new(gateway.connect()), stream_window: 0, streams: BTreeMap::new() };
         connection.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
-        connection.write(&frame(SETTINGS, 0, 0, &[&INITIAL_WINDOW_SETTING[..], &RECEIVE_WINDOW].concat()));
+        connection.write(&frame(SETTINGS, 0, 0, &[&INITIAL_WINDOW_SETTING[..], &window].concat()));
         connection.write(&frame(WINDOW_UPDATE, 0, 0, &RECEIVE_WINDOW));
         connection.read_until(|connection| connection.stream_window > 0);
         connection

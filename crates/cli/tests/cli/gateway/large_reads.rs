@@ -52,6 +52,26 @@ fn r34_ranges_and_past_events_of_several_pages_are_exact_while_a_replica_lies() 
 }
 
 #[test]
+fn a_small_sorted_range_does_not_wait_for_large_ones_that_nobody_reads() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    (0..3).for_each(|number| drop(gateway.put(&format!("a{number}"), value(number))));
+    ["b0", "b1"].into_iter().for_each(|key| drop(gateway.put(key, "small")));
+
+    let mut stalled = Connection::with_window(&gateway, 100_u32.to_be_bytes());
+    (0..48).for_each(|_| _ = stalled.stream("KV/Range", [&b"\x0a\x01a\x12\x01b\x28\x02"[..]]));
+    let begun = |connection: &Connection| connection.streams.values().filter(|stream| !stream.partial.is_empty()).count();
+    stalled.read_until(|connection| begun(connection) == 8);
+
+    let read = gateway.call("kv/range", json!({ "key": base64("b"), "range_end": base64("c"), "sort_order": "DESCEND" }));
+    assert_eq!([&read["kvs"][0]["key"], &read["kvs"][1]["key"]], [&base64("b1"), &base64("b0")]);
+    // The gateway has not had to close that connection first.
+    let id = stalled.stream("KV/Range", [&b"\x0a\x02b0"[..]]);
+    stalled.read_until(|connection| connection.streams[&id].has_ended);
+    assert_eq!(stalled.streams[&id].messages.len(), 1);
+}
+
+#[test]
 fn watchers_that_are_requested_together_share_their_reads() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);
