@@ -26,25 +26,16 @@ async fn a_rolling_restart_needs_no_timeout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r10_a_rolling_restart_does_not_leave_the_office_with_a_replica_that_declines() {
+async fn r10_a_replica_that_declines_to_lead_needs_no_timeout_to_hand_over() {
     let mut network = Network::new(&plan_with_timeout(NEVER)).await;
     network.start_with(replica(0), &[("PBFT_CONFIG_PRIMARY__DECLINE", "true")]);
     network.others(replica(0)).into_iter().for_each(|id| network.start(id));
     let observer = network.client(OBSERVER);
-    let wait_for_view = async |network: &Network, view: u64| {
-        for id in network.ids() {
-            let has_entered = |report: &ReplicaReport| (report.active && report.view == View(view)).then_some(());
-            network.wait_for_report(&observer, id, "has entered the view", has_entered).await;
-        }
-    };
-    for id in network.others(replica(0)) {
-        wait_for_view(&network, id.0.into()).await;
-        network.wait_for_connections().await;
-        wait_until_ready(&network).await;
-        assert_eq!(network.drain(id), Some(0));
-        network.start_and_wait(&observer, id).await;
+    for id in network.ids() {
+        let votes_in_view_1 = |report: &ReplicaReport| (report.active && report.view == View(1)).then_some(());
+        network.wait_for_report(&observer, id, "has entered view 1", votes_in_view_1).await;
     }
-    wait_for_view(&network, 5).await;
+    observer.request(vec![put_command("key", "value")]).await.unwrap();
 }
 
 /// Clients that keep writing. Unlike [`pbft_tests::Load`], they never retry a failed request.

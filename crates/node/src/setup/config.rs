@@ -100,7 +100,8 @@ pub struct TimingConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitsConfig {
-    /// Maximum number of batches in flight. Safe: at most 16.
+    /// Maximum number of batches in flight. Give all replicas the same value, because backups hold back the batches beyond theirs.
+    /// Safe: at most 16.
     pub pipeline: u64,
     /// Maximum number of requests in a batch. Safe: 512 to 2048.
     pub batch_requests: usize,
@@ -145,7 +146,7 @@ pub struct StorageConfig {
 #[serde(deny_unknown_fields, default)]
 pub struct PrimaryConfig {
     /// Whether this replica passes the primary's role on to the next one. Set it at a distant site. The replica still votes, and
-    /// it leads if the others have no quorum without it, or if all decline.
+    /// it leads if the others have no quorum without it.
     pub decline: bool,
 }
 

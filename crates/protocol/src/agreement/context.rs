@@ -6,7 +6,7 @@ use super::epoch::state::Retirement;
 use super::liveness::backoff::Backoff;
 use super::liveness::local_delays::LocalDelays;
 use super::recovery::state::{NonVotingReason, Repair, VotingState};
-use super::view_change::willingness::Willingness;
+use super::view_change::hold::Hold;
 use crate::{Bandwidth, Now};
 use pbft_message::{Chain, Genesis, NEWEST_PROTOCOL, ReplicaId, Signer, View};
 use std::time::Duration;
@@ -27,7 +27,8 @@ pub(crate) struct Context {
     pub active: bool,
     pub backoff: Backoff,
     pub local_delays: LocalDelays,
-    pub willingness: Willingness,
+    /// Set if this replica declines to lead (R10).
+    pub resigns_after: Option<Hold>,
     pub voting: VotingState,
     /// Set once a change has removed this replica's key (R22).
     pub retirement: Option<Retirement>,
@@ -45,7 +46,7 @@ impl Context {
             active: true,
             backoff: Backoff::new(now.monotonic),
             local_delays: LocalDelays::default(),
-            willingness: Willingness::default(),
+            resigns_after: None,
             voting: VotingState::default(),
             retirement: None,
         }

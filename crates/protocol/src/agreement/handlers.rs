@@ -87,7 +87,6 @@ impl Replica {
             VerifiedMessage::Status(status) => {
                 if status.asks.is_some() {
                     self.context.backoff.peer_restarted(from);
-                    self.context.willingness.forget_resignation();
                 }
                 self.responder().on_status(from, status)?;
                 self.lag_detector().fetch_state_if_batch_is_gone();

@@ -1,6 +1,7 @@
 //! Tests of replicas that decline to lead (R10).
 
 use crate::cluster::Cluster;
+use pbft_message::{Message, Status};
 
 fn with_declining(replicas: u64, ids: &[u32]) -> Cluster {
     let mut cluster = Cluster::new(replicas);
@@ -11,17 +12,11 @@ fn with_declining(replicas: u64, ids: &[u32]) -> Cluster {
 }
 
 #[test]
-fn r10_replicas_that_decline_pass_the_office_on_in_every_round_without_a_timeout() {
+fn r10_replicas_that_decline_pass_the_office_on_without_a_timeout() {
     let mut cluster = with_declining(4, &[0, 1]);
-    for view in [2, 6, 10] {
-        cluster.run_until(50, |cluster| cluster.entered(0..4, view));
-        cluster.submit_spaced_to_all(3, 1_000);
-        assert_eq!(cluster.views(), [view; 4]);
-        cluster.hand_over(2);
-        cluster.run(20);
-        cluster.hand_over(3);
-    }
-    assert!(cluster.all_executed(9));
+    cluster.run_until(50, |cluster| cluster.entered(0..4, 2));
+    cluster.submit_spaced_to_all(3, 1_000);
+    assert!(cluster.entered(0..4, 2) && cluster.all_executed(3));
     assert_eq!(cluster.replica(3).timeout_report().causes, []);
 }
 
@@ -32,7 +27,7 @@ fn r10_quick_restarts_do_not_leave_the_office_with_a_replica_that_declines() {
         cluster.run_until(1_000, |cluster| cluster.entered(0..4, id.into()));
         cluster.reboot(id);
     }
-    cluster.run(1_000);
+    cluster.run(3_000);
     assert_eq!(cluster.views(), [5; 4]);
 }
 
@@ -47,11 +42,18 @@ fn r10_a_replica_that_declines_leads_until_the_others_have_a_quorum_without_it()
 }
 
 #[test]
-fn r10_if_all_replicas_decline_only_one_round_of_views_is_lost() {
+fn r10_if_all_replicas_decline_each_round_of_views_takes_longer_whatever_a_liar_claims() {
     let mut cluster = with_declining(4, &[0, 1, 2, 3]);
-    cluster.submit_spaced_to_all(50, 2);
-    cluster.submit_spaced_to_all(50, 200);
-    assert!(cluster.entered(0..4, 4) && cluster.all_executed(100), "{}", cluster.describe());
+    cluster.filter = Box::new(|from, _, message| match message {
+        Message::Status(status) if from == 0 => vec![Message::Status(Status { asks: Some(1), ..status })],
+        other => vec![other],
+    });
+    let views = [1_000, 9_000, 20_000].map(|millis| {
+        cluster.submit_spaced_to_all(10, millis / 10);
+        cluster.views()
+    });
+    assert_eq!(views, [[4; 4], [8; 4], [9; 4]]);
+    assert!(cluster.all_executed(30));
 }
 
 #[test]

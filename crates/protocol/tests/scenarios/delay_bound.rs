@@ -15,7 +15,11 @@ struct Liar {
 
 impl Liar {
     fn new() -> Self {
-        let mut cluster = Cluster::with(4, Parameters::default());
+        Self::with(Parameters::default())
+    }
+
+    fn with(parameters: Parameters) -> Self {
+        let mut cluster = Cluster::with(4, parameters);
         cluster.crash(0);
         Self { cluster, last: 0 }
     }
@@ -179,6 +183,20 @@ fn r18_padding_does_not_pay_for_the_time_in_which_a_client_was_passed_over() {
         }
     });
     assert!((10..20).contains(&tenths), "{tenths}");
+}
+
+#[test]
+fn r18_a_request_that_may_not_have_fitted_can_be_overtaken_until_the_ceiling() {
+    let tenths = [1_500, 2_500].map(|bytes| {
+        let mut liar = Liar::with(Parameters { max_request_bytes: 4096, max_batch_bytes: 8192, ..Parameters::default() });
+        (1..4).for_each(|id| _ = liar.cluster.with_replica(id, |replica, _| replica.set_min_bandwidth(Bandwidth::new(16 << 10))));
+        liar.queue(1, 1);
+        liar.tenths_in_office(100, |liar, _| {
+            let others = [1, 2].map(|client| liar.cluster.request(client, &"x".repeat(bytes)));
+            liar.propose(others.to_vec());
+        })
+    });
+    assert_eq!(tenths, [12, 65]);
 }
 
 #[test]

@@ -58,6 +58,26 @@ fn r19_proposals_in_descending_order_do_not_widen_the_window() {
 }
 
 #[test]
+fn r19_a_backup_that_is_given_other_proposals_does_not_open_a_second_window() {
+    for decoy in [None, Some("tiny")] {
+        let mut cluster = cluster_with_stalled(4, 1..4);
+        // No evidence ends the view.
+        cluster.drop_messages(|_, _, _| true);
+        for sequence in (1..=4).map(SequenceNumber) {
+            let batch = decoy.map(|text| Batch::of_verified(cluster.wall(), vec![cluster.request(0, text)]));
+            let header = signed::header(&cluster, 0, sequence, batch.as_ref().map_or(NULL_DIGEST, |batch| batch.digest()));
+            cluster.inject(
+                0,
+                3,
+                Message::PrePrepare { header, body: batch.map(|batch| batch.bytes().clone()).unwrap_or_default() },
+            );
+        }
+        propose(&mut cluster, 5..=8, 3_900, &[]);
+        assert_eq!(accepted(&cluster, 3), 4);
+    }
+}
+
+#[test]
 fn r19_the_votes_of_f_liars_do_not_widen_the_window() {
     let mut cluster = cluster_with_stalled(7, 2..7);
     cluster.crash(1);
@@ -69,7 +89,7 @@ fn r19_the_votes_of_f_liars_do_not_widen_the_window() {
 fn r24_missing_bodies_are_requested_in_the_order_of_execution() {
     let mut cluster = cluster_with_stalled(4, []);
     cluster.crash(3);
-    propose(&mut cluster, 1..=8, 1, &[]);
+    propose(&mut cluster, 1..=4, 1, &[]);
     cluster.drop_messages(|_, _, message| matches!(message, Message::Body(_)));
     cluster.restart(3);
     cluster.run_until(1_000, |cluster| cluster.entered(1..4, 1));
@@ -79,9 +99,9 @@ fn r24_missing_bodies_are_requested_in_the_order_of_execution() {
     let mut requested: Vec<_> = cluster.sent.iter().filter_map(fetch).collect();
     // The first round goes to one peer, and each later one to two.
     requested.dedup();
-    requested.truncate(16);
+    requested.truncate(8);
 
     cluster.clear_filter();
-    cluster.run_until(200, |cluster| cluster.all_executed(16));
+    cluster.run_until(200, |cluster| cluster.all_executed(8));
     assert_eq!(requested, cluster.nodes[3].executor.executed.repeat(2));
 }

@@ -80,7 +80,7 @@ pub struct Sim {
     accounts: Option<u64>,
     /// Run this many searches for the schedule with which liars delay clients the most, starting at --seed-start. A search fails if it
     /// exceeds the protocol's bound. Its seed selects 4 or 7 replicas, the profile, and whether to delay a request, a queue or a
-    /// read, or to replace correct primaries, with liars or by clients alone. 24 seeds cover all combinations, and each takes up to
+    /// read, or to replace correct primaries, with liars or by clients alone. 26 seeds cover all combinations, and each takes up to
     /// several minutes.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership", "store", "accounts"])]
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]

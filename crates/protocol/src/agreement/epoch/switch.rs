@@ -95,7 +95,7 @@ impl Replica {
         self.context.voting = VotingState { recovery, ..old.context.voting };
         (self.context.bandwidth, self.compaction, self.output) = (old.context.bandwidth, old.compaction, old.output);
         self.output.forget_deferred();
-        self.context.willingness = old.context.willingness;
+        self.context.resigns_after = old.context.resigns_after;
         self.context.local_delays = old.context.local_delays;
         self.context.backoff = old.context.backoff.in_next_epoch();
         self.view_changes.count = old.view_changes.count;

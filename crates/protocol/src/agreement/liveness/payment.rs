@@ -5,7 +5,7 @@
 
 use super::timeout::BATCHES_AHEAD;
 use crate::agreement::context::Context;
-use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::requests::pool::{BATCH_HEADER_BYTES, RequestPool};
 use crate::agreement::requests::waits::Wait;
 use crate::agreement::timers::{fraction, multiple};
 use pbft_message::{Batch, ClientId};
@@ -46,6 +46,10 @@ impl Payments {
         let mut operations: usize = 0;
         let mut bytes: usize = 0;
         self.was_unfair = false;
+        // A correct primary lets each other client overtake a request that does not fit (R24).
+        if may_have_lacked_room(context, batch) {
+            self.passed_over = None;
+        }
         for request in batch.requests() {
             let longest = requests.waits().longest().filter(|wait| wait.relayed_by < due_before);
             let is_new = requests.mark_ordered(request, now);
@@ -96,4 +100,11 @@ impl Payments {
         self.most_turns = self.most_turns.max(*turns);
         *turns
     }
+}
+
+/// The primary may hold a larger request of a waiting client than the backups do, so only the largest size is safe to assume.
+fn may_have_lacked_room(context: &Context, batch: &Batch) -> bool {
+    let parameters = &context.genesis().parameters;
+    let used = batch.bytes().len().saturating_add(BATCH_HEADER_BYTES);
+    used.saturating_add(parameters.max_request_bytes) > parameters.max_batch_bytes
 }

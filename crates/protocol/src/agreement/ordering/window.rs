@@ -1,6 +1,6 @@
 //! The window, which limits the work that a faulty primary can leave for others to fetch and execute (R19).
 
-use super::log::{Bodies, Log, Slot};
+use super::log::{Bodies, Log};
 use super::state::Ordering;
 use crate::agreement::config::Limits;
 use crate::agreement::context::Context;
@@ -40,9 +40,9 @@ impl Window<'_> {
         let mut batches = 1_usize;
         let mut bytes = self.bodies.size(&header.digest);
         for sequence in first.0..header.sequence.0 {
-            let digest = self.batch_at(SequenceNumber(sequence));
+            let digest = self.committed_batch(SequenceNumber(sequence));
             batches = batches.saturating_add(usize::from(digest != Some(NULL_DIGEST)));
-            // A gap could later be filled with a full batch.
+            // Other backups may have been given a full batch, whatever was proposed to this one.
             bytes = bytes.saturating_add(digest.map_or(full_batch, |digest| self.bodies.size(&digest)));
             if batches > max_batches || bytes > max_bytes {
                 return false;
@@ -51,12 +51,9 @@ impl Window<'_> {
         true
     }
 
-    /// The committed or accepted batch, if its body is held.
-    fn batch_at(&self, sequence: SequenceNumber) -> Option<Digest> {
-        let digest = match self.ordering.committed_digest(sequence) {
-            Some(committed) => committed,
-            None => self.log.slot(sequence).and_then(Slot::accepted)?.digest,
-        };
+    /// The committed batch, if its body is held.
+    fn committed_batch(&self, sequence: SequenceNumber) -> Option<Digest> {
+        let digest = self.ordering.committed_digest(sequence)?;
         self.bodies.holds(&digest).then_some(digest)
     }
 }

@@ -16,6 +16,9 @@ use std::time::Duration;
 /// Time that a client should wait before retrying a busy replica, in milliseconds.
 pub(super) const RETRY_AFTER_MS: u64 = 100;
 
+/// The room in a batch that is kept for its header.
+pub(crate) const BATCH_HEADER_BYTES: usize = 64;
+
 /// Maximum requests resent to the primary at a time.
 const MAX_REMINDERS: usize = 256;
 
@@ -264,7 +267,7 @@ impl RequestPool {
         admits: impl Fn(&Signed<Request>) -> bool,
     ) -> Vec<Verified<Signed<Request>>> {
         let mut batch = Vec::new();
-        let room = limits.max_bytes.saturating_sub(64);
+        let room = limits.max_bytes.saturating_sub(BATCH_HEADER_BYTES);
         let (mut first_round, mut skipped) = (self.round_robin.len(), Vec::new());
         let (mut operations, mut bytes) = (0_usize, 0_usize);
         while batch.len() < limits.max_requests {

@@ -97,7 +97,7 @@ impl Responder<'_> {
         let now = self.context.now.monotonic;
         let base_timeout = self.context.config.timing.base_timeout;
         let view_age = self.monitor.view_age(now);
-        peer.strandings.forget_after_long_view(view_age, base_timeout);
+        peer.strandings.hold.reset_after_long_view(view_age, base_timeout);
 
         let view = self.context.view.next();
         let has_asked = self.view_changes.received.get(&from).is_some_and(|change| change.view == view);

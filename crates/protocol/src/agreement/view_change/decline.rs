@@ -1,41 +1,35 @@
 //! Declining to lead: a replica that would be a slow primary passes the office on (R10).
 
-use super::willingness::Willingness;
+use super::hold::Hold;
 use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
-
-/// A primary that stays for this many timeouts has kept the office.
-const KEPT_TIMEOUTS: u32 = 4;
 
 impl Replica {
     /// Makes this replica resign whenever it becomes the primary, provided that the others can order requests without it.
     #[doc(hidden)]
-    pub const fn decline_to_lead(&mut self) {
-        self.context.willingness = Willingness::Declines;
+    pub fn decline_to_lead(&mut self) {
+        self.context.resigns_after = Some(Hold::default());
     }
 
     pub(crate) fn decline_if_due(&mut self) {
+        let Some(mut hold) = self.context.resigns_after else { return };
         if !self.context.active || !self.context.is_voting() {
             return;
         }
-        match self.context.willingness {
-            Willingness::Declines if self.context.is_primary() && self.may_resign() => {
-                self.context.willingness = Willingness::HasResigned;
-                self.view_changer().leave_view(Reason::HandedOver);
-            }
-            Willingness::HasResigned if self.has_other_kept_office() => self.context.willingness.forget_resignation(),
-            _ => {}
+        let base_timeout = self.context.config.timing.base_timeout;
+        let view_age = self.monitor.view_age(self.context.now.monotonic);
+        hold.reset_after_long_view(view_age, base_timeout);
+        if self.context.is_primary() && view_age >= hold.length(base_timeout) && self.may_resign() {
+            // Otherwise the views would spin if all replicas decline, or keep returning to a liar if all correct ones do.
+            hold.lengthen();
+            self.view_changer().leave_view(Reason::HandedOver);
         }
+        self.context.resigns_after = Some(hold);
     }
 
     fn may_resign(&self) -> bool {
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
         let voters = statuses.filter(|status| status.view == self.context.view && status.active && status.votes);
         voters.count() >= self.context.genesis().quorum() && self.monitor.has_served_first_round(&self.requests)
-    }
-
-    fn has_other_kept_office(&self) -> bool {
-        let age = self.monitor.view_age(self.context.now.monotonic);
-        !self.context.is_primary() && age >= self.context.timeout().saturating_mul(KEPT_TIMEOUTS)
     }
 }

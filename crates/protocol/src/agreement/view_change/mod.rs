@@ -2,9 +2,9 @@
 
 mod collect;
 mod decline;
+pub(super) mod hold;
 pub(super) mod leave_view;
 mod new_view;
 pub(super) mod state;
 pub(super) mod stranded;
 mod timeouts;
-pub(super) mod willingness;

@@ -51,7 +51,7 @@ pub struct WorstSchedule {
     pub bound: Duration,
 }
 
-/// Runs one search. Any 24 consecutive seeds cover each goal with 4 and 7 replicas, in both profiles.
+/// Runs one search. Any 26 consecutive seeds cover each goal with 4 and 7 replicas, in both profiles.
 pub fn search_delay(seed: u64, verbose: bool) -> WorstSchedule {
     let arena = Arena::of_seed(seed);
     let mut search = Search { arena, events: 0 };
@@ -72,12 +72,14 @@ pub fn search_delay(seed: u64, verbose: bool) -> WorstSchedule {
 
 impl Arena {
     fn of_seed(seed: u64) -> Self {
-        let seed = seed % 24;
+        let seed = seed % 26;
         if seed >= 20 {
-            return Self { goal: Goal::Clients, replicas: if seed.is_multiple_of(2) { 4 } else { 7 }, is_wide_area: seed >= 22 };
+            let goal = if seed < 24 { Goal::Clients } else { Goal::Turn };
+            let replicas = if seed.is_multiple_of(2) { 4 } else { 7 };
+            return Self { goal, replicas, is_wide_area: matches!(seed, 22 | 23), needs_fast_links: true };
         }
         let goal = [Goal::Turn, Goal::Queue, Goal::Read, Goal::Views, Goal::PaddedQueue][(seed % 5) as usize];
-        Self { goal, replicas: if seed % 10 < 5 { 4 } else { 7 }, is_wide_area: seed >= 10 }
+        Self { goal, replicas: if seed % 10 < 5 { 4 } else { 7 }, is_wide_area: seed >= 10, needs_fast_links: false }
     }
 }
 
@@ -144,8 +146,7 @@ impl Search {
             for _ in 0..rng.between(1, 3) {
                 schedule.mutate(rng, self.arena.goal);
             }
-            // Clients that overload the links do cost views, until the timeout fits (R10).
-            schedule.machines.has_fast_links |= self.arena.goal == Goal::Clients;
+            schedule.machines.has_fast_links |= self.arena.needs_fast_links;
             if !schedule.pads() || matches!(self.arena.goal, Goal::Turn | Goal::PaddedQueue | Goal::Clients) {
                 return schedule;
             }

@@ -11,7 +11,7 @@ const fn propose(content: Content, skip: u32) -> Move {
 fn delays_under(goal: Goal, trigger: Trigger, moves: &[Move]) -> [Delays; 2] {
     [4, 7].map(|replicas| {
         let schedule = Schedule { new_view_delay: 45, rules: vec![Rule { trigger, moves: moves.to_vec() }], ..Schedule::default() };
-        let trial = Arena { replicas, is_wide_area: false, goal }.run(schedule, false);
+        let trial = Arena { replicas, is_wide_area: false, goal, needs_fast_links: false }.run(schedule, false);
         assert_eq!(trial.outcome.violation, None);
         trial.delays
     })
@@ -39,7 +39,8 @@ fn r10_liars_that_always_ask_for_the_next_view_replace_one_primary_in_two_holds(
 
 #[test]
 fn a_short_search_is_deterministic_and_does_more_harm_than_stopped_replicas() {
-    let mut search = Search { arena: Arena { replicas: 4, is_wide_area: false, goal: Goal::Read }, events: 0 };
+    let mut search =
+        Search { arena: Arena { replicas: 4, is_wide_area: false, goal: Goal::Read, needs_fast_links: false }, events: 0 };
     let [first, second] = [(); 2].map(|()| search.explore(&mut Rng::new(1), 8));
     let stopped = search.run(Schedule { rules: Vec::new(), ..first.schedule });
     assert_eq!((&first.outcome.violation, &first.outcome), (&None, &second.outcome));

@@ -52,6 +52,9 @@ pub struct Arena {
     pub replicas: u32,
     pub is_wide_area: bool,
     pub goal: Goal,
+    /// Whether all schedules get fast links. On slow ones, large bodies do so much harm that a search overlooks other means, and
+    /// clients that overload them do cost views (R10).
+    pub needs_fast_links: bool,
 }
 
 /// A schedule and its result.
