@@ -150,7 +150,7 @@ mod tests {
     use pbft_storage::FetchedChunks;
 
     /// Default seeds that together reach every situation but the rarest. The example `situations` prints a new list.
-    const COVERING_SEEDS: &[u64] = &[1020, 1029, 1060, 1066, 1069, 1081, 1142, 1192, 1207, 1291, 1296];
+    const COVERING_SEEDS: &[u64] = &[1026, 1093, 1124, 1142, 1145, 1229, 1283];
     /// These have tests of their own.
     const RAREST: [Situation; 2] = [Situation::TransferRemovalFails, Situation::LearnerSkipsEpoch];
 

@@ -38,6 +38,30 @@ fn r10_liars_that_always_ask_for_the_next_view_replace_one_primary_in_two_holds(
 }
 
 #[test]
+#[ignore = "hashes a whole log of full batches"]
+fn r19_a_liar_that_leaves_a_replica_behind_on_slow_links_stays_within_the_bound() {
+    let junk = |requests, bytes| Content::Junk { requests, bytes };
+    let every = |ticks, moves: &[Move]| Rule { trigger: Trigger::Every(ticks), moves: moves.to_vec() };
+    let submit = |client, content, to| Move::Submit { client, content, to };
+    let propose = |content, skip, to| Move::Propose { content, count: 1, skip, to };
+    let serve_others = [
+        submit(2, Content::Costly, Audience::AllBut(3)),
+        submit(0, junk(1, 64 << 10), Audience::All),
+        propose(Content::AllButVictim, 0, Audience::AllBut(2)),
+    ];
+    let rules = vec![
+        every(5, &serve_others),
+        every(3, &[propose(junk(2, 2_090_000), 1, Audience::AllBut(3))]),
+        every(3, &[Move::DelayLinks { to: Audience::All }, submit(3, Content::Costly, Audience::AllBut(4))]),
+        every(100, &[Move::WithholdCheckpoints, Move::Announce { to: Audience::AllBut(0) }]),
+    ];
+    let schedule = Schedule { new_view_delay: 21, requests_at: 60, rules, ..Schedule::default() };
+    let trial = Arena { replicas: 4, is_wide_area: false, goal: Goal::Turn, needs_fast_links: false }.run(schedule, false);
+    assert_eq!(trial.outcome.violation, None);
+    assert_eq!((trial.delays.answered, trial.delays.longest_turn.as_secs()), (2, 28));
+}
+
+#[test]
 fn a_short_search_is_deterministic_and_does_more_harm_than_stopped_replicas() {
     let mut search =
         Search { arena: Arena { replicas: 4, is_wide_area: false, goal: Goal::Read, needs_fast_links: false }, events: 0 };
