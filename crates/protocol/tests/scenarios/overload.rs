@@ -154,3 +154,44 @@ fn r23_an_overloaded_replica_that_is_far_behind_keeps_its_status_period() {
     cluster.run(1_000);
     assert_eq!(copies(&cluster, "status"), 10);
 }
+
+fn relays(cluster: &Cluster) -> usize {
+    cluster.count_sent(|from, to, message| (from, to, message.name()) == (1, 0, "request"))
+}
+
+#[test]
+fn r02_a_backup_does_not_relay_the_later_requests_of_an_overdue_client() {
+    let mut cluster = Cluster::new(4);
+    cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
+    let mut relays_of_ten_requests = |pause| {
+        cluster.run(pause);
+        cluster.sent.clear();
+        (0..10).for_each(|_| cluster.submit_as(0, 1..4, "queued"));
+        cluster.run(2);
+        relays(&cluster)
+    };
+    assert_eq!([0, 30, 40].map(&mut relays_of_ten_requests), [10, 10, 0]);
+}
+
+#[test]
+fn r18_a_client_that_reaches_only_backups_catches_up_while_others_pay_the_debt() {
+    let mut cluster = Cluster::new(4);
+    cluster.delay = Box::new(|_, _, _| MS * 3);
+    let mut step = 0;
+    let mut run_with_load = |cluster: &mut Cluster, milliseconds| {
+        for _ in 0..milliseconds / 5 {
+            step += 1;
+            let paying = cluster.request_of(1, step, &["pays"; 64]);
+            cluster.send_request(0, &paying).unwrap();
+            cluster.submit_as(0, 1..4, "relayed");
+            cluster.run(5);
+        }
+        2 * step as usize
+    };
+    cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
+    run_with_load(&mut cluster, 100);
+    cluster.clear_filter();
+    let submitted = run_with_load(&mut cluster, 1_000);
+    cluster.run(30);
+    assert_eq!((cluster.views(), cluster.requests_executed(1)), (vec![0; 4], submitted));
+}

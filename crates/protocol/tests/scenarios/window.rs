@@ -78,6 +78,17 @@ fn r19_a_backup_that_is_given_other_proposals_does_not_open_a_second_window() {
 }
 
 #[test]
+fn r19_batches_that_lack_only_the_primarys_commit_count_at_their_own_size() {
+    for (lost_commits, window) in [(false, 8), (true, 4)] {
+        let mut cluster = cluster_with_stalled(4, []);
+        cluster.crash(3);
+        cluster.drop_messages(move |_, _, message| lost_commits && message.name() == "commit");
+        propose(&mut cluster, 1..=20, 1, &[]);
+        assert_eq!((accepted(&cluster, 1), cluster.requests_executed(1)), (window, 0));
+    }
+}
+
+#[test]
 fn r19_the_votes_of_f_liars_do_not_widen_the_window() {
     let mut cluster = cluster_with_stalled(7, 2..7);
     cluster.crash(1);

@@ -40,7 +40,7 @@ impl Window<'_> {
         let mut batches = 1_usize;
         let mut bytes = self.bodies.size(&header.digest);
         for sequence in first.0..header.sequence.0 {
-            let digest = self.committed_batch(SequenceNumber(sequence));
+            let digest = self.final_batch(SequenceNumber(sequence));
             batches = batches.saturating_add(usize::from(digest != Some(NULL_DIGEST)));
             // Other backups may have been given a full batch, whatever was proposed to this one.
             bytes = bytes.saturating_add(digest.map_or(full_batch, |digest| self.bodies.size(&digest)));
@@ -51,9 +51,17 @@ impl Window<'_> {
         true
     }
 
-    /// The committed batch, if its body is held.
-    fn committed_batch(&self, sequence: SequenceNumber) -> Option<Digest> {
-        let digest = self.ordering.committed_digest(sequence)?;
+    /// The batch that will execute at `sequence`, if that is certain and its body is held.
+    fn final_batch(&self, sequence: SequenceNumber) -> Option<Digest> {
+        let digest = self.ordering.committed_digest(sequence).or_else(|| self.lacks_only_primary(sequence))?;
         self.bodies.holds(&digest).then_some(digest)
+    }
+
+    /// The batch for which quorum - 1 backups have sent COMMIT. A faulty primary can commit it at will, and cannot undo it.
+    fn lacks_only_primary(&self, sequence: SequenceNumber) -> Option<Digest> {
+        let slot = self.log.slot(sequence)?;
+        let header = slot.accepted()?;
+        let backups = slot.commit_senders(header.view, header.digest).filter(|sender| *sender != header.replica).count();
+        (backups.saturating_add(1) >= self.context.genesis().quorum()).then_some(header.digest)
     }
 }

@@ -6,7 +6,7 @@ use crate::agreement::effects::{Action, Output};
 use crate::agreement::rejection::Rejection;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::transfer::send::Sender;
-use pbft_message::{LARGE_BODY_BYTES, Request, RequestRefusal, Signed, Verified};
+use pbft_message::{ClientId, LARGE_BODY_BYTES, Request, RequestRefusal, Signed, Verified};
 
 /// The size limit of a clock report, in bytes (R25).
 const MAX_REPORT_BYTES: usize = 256;
@@ -60,10 +60,17 @@ impl Relayer<'_> {
     fn relay(&mut self, request: Signed<Request>) {
         if self.requests.mark_direct(request.client, request.timestamp) {
             self.sender().relay_to_all(request);
-        } else if self.context.active {
+        } else if self.context.active && !self.is_overdue(request.client) {
             let primary = self.context.primary();
             self.sender().relay_to(primary, request);
         }
+    }
+
+    /// Whether the client's lowest request is overdue, so that the primary may be overloaded. Relays of its later requests would
+    /// queue there for seconds, and delay the relays that backups time.
+    fn is_overdue(&self, client: ClientId) -> bool {
+        let Some(wait) = self.requests.waits().of(client) else { return false };
+        wait.due.saturating_add(self.context.tolerance()) < self.context.now.monotonic
     }
 
     /// Relays the requests that have become their client's lowest: a direct one to all, and any other large one to the primary.

@@ -1,6 +1,6 @@
 //! Assigns journal records to their epochs, independently of the replica's recovery code (R22).
 
-use pbft_message::Epoch;
+use pbft_message::{Epoch, codec};
 use pbft_protocol::agreement::{Record, Unpersisted};
 
 /// The records that one journal write made durable.
@@ -16,6 +16,11 @@ impl DurableGroup {
     pub fn of(group: &Unpersisted) -> Self {
         let compacted = group.base().map(<[Record]>::to_vec);
         Self { records: group.records().to_vec(), compacted, adopts_compacted: group.adopts_base() }
+    }
+
+    /// The bytes of all records, for the trace's hash.
+    pub fn encode(&self) -> Vec<u8> {
+        codec::encode(&(&self.records, &self.compacted))
     }
 }
 

@@ -201,7 +201,9 @@ impl World {
         let Some(seat) = node.running.as_ref().map(|running| &running.core) else { return };
         let context = Context { authenticator: seat.authenticator.clone(), signer: node.signer(seat), seed: self.rng.next_u64() };
         self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound_with_timeout(&context, delay * 2));
-        self.restrict_client(client, &backups[..1]);
+        // A backup passes a small request on at once, but offers a larger one to the other backups only when it is overdue (R24).
+        let reached = if self.plan.value_bytes == 0 { 1 } else { self.members().weak_quorum() };
+        self.restrict_client(client, &backups[..reached]);
         for _ in 0..SLOW_PROPOSALS {
             self.submit_to_all(client);
             self.wait_for(self.now + CLIENT_RETRY + RETRANSMIT_TIME, Self::are_clients_done);

@@ -326,7 +326,7 @@ impl World {
         };
         self.check_write(process, &written, &actions);
         self.check_power_failures(process, if written.records.is_empty() { Durable::Compaction } else { Durable::Records });
-        self.trace.event(self.now, [7, u64::from(process), position.0], &[], || {
+        self.trace.event(self.now, [7, u64::from(process), position.0], &written.encode(), || {
             format!(
                 "{process} has synced {} records{}",
                 written.records.len(),
