@@ -1,11 +1,11 @@
 //! Deprecated aliases for renamed public items.
 
 use super::evidence::MAX_EVIDENCE_PER_KIND;
-use super::recovery::state::NonVotingReason;
 use super::replica::Replica;
+use super::voting::NonVotingReason;
 
 #[deprecated(note = "renamed to `NonVotingReason`")]
-pub use super::recovery::state::NonVotingReason as Silence;
+pub use super::voting::NonVotingReason as Silence;
 
 /// The old name of [`MAX_EVIDENCE_PER_KIND`].
 #[deprecated(note = "renamed to `MAX_EVIDENCE_PER_KIND`")]

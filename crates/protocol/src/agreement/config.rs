@@ -1,6 +1,6 @@
 //! A replica's configuration: cluster, timeouts and resource limits.
 
-use pbft_message::{Authenticator, Genesis};
+use pbft_message::Authenticator;
 use std::time::Duration;
 
 /// A replica's configuration.
@@ -12,12 +12,6 @@ pub struct Config {
     pub timing: Timing,
     /// This replica's resource limits.
     pub limits: Limits,
-}
-
-impl Config {
-    pub(super) fn genesis(&self) -> &Genesis {
-        self.authenticator.genesis()
-    }
 }
 
 /// A replica's timeouts and intervals (R10, R23). They may differ between replicas. The defaults suit a single site.

@@ -1,14 +1,16 @@
 //! The state that every handler reads: the replica's identity, view and voting status, and the time.
 
-use super::alarm::Alarm;
 use super::config::Config;
 use super::epoch::state::Retirement;
 use super::liveness::backoff::Backoff;
 use super::liveness::local_delays::LocalDelays;
-use super::recovery::state::{NonVotingReason, Repair, VotingState};
+use super::members::Members;
+use super::rules::voter::Voter;
 use super::view_change::hold::Hold;
+use super::view_change::suspicion::Suspicion;
+use super::voting::{NonVotingReason, VotingState};
 use crate::{Bandwidth, Now};
-use pbft_message::{Chain, Genesis, NEWEST_PROTOCOL, ReplicaId, Signer, View};
+use pbft_message::{Chain, Parameters, ReplicaId, View};
 use std::time::Duration;
 
 /// A request of this size or more is relayed as an offer. Up to (n - 1)² relays would cost far more than its proposal.
@@ -20,11 +22,13 @@ pub(super) const OFFERED_REQUEST_BYTES: usize = 1 << 10;
 pub(crate) struct Context {
     pub config: Config,
     pub bandwidth: Bandwidth,
-    pub signer: Signer,
     pub now: Now,
-    pub view: View,
-    /// Whether `view` has been entered: by a new-view, or because it is the first of the epoch.
-    pub active: bool,
+    pub members: Members,
+    pub voter: Voter,
+    /// This replica's suspicion of the current primary.
+    pub suspicion: Option<Suspicion>,
+    /// The total number of view changes that this replica has started.
+    pub view_change_count: u64,
     pub backoff: Backoff,
     pub local_delays: LocalDelays,
     /// Set if this replica declines to lead (R10).
@@ -36,14 +40,15 @@ pub(crate) struct Context {
 
 impl Context {
     /// The context in the first view of the configured epoch.
-    pub fn new(config: Config, signer: Signer, now: Now) -> Self {
+    pub fn new(config: Config, voter: Voter, now: Now) -> Self {
         Self {
-            view: config.authenticator.chain().first_view(),
+            members: Members::of(&config.authenticator),
             config,
             bandwidth: Bandwidth::default(),
-            signer,
             now,
-            active: true,
+            voter,
+            suspicion: None,
+            view_change_count: 0,
             backoff: Backoff::new(now.monotonic),
             local_delays: LocalDelays::default(),
             resigns_after: None,
@@ -53,11 +58,19 @@ impl Context {
     }
 
     pub fn id(&self) -> ReplicaId {
-        self.signer.replica()
+        self.voter.id()
+    }
+
+    pub const fn view(&self) -> View {
+        self.voter.view()
+    }
+
+    pub const fn is_active(&self) -> bool {
+        self.voter.is_active()
     }
 
     pub fn primary(&self) -> ReplicaId {
-        self.config.genesis().primary(self.view)
+        self.members.primary(self.view())
     }
 
     pub fn is_primary(&self) -> bool {
@@ -65,15 +78,19 @@ impl Context {
     }
 
     pub fn is_active_primary(&self) -> bool {
-        self.active && self.is_primary()
+        self.is_active() && self.is_primary()
     }
 
-    pub fn genesis(&self) -> &Genesis {
-        self.config.genesis()
+    pub const fn members(&self) -> &Members {
+        &self.members
     }
 
-    pub fn has_fast_path(&self) -> bool {
-        self.chain().head().has_fast_path()
+    pub fn parameters(&self) -> &Parameters {
+        &self.members.parameters
+    }
+
+    pub const fn has_fast_path(&self) -> bool {
+        self.members.has_fast_path()
     }
 
     /// The hand-offs that lead to this replica's epoch.
@@ -81,33 +98,20 @@ impl Context {
         self.config.authenticator.chain()
     }
 
-    /// The reason why this replica does not vote, or `None` if it votes.
     pub fn non_voting_reason(&self) -> Option<NonVotingReason> {
-        // Its votes would follow the rules of an earlier version. The executor stops the replica with an explanation (R22).
-        if self.chain().head().protocol_version() > NEWEST_PROTOCOL {
-            return Some(NonVotingReason::Learner);
-        }
-        match self.voting.halted {
-            _ if self.voting.learner || self.retirement.is_some() => Some(NonVotingReason::Learner),
-            Some(alarm) if self.voting.repair == Repair::None => Some(NonVotingReason::Halted(alarm)),
-            Some(alarm) => Some(NonVotingReason::Repairing(alarm)),
-            None => self.is_recovering().then_some(NonVotingReason::Recovering),
-        }
+        self.voting.non_voting_reason(&self.members)
     }
 
     pub fn is_voting(&self) -> bool {
         self.non_voting_reason().is_none()
     }
 
-    /// Whether fewer than a quorum, counting this replica, have reported its earlier votes.
     pub fn is_recovering(&self) -> bool {
-        let answered = self.voting.recovery.as_ref().map(|recovery| recovery.answered.len().saturating_add(1));
-        answered.is_some_and(|answered| answered < self.genesis().quorum())
+        self.voting.is_recovering(&self.members)
     }
 
-    /// Whether the local state is untrustworthy. Nothing more is executed on it, and no batches are accepted.
     pub fn has_diverged(&self) -> bool {
-        self.voting.halted.is_some_and(Alarm::is_repairable) && !matches!(self.voting.repair, Repair::Installed(_))
+        self.voting.has_diverged()
     }
 
     pub fn transmission_time(&self, bytes: usize) -> Duration {
@@ -123,7 +127,7 @@ impl Context {
     /// status period. It is at least the overload pause, and at most half the timeout. Earlier copies would congest a large cluster so
     /// much that it never enters a view (R23).
     pub fn retransmit_pause(&self, bytes: usize) -> Duration {
-        let others = self.genesis().replica_count().saturating_sub(1);
+        let others = self.members().replica_count().saturating_sub(1);
         let time = self.transmission_time(bytes.saturating_mul(others)).saturating_sub(self.config.timing.status);
         time.min(self.timeout().checked_div(2).unwrap_or_default()).max(self.overload_pause())
     }

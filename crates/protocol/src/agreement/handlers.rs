@@ -7,6 +7,7 @@ use super::evidence::cache::statement_of;
 use super::reason::Reason;
 use super::rejection::Rejection;
 use super::replica::Replica;
+use super::rules::voter::Voter;
 use super::timers::Timer;
 use crate::Now;
 use crate::execution::RequestWindow;
@@ -21,7 +22,8 @@ use std::time::Duration;
 impl Replica {
     /// Creates a replica at genesis, without a journal to recover from. It votes immediately.
     pub fn new(config: Config, signer: Signer, now: Now) -> Self {
-        let mut replica = Self::empty(config, signer, now);
+        let voter = Voter::new(signer, config.authenticator.chain());
+        let mut replica = Self::empty(config, voter, now);
         replica.start();
         replica
     }
@@ -29,7 +31,7 @@ impl Replica {
     /// Starts the status timer. In an active view, a backup also starts to watch the primary, and the primary opens the view.
     pub(super) fn start(&mut self) {
         self.timers.set(Timer::Status, self.context.now.monotonic);
-        if !self.context.active {
+        if !self.context.is_active() {
             return;
         }
         self.begin_watching();
@@ -53,7 +55,7 @@ impl Replica {
         if self.retirement().is_some() {
             return self.on_message_in_retirement(from, &message);
         }
-        self.vote_verifier().verify_affected_by(from, &message);
+        self.verify_affected_by(from, &message);
         self.peers.record_votes(from, &message);
         let statement = statement_of(&message);
         if let Some(statement) = &statement {
@@ -81,7 +83,7 @@ impl Replica {
             VerifiedMessage::Commit(commit) => self.on_commit(commit),
             VerifiedMessage::Checkpoint(checkpoint) => self.on_checkpoint(checkpoint),
             VerifiedMessage::ViewChange(change) => self.on_view_change(change),
-            VerifiedMessage::NewView(new_view) => self.on_new_view(new_view),
+            VerifiedMessage::NewView(new_view) => self.on_new_view(&new_view),
             VerifiedMessage::Suspect { view } => self.view_changer().on_suspect(from, view),
             VerifiedMessage::Heartbeat { view, counter } => self.on_heartbeat(from, view, counter),
             VerifiedMessage::Status(status) => {
@@ -112,14 +114,18 @@ impl Replica {
         while let Some(deferred) = self.output.next_durable(position) {
             match deferred {
                 Deferred::Prepare(view, sequence) => {
-                    self.voter().own_prepare_durable(view, sequence);
+                    self.rules().prepare_durable(view, sequence);
                     self.count_prepares(sequence);
                 }
-                Deferred::Commit(view, sequence) => self.own_commit_durable(view, sequence),
+                Deferred::Commit(view, sequence) => {
+                    if let Some(own) = self.rules().commit_durable(view, sequence) {
+                        self.count_commits(&own);
+                    }
+                }
                 Deferred::Checkpoint(sequence) => self.own_checkpoint_durable(sequence),
                 Deferred::ViewChange(view) => self.own_view_change_durable(view),
                 Deferred::NewView(view) => self.own_new_view_durable(view),
-                Deferred::Opened(view) => self.view_changes.opened = Some(view),
+                Deferred::Opened(view) => self.rules().opening_durable(view),
             }
         }
     }
@@ -130,21 +136,23 @@ impl Replica {
         self.as_primary().measure_execution(sequence, checkpoint.is_some());
         self.ordering.executed = self.ordering.executed.max(sequence);
         if let Some(digest) = checkpoint {
-            self.on_own_checkpoint(sequence, digest);
+            self.rules().record_state(sequence, digest);
+            self.rules().send_checkpoint(sequence);
         }
-        self.dispatcher().dispatch();
+        self.dispatch();
     }
 
     /// Reports that the executor has installed a fetched state, in which the requests in `windows` are executed (R14).
     pub fn handle_installed(&mut self, now: Now, sequence: SequenceNumber, windows: BTreeMap<ClientId, RequestWindow>) {
         self.context.now = now;
         self.ordering.installed(sequence);
+        self.catch_up.stalled_periods = 0;
         self.body_memory().prune_skipped(sequence);
         self.repair_installed(sequence);
         self.requests.restore(windows, now.monotonic);
         self.dispatcher().mark_ordered_above(sequence);
         self.dispatcher().advance_frontier();
-        self.dispatcher().dispatch();
+        self.dispatch();
     }
 
     /// Reports the authorised clients after `sequence`, where an operator may have changed them (R8).
@@ -157,9 +165,11 @@ impl Replica {
     /// Reports that the state transfer failed. The replica starts another when one is due.
     pub fn handle_transfer_failed(&mut self, now: Now) {
         self.context.now = now;
-        self.ordering.transfer_failed();
+        self.ordering.transferring = None;
+        // The batches after the last dispatched one are needed again.
+        self.ordering.frontier = self.ordering.dispatched();
         self.dispatcher().advance_frontier();
-        self.dispatcher().dispatch();
+        self.dispatch();
     }
 
     /// Reports that the executor's state at a stable checkpoint differs from the certified one, even if h has moved on (R9).
@@ -290,12 +300,23 @@ impl Replica {
         self.repair_durable(sequence);
     }
 
+    /// Reports that the driver is this late for the deadline from [`poll_timeout`](Self::poll_timeout), because its thread did not
+    /// run or was busy. The replica then does not blame that time on the primary (R18), and may raise its timeout (R10).
+    pub fn handle_stall(&mut self, now: Now, stall: Duration) {
+        self.context.now = now;
+        // A replica's start is slow for other reasons.
+        if self.context.is_voting() {
+            self.context.local_delays.stall.record(stall, &self.context.config.timing);
+        }
+        self.monitor.skip(stall, now.monotonic);
+    }
+
     /// Reports the round-trip time to `peer`. Without it, only view changes adapt the timeout to slow links (R10).
     pub fn handle_round_trip(&mut self, peer: ReplicaId, round_trip: Duration) {
         if let Some(peer) = self.peers.get_mut(&peer) {
             peer.round_trip = round_trip;
         }
-        self.context.local_delays.round_trip = self.peers.quorum_round_trip(self.context.genesis());
+        self.context.local_delays.round_trip = self.peers.quorum_round_trip(self.context.members());
     }
 
     /// Reports the highest wire version that `peer` speaks. Until then it is assumed to be 1, and the peer is sent whole bodies.

@@ -1,17 +1,18 @@
 //! Lends each handler the parts of the replica's state that its type lists.
 
 use super::checkpoint::compaction::Compactor;
+use super::context::Context;
 use super::evidence::accuse::Accuser;
 use super::liveness::watch::Watcher;
 use super::ordering::dispatch::Dispatcher;
 use super::ordering::memory::BodyMemory;
 use super::ordering::propose::Primary;
 use super::ordering::verify::VoteVerifier;
-use super::ordering::vote::Voter;
 use super::ordering::window::Window;
 use super::recovery::rollback::RollbackCheck;
 use super::replica::Replica;
 use super::requests::relay::Relayer;
+use super::rules::Rules;
 use super::status::lag::LagDetector;
 use super::status::respond::Responder;
 use super::transfer::receive::Downloader;
@@ -19,6 +20,12 @@ use super::transfer::send::Sender;
 use super::view_change::leave_view::ViewChanger;
 
 impl Replica {
+    pub(super) fn rules(&mut self) -> Rules<'_> {
+        let Self { context, log, bodies, ordering, checkpoints, view_changes, output, .. } = self;
+        let Context { members, voter, voting, .. } = context;
+        Rules { members, voter, voting, log, bodies, ordering, checkpoints, view_changes, output }
+    }
+
     pub(super) fn relayer(&mut self) -> Relayer<'_> {
         let Self { context, peers, requests, output, .. } = self;
         Relayer { context, peers, requests, output }
@@ -26,15 +33,17 @@ impl Replica {
 
     pub(super) fn as_primary(&mut self) -> Primary<'_> {
         let Self {
-            context,
-            ordering,
-            view_changes,
             peers,
             epochs,
+            fast_path,
+            context,
             log,
             bodies,
+            ordering,
+            checkpoints,
+            view_changes,
+            times,
             proposer,
-            fast_path,
             requests,
             monitor,
             timers,
@@ -42,15 +51,17 @@ impl Replica {
             ..
         } = self;
         Primary {
-            context,
-            ordering,
-            view_changes,
             peers,
             epochs,
+            fast_path,
+            context,
             log,
             bodies,
+            ordering,
+            checkpoints,
+            view_changes,
+            times,
             proposer,
-            fast_path,
             requests,
             monitor,
             timers,
@@ -59,18 +70,13 @@ impl Replica {
     }
 
     pub(super) fn window(&self) -> Window<'_> {
-        let Self { context, log, bodies, ordering, .. } = self;
-        Window { context, log, bodies, ordering }
-    }
-
-    pub(super) fn voter(&mut self) -> Voter<'_> {
-        let Self { context, ordering, log, fast_path, output, .. } = self;
-        Voter { context, ordering, log, fast_path, output }
+        let Self { context, log, bodies, ordering, waiting_votes, .. } = self;
+        Window { context, log, bodies, ordering, waiting_votes }
     }
 
     pub(super) fn vote_verifier(&mut self) -> VoteVerifier<'_> {
-        let Self { context, log, peers, equivocation_cache, output, .. } = self;
-        VoteVerifier { context, log, peers, equivocation_cache, output }
+        let Self { context, log, peers, waiting_votes, output, .. } = self;
+        VoteVerifier { context, log, peers, waiting_votes, output }
     }
 
     pub(super) fn body_memory(&mut self) -> BodyMemory<'_> {
@@ -79,8 +85,8 @@ impl Replica {
     }
 
     pub(super) fn dispatcher(&mut self) -> Dispatcher<'_> {
-        let Self { context, log, bodies, checkpoints, ordering, requests, monitor, output, .. } = self;
-        Dispatcher { context, log, bodies, checkpoints, ordering, requests, monitor, output }
+        let Self { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output, .. } = self;
+        Dispatcher { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output }
     }
 
     pub(super) fn compactor(&mut self) -> Compactor<'_> {
@@ -89,8 +95,8 @@ impl Replica {
     }
 
     pub(super) fn view_changer(&mut self) -> ViewChanger<'_> {
-        let Self { log, checkpoints, context, view_changes, peers, timers, output, .. } = self;
-        ViewChanger { log, checkpoints, context, view_changes, peers, timers, output }
+        let Self { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output, .. } = self;
+        ViewChanger { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output }
     }
 
     pub(super) fn watcher(&mut self) -> Watcher<'_> {
@@ -99,8 +105,35 @@ impl Replica {
     }
 
     pub(super) fn responder(&mut self) -> Responder<'_> {
-        let Self { context, log, bodies, ordering, requests, monitor, checkpoints, view_changes, peers, output, .. } = self;
-        Responder { context, log, bodies, ordering, requests, monitor, checkpoints, view_changes, peers, output }
+        let Self {
+            context,
+            log,
+            bodies,
+            ordering,
+            waiting_votes,
+            times,
+            requests,
+            monitor,
+            checkpoints,
+            view_changes,
+            peers,
+            output,
+            ..
+        } = self;
+        Responder {
+            context,
+            log,
+            bodies,
+            ordering,
+            waiting_votes,
+            times,
+            requests,
+            monitor,
+            checkpoints,
+            view_changes,
+            peers,
+            output,
+        }
     }
 
     pub(super) fn lag_detector(&mut self) -> LagDetector<'_> {
@@ -125,12 +158,13 @@ impl Replica {
 
     pub(super) fn accuser(&mut self) -> Accuser<'_> {
         let Self {
-            log,
-            ordering,
-            checkpoints,
             equivocation_cache,
             epochs,
             context,
+            log,
+            bodies,
+            ordering,
+            checkpoints,
             view_changes,
             peers,
             evidence,
@@ -138,6 +172,19 @@ impl Replica {
             output,
             ..
         } = self;
-        Accuser { log, ordering, checkpoints, equivocation_cache, epochs, context, view_changes, peers, evidence, timers, output }
+        Accuser {
+            equivocation_cache,
+            epochs,
+            context,
+            log,
+            bodies,
+            ordering,
+            checkpoints,
+            view_changes,
+            peers,
+            evidence,
+            timers,
+            output,
+        }
     }
 }

@@ -1,20 +1,22 @@
 //! The replica: agreement on the order of batches.
 //!
-//! [`Replica`] is a pure state machine. Its inputs arrive in `handlers`, its output is defined in `effects`, and each folder
-//! holds one concern:
+//! [`Replica`] is a pure state machine. Its inputs arrive in `handlers`, and its output is defined in `effects`.
 //!
-//! - `requests`: a backup relays a client's request to the primary and runs a timer for it (R2, R10).
-//! - `ordering`: the primary proposes a batch with PRE-PREPARE (R4). A backup journals it and sends PREPARE (R5). With
-//!   `quorum - 1` matching prepares, a replica journals the certificate and sends COMMIT (R6). With a quorum of matching commits,
-//!   it passes the batch to the executor, in order (R7). If all replicas send PREPARE, it does so without the commits (R31).
-//! - `checkpoint`: a quorum of matching checkpoints advances the low watermark and frees the log below it (R9).
+//! **Start reading in `rules`.** It holds the steps of PBFT on which safety rests, in the order of the paper. The other folders
+//! decide when those steps run, and each holds one concern:
+//!
+//! - `requests`: a backup relays a client's request to the primary, and notes how long it waits (R2).
+//! - `ordering`: the primary forms batches. A backup accepts them as its memory allows, and verifies votes in groups (R19, R33).
+//! - `checkpoint`: a stable checkpoint frees memory and compacts the journal (R9).
 //! - `liveness`: backups measure how long the primary lets work wait, against a timeout that adapts to the cluster (R10, R18).
-//! - `view_change`: backups suspect a primary that is late. Once a weak quorum does, they stop voting in the view and
-//!   send VIEW-CHANGE (R11). With a quorum of those, the next primary sends NEW-VIEW (R12), and the backups enter its view (R13).
+//! - `view_change`: backups suspect a primary that is late, and leave its view once a weak quorum does (R10).
 //! - `status`: replicas exchange their progress and retransmit what a peer lacks (R23).
 //! - `transfer`: a large body is announced and sent once (R24).
-//! - `recovery`: a restarted replica replays its journal, and checks it against the votes that its peers hold (R15, R16).
 //! - `evidence`: two contradictory messages of one signer are stored and broadcast once (R17).
+//!
+//! Two more folders set up the state that the rules start from, so safety rests on them too:
+//!
+//! - `recovery`: a restarted replica replays its journal, and checks it against the votes that its peers hold (R15, R16).
 //! - `epoch`: an ordered change ends the epoch, and a hand-off starts the next one with other members (R22).
 //!
 //! A *handler* does the work of one concern. Its type lists the parts of the state that it reads and those that it changes, and
@@ -31,14 +33,9 @@
 //! Every message is signed, as in its public-key variant. A commit certificate alone lets a replica in any view execute (R6). A
 //! view is left only when a weak quorum suspects its primary (R10). The low watermark follows certificates, not local
 //! execution (R9). Protocol version 2 adds the fast path (R31, R32).
-//!
-//! # Safety
-//!
-//! Any two quorums share a correct replica. A correct replica votes once per view and sequence number, never votes in a view that
-//! it has left, and remembers both across restarts (R15). So every committed batch appears among the prepared certificates of
-//! every quorum of view-changes (R11, R12) or, after a fast commit, among the votes of most of them (R32).
 
 mod alarm;
+mod bodies;
 mod checkpoint;
 mod compat;
 mod config;
@@ -50,6 +47,7 @@ mod handlers;
 mod invariants;
 mod lend;
 mod liveness;
+mod members;
 mod ordering;
 mod reason;
 mod record;
@@ -57,10 +55,12 @@ mod recovery;
 mod rejection;
 mod replica;
 mod requests;
+mod rules;
 mod status;
 mod timers;
 mod transfer;
 mod view_change;
+mod voting;
 
 pub use alarm::Alarm;
 pub use compat::*;
@@ -72,10 +72,10 @@ pub use ordering::read_barrier::ReadBarrier;
 pub use ordering::unverified::UnverifiedVote;
 pub use reason::Reason;
 pub use record::{Record, RecoverError, VerifiedRecord, verify_records};
-pub use recovery::state::NonVotingReason;
 pub use rejection::Rejection;
 pub use replica::Replica;
 pub use requests::delays::{Delays, RequestDelays};
 pub use status::held::Held;
 pub use status::progress::{PeerProgress, Progress};
 pub use timers::Timer;
+pub use voting::NonVotingReason;

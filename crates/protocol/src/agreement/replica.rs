@@ -1,7 +1,9 @@
 //! The replica's state, grouped by concern, and its accessors.
 
 use super::alarm::Alarm;
-use super::checkpoint::state::{Checkpoints, Compaction};
+use super::bodies::Bodies;
+use super::checkpoint::beyond::LaterCheckpoints;
+use super::checkpoint::compaction::Compaction;
 use super::config::Config;
 use super::context::Context;
 use super::effects::Output;
@@ -9,18 +11,23 @@ use super::epoch::state::Epochs;
 use super::evidence::cache::EquivocationCache;
 use super::liveness::monitor::PrimaryMonitor;
 use super::ordering::fast_path::FastPath;
-use super::ordering::log::{Bodies, Log};
-use super::ordering::state::{Ordering, Proposer};
-use super::recovery::state::NonVotingReason;
+use super::ordering::state::Proposer;
+use super::ordering::times::StepTimes;
+use super::ordering::waiting::WaitingVotes;
 use super::requests::pool::RequestPool;
+use super::rules::checkpoint::Checkpoints;
+use super::rules::execute::Ordering;
+use super::rules::log::Log;
+use super::rules::view_change::ViewChanges;
+use super::rules::voter::Voter;
 use super::status::peer::Peers;
 use super::status::state::CatchUp;
 use super::timers::Timers;
-use super::view_change::state::ViewChanges;
+use super::voting::NonVotingReason;
 use crate::execution::RequestWindow;
 use crate::{Bandwidth, Now};
-use pbft_message::{Chain, ClientId, Evidence, SequenceNumber, Signer, StableCertificate, Verified, View};
-use std::collections::BTreeMap;
+use pbft_message::{Chain, ClientId, Evidence, SequenceNumber, StableCertificate, Verified, View};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// One replica's side of the agreement protocol, as a pure state machine.
 ///
@@ -43,11 +50,16 @@ pub struct Replica {
     pub(super) log: Log,
     pub(super) bodies: Bodies,
     pub(super) ordering: Ordering,
+    pub(super) waiting_votes: WaitingVotes,
+    pub(super) times: StepTimes,
+    /// The proposals that were parked because the window had no room (R19).
+    pub(super) beyond_window: BTreeSet<SequenceNumber>,
     pub(super) fast_path: FastPath,
     pub(super) proposer: Proposer,
     pub(super) requests: RequestPool,
     pub(super) monitor: PrimaryMonitor,
     pub(super) checkpoints: Checkpoints,
+    pub(super) later_checkpoints: LaterCheckpoints,
     pub(super) compaction: Compaction,
     pub(super) view_changes: ViewChanges,
     pub(super) peers: Peers,
@@ -60,18 +72,23 @@ pub struct Replica {
 }
 
 impl Replica {
-    pub(super) fn empty(config: Config, signer: Signer, now: Now) -> Self {
-        let (genesis, chain) = (config.genesis(), config.authenticator.chain());
-        let others = genesis.replica_ids().filter(|replica| *replica != signer.replica());
+    pub(super) fn empty(config: Config, voter: Voter, now: Now) -> Self {
+        let context = Context::new(config, voter, now);
+        let (members, chain, limits) = (context.members(), context.chain(), &context.config.limits);
+        let others = members.replica_ids().filter(|replica| *replica != context.id());
         Self {
-            log: Log::new(chain.start(), genesis.parameters.log_window),
+            log: Log::new(chain.start(), members.parameters.log_window),
             bodies: Bodies::default(),
             ordering: Ordering::default(),
+            waiting_votes: WaitingVotes::default(),
+            times: StepTimes::default(),
+            beyond_window: BTreeSet::new(),
             fast_path: FastPath::default(),
-            proposer: Proposer::after(chain.start()),
-            requests: RequestPool::new(genesis, config.limits.pending_requests, config.limits.pending_bytes),
+            proposer: Proposer::default(),
+            requests: RequestPool::new(members, limits.pending_requests, limits.pending_bytes),
             monitor: PrimaryMonitor::default(),
             checkpoints: Checkpoints::starting_at(chain.start_certificate()),
+            later_checkpoints: LaterCheckpoints::default(),
             compaction: Compaction::default(),
             view_changes: ViewChanges::default(),
             peers: Peers::new(others),
@@ -81,18 +98,18 @@ impl Replica {
             epochs: Epochs::default(),
             timers: Timers::default(),
             output: Output::default(),
-            context: Context::new(config, signer, now),
+            context,
         }
     }
 
     /// The view that this replica is in, or is trying to enter.
     pub fn view(&self) -> View {
-        self.context.view
+        self.context.view()
     }
 
     /// Whether this replica has entered [`view`](Self::view).
     pub fn is_active(&self) -> bool {
-        self.context.active
+        self.context.is_active()
     }
 
     /// The low watermark h: the sequence number of the last stable checkpoint.
@@ -112,7 +129,7 @@ impl Replica {
 
     /// The certificate of the stable checkpoint at h, or `None` at genesis.
     pub fn stable_certificate(&self) -> Option<&Verified<StableCertificate>> {
-        self.checkpoints.stable.as_ref()
+        self.checkpoints.stable()
     }
 
     /// The estimated size of the requests that wait for a proposal, in bytes.
@@ -122,7 +139,7 @@ impl Replica {
 
     /// The number of view changes that this replica has started.
     pub fn view_change_count(&self) -> u64 {
-        self.view_changes.count
+        self.context.view_change_count
     }
 
     /// The evidence held against faulty replicas.

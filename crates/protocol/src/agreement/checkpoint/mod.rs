@@ -1,5 +1,5 @@
-//! Checkpoints: agreeing on the executed state, so that the log and the journal can be truncated (R9).
+//! The work around checkpoints: resuming what waited for one, and compacting the journal (R9).
 
+pub(super) mod beyond;
 pub(super) mod compaction;
 mod stable;
-pub(super) mod state;

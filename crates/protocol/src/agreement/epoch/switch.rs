@@ -8,11 +8,12 @@ use crate::Now;
 use crate::agreement::config::Config;
 use crate::agreement::effects::{Action, Event};
 use crate::agreement::record::Record;
-use crate::agreement::recovery::state::{Recovery, VotingState};
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
+use crate::agreement::rules::voter::Voter;
 use crate::agreement::timers::{Timer, Timers};
-use pbft_message::{Chain, Epoch, Evidence, HandOff, Message, ReplicaId, Signer, VerifiedMessage};
+use crate::agreement::voting::{Recovery, VotingState};
+use pbft_message::{Chain, Epoch, Evidence, HandOff, Message, ReplicaId, SequenceNumber, VerifiedMessage};
 use std::collections::BTreeSet;
 use std::mem::take;
 use std::time::Duration;
@@ -69,24 +70,24 @@ impl Replica {
         let is_due = |(chain, deadline): &mut (Chain, Duration)| frontier >= chain.start() || is_recovering || *deadline <= now;
         let Some((chain, _)) = self.epochs.next.take_if(is_due) else { return };
         let hand_offs = chain.since(self.context.chain().epoch());
-        if let Some(first) = hand_offs.first() {
-            // The hand-off may be the only certificate that this replica sees for the epoch's last state.
-            self.halt_if_diverged(&first.certificate);
-            self.dispatcher().dispatch_through(first);
-        }
+        let Some(first) = hand_offs.first() else { return };
+        // The hand-off may be the only certificate that this replica sees for the epoch's last state.
+        self.rules().halt_if_diverged(&first.certificate);
+        self.dispatch_final_batches(first);
+        let end = first.end();
         hand_offs.iter().for_each(|hand_off| self.output.record(Record::HandOff(Box::new(hand_off.clone()))));
         self.output.after(Action::Broadcast(Message::HandOffs(chain.page(self.context.chain().epoch()))));
-        match self.context.signer.in_epoch(chain.head()) {
-            Some(signer) => self.enter_epoch(chain, signer),
+        match self.context.voter.in_epoch(&chain) {
+            Some(voter) => self.enter_epoch(chain, voter, end),
             None => self.retire(chain),
         }
     }
 
     /// Replaces this replica with a new one that starts at the hand-off. Waiting requests, alarms and evidence carry over.
-    fn enter_epoch(&mut self, chain: Chain, signer: Signer) {
+    fn enter_epoch(&mut self, chain: Chain, voter: Voter, end: SequenceNumber) {
         let config =
             Config { authenticator: self.context.config.authenticator.with_chain(chain.clone()), ..self.context.config.clone() };
-        let mut old = std::mem::replace(self, Self::empty(config, signer, self.context.now));
+        let mut old = std::mem::replace(self, Self::empty(config, voter, self.context.now));
         self.epochs = Epochs { past_evidence: take(&mut old.epochs.past_evidence), ..Epochs::default() };
         for evidence in take(&mut old.evidence) {
             self.epochs.keep_evidence(&chain, old.chain().epoch(), evidence);
@@ -98,10 +99,8 @@ impl Replica {
         self.context.resigns_after = old.context.resigns_after;
         self.context.local_delays = old.context.local_delays;
         self.context.backoff = old.context.backoff.in_next_epoch();
-        self.view_changes.count = old.view_changes.count;
-        self.ordering.executed = old.ordering.executed;
-        self.ordering.dispatched = old.ordering.dispatched.max(old.ordering.executed);
-        self.ordering.frontier = self.ordering.dispatched;
+        self.context.view_change_count = old.context.view_change_count;
+        self.ordering = old.ordering.after_epoch(end);
         self.requests = old.requests;
         self.requests.retain_within(&chain.head().amended().parameters, self.context.now.monotonic);
         self.requests.requeue(self.context.now.monotonic);
@@ -109,7 +108,7 @@ impl Replica {
         // Each of the two streams of actions needs the marker, because ids and frames differ from here on.
         self.output.after(Action::Tell(Event::EpochEntered(chain.clone())));
         self.output.report(Event::EpochEntered(chain));
-        if let Some(stable) = self.checkpoints.stable.clone() {
+        if let Some(stable) = self.checkpoints.stable().cloned() {
             self.output.at_once(Action::Stable(stable));
         }
         if !self.context.has_diverged() && self.ordering.frontier < self.log.low() {
@@ -121,8 +120,9 @@ impl Replica {
     fn retire(&mut self, chain: Chain) {
         self.output.leave_epoch();
         self.output.after(Action::Tell(Event::Retired(chain.clone())));
-        let (informed, weak_quorum) = (take(&mut self.epochs.informed), self.context.genesis().weak_quorum());
+        let (informed, weak_quorum) = (take(&mut self.epochs.informed), self.context.members().weak_quorum());
         self.context.retirement = Some(Retirement { chain, informed, weak_quorum });
+        self.context.voting.is_retired = true;
         self.timers = Timers::default();
     }
 

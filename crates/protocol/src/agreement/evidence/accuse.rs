@@ -2,19 +2,21 @@
 
 use super::cache::EquivocationCache;
 use super::detect::Detector;
-use crate::agreement::checkpoint::state::Checkpoints;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Event, Output};
 use crate::agreement::epoch::state::Epochs;
-use crate::agreement::ordering::log::Log;
-use crate::agreement::ordering::state::Ordering;
 use crate::agreement::reason::Reason;
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
+use crate::agreement::rules::checkpoint::Checkpoints;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
+use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::Timers;
 use crate::agreement::view_change::leave_view::{ViewChanger, may_suspect};
-use crate::agreement::view_change::state::{Suspicion, ViewChanges};
+use crate::agreement::view_change::suspicion::Suspicion;
 use pbft_crypto::Signature;
 use pbft_message::{
     Evidence, EvidenceKind, Message, NewView, PrePrepare, Prepare, ReplicaId, Signed, Statement, Verified, ViewChange,
@@ -23,12 +25,13 @@ use std::collections::BTreeSet;
 
 /// Turns contradictions into evidence, and suspects a primary that is accused.
 pub(crate) struct Accuser<'a> {
-    pub log: &'a Log,
-    pub ordering: &'a Ordering,
-    pub checkpoints: &'a Checkpoints,
     pub equivocation_cache: &'a EquivocationCache,
     pub epochs: &'a Epochs,
     pub context: &'a mut Context,
+    pub log: &'a mut Log,
+    pub bodies: &'a mut Bodies,
+    pub ordering: &'a mut Ordering,
+    pub checkpoints: &'a mut Checkpoints,
     pub view_changes: &'a mut ViewChanges,
     pub peers: &'a mut Peers,
     pub evidence: &'a mut Vec<Verified<Evidence>>,
@@ -52,14 +55,14 @@ impl Accuser<'_> {
     /// Whether the evidence would raise a new suspicion of the primary, even if it exceeds the storage limit (R10).
     fn implicates_primary(&self, evidence: &Evidence) -> bool {
         let (accused, _, view) = evidence.lie();
-        (accused, view) == (self.context.primary(), self.context.view)
-            && may_suspect(self.context, self.view_changes, Suspicion::Proven(Reason::Evidence))
+        (accused, view) == (self.context.primary(), self.context.view())
+            && may_suspect(self.context, Suspicion::Proven(Reason::Evidence))
     }
 
     /// Suspects the primary if it is the accused (R10). Journals new evidence and broadcasts it once.
     pub fn on_evidence(&mut self, evidence: Verified<Evidence>) -> Result<(), Rejection> {
         let (accused, kind, view) = evidence.lie();
-        if (accused, view) == (self.context.primary(), self.context.view) {
+        if (accused, view) == (self.context.primary(), self.context.view()) {
             self.view_changer().suspect(Suspicion::Proven(Reason::Evidence));
         }
         if !self.detector().should_store(&evidence) {
@@ -84,10 +87,10 @@ impl Accuser<'_> {
 
     /// Checks the prepared certificates in a view-change for contradictions.
     pub fn compare_view_change(&mut self, change: &Signed<ViewChange>) {
-        let genesis = self.context.config.authenticator.genesis().clone();
+        let members = self.context.members().clone();
         for certificate in change.certificates() {
             if self.detector().is_disputed(certificate.view, certificate.sequence, certificate.digest) {
-                self.compare(&certificate.statements(&genesis).collect::<Vec<_>>());
+                self.compare(&certificate.statements(&members).collect::<Vec<_>>());
             }
         }
     }
@@ -104,7 +107,7 @@ impl Accuser<'_> {
     /// Checks the primary's signature in a prepare with a conflicting digest: it may be the other half of an equivocation (R5).
     pub fn compare_proposals(&mut self, prepare: &Prepare, pre_prepare: Signature) {
         let Prepare { view, sequence, digest, .. } = *prepare;
-        let primary = self.context.genesis().primary(view);
+        let primary = self.context.members().primary(view);
         if self.detector().is_known((primary, EvidenceKind::TwoPrePrepares, view))
             || !self.detector().is_disputed(view, sequence, digest)
         {
@@ -132,10 +135,10 @@ impl Accuser<'_> {
         let primary = self.context.primary();
         let earlier = self.epochs.past_evidence.iter().filter_map(|past| self.context.chain().head().replica_with(past.accused));
         let convicted: BTreeSet<ReplicaId> = self.evidence.iter().map(|known| known.accused().0).chain(earlier).collect();
-        if convicted.len() <= self.context.genesis().max_faulty() {
+        if convicted.len() <= self.context.members().max_faulty() {
             return convicted.contains(&primary);
         }
-        self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, self.context.view))
+        self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, self.context.view()))
     }
 
     pub fn detector(&self) -> Detector<'_> {
@@ -144,7 +147,7 @@ impl Accuser<'_> {
     }
 
     fn view_changer(&mut self) -> ViewChanger<'_> {
-        let Self { log, checkpoints, context, view_changes, peers, timers, output, .. } = self;
-        ViewChanger { log, checkpoints, context, view_changes, peers, timers, output }
+        let Self { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output, .. } = self;
+        ViewChanger { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output }
     }
 }

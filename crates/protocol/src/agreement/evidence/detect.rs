@@ -5,9 +5,9 @@
 use super::MAX_EVIDENCE_PER_KIND;
 use super::cache::EquivocationCache;
 use crate::agreement::context::Context;
-use crate::agreement::ordering::log::{Log, Slot};
-use crate::agreement::ordering::state::Ordering;
-use crate::agreement::view_change::state::ViewChanges;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::{Log, Slot};
+use crate::agreement::rules::view_change::ViewChanges;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
     Commit, Evidence, EvidenceKind, Lie, NewView, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed,
@@ -29,7 +29,7 @@ impl Detector<'_> {
     pub fn should_store(&self, evidence: &Evidence) -> bool {
         let (accused, kind, _) = evidence.lie();
         let alike = self.evidence.iter().map(|known| known.lie()).filter(|known| (known.0, known.1) == (accused, kind));
-        let fits = || codec::encoded_size(evidence) < self.context.genesis().max_message_bytes();
+        let fits = || codec::encoded_size(evidence) < self.context.members().max_message_bytes();
         alike.count() < MAX_EVIDENCE_PER_KIND && !self.is_known(evidence.lie()) && fits()
     }
 
@@ -62,7 +62,7 @@ impl Detector<'_> {
         let PrePrepare { view, sequence, digest, .. } = **header;
         let known = self.headers(view, sequence).filter(|known| known.digest != digest).cloned();
         let certificates = self.certificates(view, sequence).filter(|known| known.digest != digest);
-        let certified = certificates.map(|certificate| certificate.pre_prepare(self.context.genesis()));
+        let certified = certificates.map(|certificate| certificate.pre_prepare(self.context.members()));
         known.chain(certified).chain(self.pre_prepare_from_prepares(header)).map(Statement::PrePrepare).collect()
     }
 
@@ -74,7 +74,7 @@ impl Detector<'_> {
             return None;
         }
         let differs = |prepare: &Prepare| prepare.view == header.view && prepare.digest != header.digest;
-        let differing = slot.prepares.values().filter(|(prepare, _)| differs(prepare)).take(self.context.genesis().weak_quorum());
+        let differing = slot.prepares.values().filter(|(prepare, _)| differs(prepare)).take(self.context.members().weak_quorum());
         let half = |(prepare, signature): &(Verified<Signed<Prepare>>, Signature)| {
             let half = PrePrepare { digest: prepare.digest, ..*header };
             self.context.config.authenticator.verify_header(half, *signature).ok()
@@ -107,18 +107,18 @@ impl Detector<'_> {
 
     /// The vote of `replica` in the commit certificate of another digest. It is a prepare if that certificate is fast.
     fn other_committed_vote(&self, view: View, sequence: SequenceNumber, digest: Digest, replica: ReplicaId) -> Option<Statement> {
-        let certificate = self.ordering.committed(sequence).map(|committed| &committed.certificate);
+        let certificate = self.ordering.committed(sequence);
         let certificate = certificate.filter(|certificate| certificate.view == view && certificate.digest != digest);
-        certificate?.vote_of(replica, self.context.genesis())
+        certificate?.vote_of(replica, self.context.members())
     }
 
     fn other_view_changes(&self, change: &Signed<ViewChange>) -> Vec<Statement> {
         let same_signer_and_view = |known: &&Signed<ViewChange>| (known.replica, known.view) == (change.replica, change.view);
         let others = self.held_view_changes().filter(same_signer_and_view).filter(|known| ***known != **change);
         let voted = self.log.slots().filter_map(|(_, slot)| slot.commits.get(&change.replica)).map(|commit| (**commit).clone());
-        let committed = self.ordering.committed_above(change.low_watermark()).map(|(_, committed)| &committed.certificate);
+        let committed = self.ordering.committed_above(change.low_watermark());
         let certified = committed.filter(|certificate| certificate.view < change.view);
-        let certified = certified.filter_map(|certificate| match certificate.vote_of(change.replica, self.context.genesis())? {
+        let certified = certified.filter_map(|certificate| match certificate.vote_of(change.replica, self.context.members())? {
             Statement::Commit(commit) => Some(commit),
             _ => None,
         });
@@ -128,7 +128,7 @@ impl Detector<'_> {
     }
 
     fn other_new_views(&self, new_view: &Signed<NewView>) -> Vec<Statement> {
-        let current = self.view_changes.current.as_deref();
+        let current = self.view_changes.current().map(|current| &**current);
         let refused = self.evidence.iter().filter_map(|known| match &**known {
             Evidence::FalseNewView(refused) => Some(&**refused),
             _ => None,
@@ -141,7 +141,7 @@ impl Detector<'_> {
     /// The pre-prepares held for this view and sequence number, in the log and in the new-view.
     fn headers(&self, view: View, sequence: SequenceNumber) -> impl Iterator<Item = &Signed<PrePrepare>> {
         let logged = self.log.slot(sequence).and_then(|slot| slot.header.as_ref()).map(|header| &*header.signed);
-        let current = self.view_changes.current.as_ref().filter(|current| current.view == view);
+        let current = self.view_changes.current().filter(|current| current.view == view);
         let proposed = current.and_then(|current| {
             let index = current.pre_prepares.binary_search_by_key(&sequence, |header| header.sequence).ok()?;
             current.pre_prepares.get(index)
@@ -161,7 +161,7 @@ impl Detector<'_> {
 
     /// Each sender's newest view-change, and those in the current new-view. All are verified, so their certificates are sorted.
     fn held_view_changes(&self) -> impl Iterator<Item = &Signed<ViewChange>> {
-        let cited = self.view_changes.current.iter().flat_map(|new_view| &new_view.view_changes);
-        self.view_changes.received.values().map(|change| &**change).chain(cited)
+        let cited = self.view_changes.current().into_iter().flat_map(|new_view| &new_view.view_changes);
+        self.view_changes.received().values().map(|change| &**change).chain(cited)
     }
 }

@@ -4,8 +4,9 @@ use super::debt::Debt;
 use super::local_delays::moving_average;
 use super::payment::Payments;
 use crate::agreement::context::Context;
-use crate::agreement::ordering::log::Slot;
+use crate::agreement::ordering::times::SlotTimes;
 use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::rules::log::Slot;
 use pbft_message::{Batch, SequenceNumber};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -85,16 +86,16 @@ impl PrimaryMonitor {
         }
     }
 
-    pub fn record_commit_latency(&mut self, context: &Context, slot: &Slot) {
-        if slot.accepted().is_some_and(|header| header.view == context.view) && slot.accepted_at >= self.began {
+    pub fn record_commit_latency(&mut self, context: &Context, slot: &Slot, times: SlotTimes) {
+        if slot.accepted().is_some_and(|header| header.view == context.view()) && times.accepted_at >= self.began {
             // On the fast path, a distant backup gets the proposal and all votes together (R31).
-            let latency = context.now.monotonic.saturating_sub(slot.accepted_at).max(context.local_delays.round_trip);
+            let latency = context.now.monotonic.saturating_sub(times.accepted_at).max(context.local_delays.round_trip);
             self.commit_latency = moving_average(self.commit_latency, latency);
         }
     }
 
     /// Leaves out a time in which this replica did not listen. It still counts towards the ceiling.
-    pub(super) fn skip(&mut self, stall: Duration, now: Duration) {
+    pub fn skip(&mut self, stall: Duration, now: Duration) {
         self.updated_at = self.updated_at.saturating_add(stall).min(now);
         self.heard_at = self.heard_at.saturating_add(stall).min(now);
     }

@@ -104,7 +104,7 @@ impl Payments {
 
 /// The primary may hold a larger request of a waiting client than the backups do, so only the largest size is safe to assume.
 fn may_have_lacked_room(context: &Context, batch: &Batch) -> bool {
-    let parameters = &context.genesis().parameters;
+    let parameters = &context.parameters();
     let used = batch.bytes().len().saturating_add(BATCH_HEADER_BYTES);
     used.saturating_add(parameters.max_request_bytes) > parameters.max_batch_bytes
 }

@@ -1,8 +1,6 @@
 //! The current timeout, and the times that follow from it (R10, R18).
 
-use crate::Now;
 use crate::agreement::context::Context;
-use crate::agreement::replica::Replica;
 use crate::agreement::requests::waits::RelayTime;
 use crate::agreement::timers::{fraction, multiple};
 use pbft_message::{TimeoutCause, TimeoutReport};
@@ -34,7 +32,7 @@ impl Context {
 
     /// The factor by which a large cluster may be slower, because each batch needs more votes. It is 1 up to nine replicas.
     pub(super) fn size_factor(&self) -> usize {
-        self.genesis().max_faulty().saturating_sub(1).max(1)
+        self.members().max_faulty().saturating_sub(1).max(1)
     }
 
     /// The time after which a wait that is due becomes overdue, under this timeout.
@@ -55,15 +53,15 @@ impl Context {
         if !self.is_voting() {
             return Duration::ZERO;
         }
-        let stalls = self.genesis().replica_count().saturating_mul(STALLS_PER_REPLICA);
+        let stalls = self.members().replica_count().saturating_mul(STALLS_PER_REPLICA);
         let queueing = multiple(self.local_delays.stall.average(), stalls);
         queueing.saturating_sub(self.config.timing.status).min(fraction(self.timeout(), 2))
     }
 
     /// After a faulty peer has failed to deliver a request, the primary waits for the next reminder (R24).
     pub fn relay_time(&self) -> RelayTime {
-        let attempts = self.genesis().weak_quorum();
-        let reminders = multiple(fraction(self.timeout(), 2), self.genesis().max_faulty());
+        let attempts = self.members().weak_quorum();
+        let reminders = multiple(fraction(self.timeout(), 2), self.members().max_faulty());
         let pauses = multiple(self.delivery_time(0), attempts).saturating_add(reminders);
         RelayTime { bandwidth: self.bandwidth, attempts, pauses, rounds: self.local_delays.usual().saturating_mul(ROUNDS) }
     }
@@ -78,30 +76,17 @@ impl Context {
     }
 
     pub(super) fn time_for_largest_batch(&self) -> Duration {
-        self.time_for_bytes(self.genesis().parameters.max_batch_bytes)
+        self.time_for_bytes(self.parameters().max_batch_bytes)
     }
 
     /// The longest wait, whatever else the primary orders meanwhile: C.
     pub(super) fn ceiling(&self) -> Duration {
         self.timeout().saturating_mul(CEILING_TIMEOUTS).saturating_add(multiple(self.time_for_largest_batch(), BATCHES_AHEAD))
     }
-}
-
-impl Replica {
-    /// Reports that the driver is this late for the deadline from [`poll_timeout`](Self::poll_timeout), because its thread did not
-    /// run or was busy. The replica then does not blame that time on the primary (R18), and may raise its timeout (R10).
-    pub fn handle_stall(&mut self, now: Now, stall: Duration) {
-        self.context.now = now;
-        // A replica's start is slow for other reasons.
-        if self.context.is_voting() {
-            self.context.local_delays.stall.record(stall, &self.context.config.timing);
-        }
-        self.monitor.skip(stall, now.monotonic);
-    }
 
     /// The current timeout, and the reasons why it is above the base timeout.
     pub fn timeout_report(&self) -> TimeoutReport {
-        let Context { config, backoff, local_delays, .. } = &self.context;
+        let Context { config, backoff, local_delays, .. } = self;
         let raising = |delay: Duration| {
             let needed = delay.saturating_mul(ROUNDS).min(config.timing.max_timeout);
             (needed > config.timing.base_timeout).then(|| millis(delay))
@@ -113,7 +98,7 @@ impl Replica {
             raising(local_delays.round_trip).map(TimeoutCause::SlowLinks),
         ];
         TimeoutReport {
-            timeout: millis(self.context.timeout()),
+            timeout: millis(self.timeout()),
             base_timeout: millis(config.timing.base_timeout),
             max_timeout: millis(config.timing.max_timeout),
             causes: causes.into_iter().flatten().collect(),

@@ -2,12 +2,13 @@
 
 use super::debt::Period;
 use super::monitor::PrimaryMonitor;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::epoch::state::Epochs;
-use crate::agreement::ordering::log::{Bodies, Log};
-use crate::agreement::ordering::state::Ordering;
 use crate::agreement::reason::Reason;
 use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::{Timer, Timers, fraction};
 use pbft_message::SequenceNumber;
@@ -65,7 +66,7 @@ impl Watcher<'_> {
         let now = self.context.now.monotonic;
         let finished = self.ordering.frontier.max(self.log.low());
         self.monitor.slots.retain(|sequence, _| *sequence > finished && !self.epochs.is_void(*sequence));
-        if !self.context.active || !self.context.is_voting() {
+        if !self.context.is_active() || !self.context.is_voting() {
             return None;
         }
         self.settle_debts();
@@ -91,7 +92,7 @@ impl Watcher<'_> {
             start: self.monitor.updated_at,
             end: context.now.monotonic,
             due: self.monitor.oldest_due,
-            replicas: u32::try_from(context.genesis().replica_count()).unwrap_or(u32::MAX),
+            replicas: u32::try_from(context.members().replica_count()).unwrap_or(u32::MAX),
         };
         if period.start < period.end {
             let max_term = self.term_limit().saturating_mul(2);
@@ -117,7 +118,7 @@ impl Watcher<'_> {
         self.monitor.passed_over_due = self.monitor.payments.wronged(self.requests).map(|wait| wait.turn_due);
         self.monitor.oldest_due = earlier(self.request_due(), self.slot_due());
         // A correct primary waits for execution (R19), and a slow service is not its fault.
-        self.monitor.is_executing = self.ordering.executed < self.ordering.dispatched && !self.monitor.payments.was_unfair;
+        self.monitor.is_executing = self.ordering.executed < self.ordering.dispatched() && !self.monitor.payments.was_unfair;
         self.monitor.is_paused = self.monitor.oldest_due.is_some() && (self.monitor.is_executing || self.is_behind());
     }
 
@@ -164,7 +165,7 @@ impl Watcher<'_> {
     /// Whether this replica has yet to execute a stable checkpoint, so that what it waits for may be done. The f + 1 correct
     /// replicas that signed the newest one are never behind, and they suffice to replace the primary.
     fn is_behind(&self) -> bool {
-        self.ordering.executed < self.log.low() || self.peers.are_ahead(self.ordering.executed, self.context.genesis())
+        self.ordering.executed < self.log.low() || self.peers.are_ahead(self.ordering.executed, self.context.members())
     }
 
     fn reason(&self) -> Reason {
@@ -209,7 +210,7 @@ impl Watcher<'_> {
 
     fn adapt_timeout(&mut self) {
         let now = self.context.now.monotonic;
-        let max_faulty = self.context.genesis().max_faulty();
+        let max_faulty = self.context.members().max_faulty();
         if self.is_strained() {
             self.context.backoff.record_strain(now);
         } else {

@@ -131,7 +131,7 @@ impl BulkPacer {
             self.small_clients.remove(&client);
             return weight;
         }
-        let is_report = context.genesis().replicas.iter().any(|replica| replica.signing_key == client.0);
+        let is_report = context.members().replicas.iter().any(|replica| replica.signing_key == client.0);
         if !is_report && self.bulk_clients.get(&client).is_none_or(|last| now.saturating_sub(*last) >= BULK_MEMORY) {
             self.small_clients.insert(client, now);
         }

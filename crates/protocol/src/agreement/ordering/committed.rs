@@ -1,7 +1,5 @@
 //! The steps that follow a commit or the arrival of a body, and freeing batches afterwards (R7, R9).
 
-use crate::agreement::alarm::Alarm;
-use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use pbft_crypto::Digest;
@@ -15,13 +13,13 @@ impl Replica {
         body: Option<Verified<Batch>>,
     ) -> Result<(), Rejection> {
         let sequence = certificate.sequence;
-        let votes: Vec<Statement> = certificate.votes(self.context.genesis()).collect();
+        let votes: Vec<Statement> = certificate.votes(self.context.members()).collect();
         self.accuser().compare(&votes);
         if sequence <= self.ordering.frontier {
             return Err(Rejection::Stale);
         }
         // Accept (h, H], and also one window above the frontier, so that a replica below h can fill its gap.
-        let near = sequence <= self.ordering.frontier.plus(self.context.genesis().parameters.log_window);
+        let near = sequence <= self.ordering.frontier.plus(self.context.parameters().log_window);
         if !near && !self.log.contains(sequence) {
             return Err(Rejection::OutsideWatermarks);
         }
@@ -30,36 +28,28 @@ impl Replica {
             self.body_memory().store_body(batch, is_next)?;
         }
         let digest = certificate.digest;
-        self.learn_committed(certificate);
+        if self.rules().record_committed(certificate) {
+            self.after_commit(sequence);
+        }
         self.body_arrived(digest);
         Ok(())
     }
 
-    /// Journals a commit certificate and executes what it unblocks. Halts if it contradicts an earlier one.
-    pub(super) fn learn_committed(&mut self, certificate: Verified<CommitCertificate>) {
-        let (sequence, digest) = (certificate.sequence, certificate.digest);
-        if sequence <= self.ordering.frontier && self.ordering.committed(sequence).is_none() {
-            return;
+    /// Notes a new commit, and executes what it unblocks.
+    pub(super) fn after_commit(&mut self, sequence: SequenceNumber) {
+        let Some(certificate) = self.ordering.committed(sequence) else { return };
+        let digest = certificate.digest;
+        if let Some(tally) = self.waiting_votes.tally(&self.log, sequence) {
+            let times = self.times.of(sequence);
+            self.fast_path.record(&self.context, tally, times, certificate);
+            self.monitor.record_commit_latency(&self.context, tally.slot, times);
         }
-        if let Some(known) = self.ordering.committed_digest(sequence) {
-            if known != digest {
-                self.halt(Alarm::TooManyFaults(sequence));
-            }
-            return;
-        }
-        self.fast_path.mark_journal(&self.context, &mut self.output);
-        if let Some(slot) = self.log.slot(sequence) {
-            self.fast_path.record(&self.context, slot, &certificate);
-            self.monitor.record_commit_latency(&self.context, slot);
-        }
-        self.bodies.journal(&digest, &mut self.output);
-        self.output.record(Record::Committed((*certificate).clone()));
-        self.ordering.insert(certificate, self.context.now.monotonic);
+        self.times.record_commit(sequence, self.context.now.monotonic);
         if !self.bodies.holds(&digest) {
             self.downloader().request_body(sequence, digest);
         }
         self.dispatcher().advance_frontier();
-        self.dispatcher().dispatch();
+        self.dispatch();
     }
 
     /// Resumes everything that may have been waiting for this body.
@@ -68,33 +58,29 @@ impl Replica {
         if digest == NULL_DIGEST {
             return;
         }
-        let waiting: Vec<SequenceNumber> = self
-            .log
-            .slots()
-            .filter(|(_, slot)| slot.header.as_ref().is_some_and(|header| !header.accepted && header.signed.digest == digest))
-            .map(|(sequence, _)| sequence)
-            .collect();
+        let parked = self.log.slots().filter_map(|(_, slot)| slot.parked());
+        let waiting: Vec<SequenceNumber> = parked.filter(|header| header.digest == digest).map(|header| header.sequence).collect();
         for sequence in waiting {
             self.try_accept(sequence);
         }
         self.journal_committed_body(&digest);
         self.dispatcher().advance_frontier();
-        self.dispatcher().dispatch();
+        self.dispatch();
         self.try_new_view();
     }
 
     /// Journals the body if its batch is committed but not executed: replay needs it.
     fn journal_committed_body(&mut self, digest: &Digest) {
-        if self.ordering.committed_above(self.ordering.executed).any(|(_, committed)| committed.certificate.digest == *digest) {
+        if self.ordering.committed_above(self.ordering.executed).any(|certificate| certificate.digest == *digest) {
             self.bodies.journal(digest, &mut self.output);
         }
     }
 
     /// Frees the batches that no peer, view change or execution will need (R9, R11).
     pub(crate) fn collect_garbage(&mut self) {
-        let served = self.log.low().minus(self.context.genesis().parameters.log_window);
+        let served = self.log.low().minus(self.context.parameters().log_window);
         self.ordering.prune_through(served);
-        self.ordering.prune_out_of_reach(self.log.low(), self.context.genesis().parameters.log_window);
+        self.ordering.prune_out_of_reach(self.log.low(), self.context.parameters().log_window);
         self.body_memory().retain_needed_bodies();
         // Under memory pressure, keep fewer batches for lagging peers. If the batches collected during a state transfer take
         // too much memory, fetch a newer state instead.
@@ -102,6 +88,7 @@ impl Replica {
             self.dispatcher().fetch_newest_state();
         }
         self.body_memory().evict_settled();
+        self.times.prune(self.log.low(), &self.ordering);
     }
 
     pub(crate) fn on_body(&mut self, body: Proposal) -> Result<(), Rejection> {

@@ -22,8 +22,10 @@ const FULL_BATCH_OPERATIONS: usize = 2 * LARGE_BATCH_OPERATIONS;
 impl Primary<'_> {
     /// Records whether a batch that has just been executed was slow. The hashing at a checkpoint says nothing about later batches.
     pub fn measure_execution(&mut self, sequence: SequenceNumber, is_checkpoint: bool) {
-        let Some(committed) = self.ordering.committed(sequence).filter(|_| self.context.is_active_primary()) else { return };
-        let took = self.context.now.monotonic.saturating_sub(committed.at.max(self.proposer.pace.finished_at));
+        if !self.context.is_active_primary() || self.ordering.committed(sequence).is_none() {
+            return;
+        }
+        let took = self.context.now.monotonic.saturating_sub(self.times.committed_at(sequence).max(self.proposer.pace.finished_at));
         self.proposer.pace.finished_at = self.context.now.monotonic;
         if took >= max_execution_age(self.context) && !is_checkpoint {
             self.proposer.pace.slow_until = sequence.plus(SLOW_BATCHES);
@@ -36,8 +38,7 @@ impl Primary<'_> {
 
     /// The limits on the next batch. While execution is slow, it stops growing once it is large.
     pub fn batch_limits(&self) -> BatchLimits {
-        let (max_requests, max_bytes) =
-            (self.context.config.limits.batch_requests, self.context.genesis().parameters.max_batch_bytes);
+        let (max_requests, max_bytes) = (self.context.config.limits.batch_requests, self.context.parameters().max_batch_bytes);
         let (full_operations, full_bytes) = if self.is_execution_slow() {
             (LARGE_BATCH_OPERATIONS, max_bytes.div_ceil(LARGE_BATCH_DIVISOR))
         } else {
@@ -50,18 +51,25 @@ impl Primary<'_> {
 
     /// Whether the primary must wait for its executor. It may always propose while only one batch executes.
     pub fn is_execution_lagging(&self) -> bool {
-        let (batches, age) = self.ordering.execution_lag(self.context.now.monotonic);
-        let unexecuted = self.proposer.next_sequence.minus(1).above(self.ordering.executed);
+        // Batches that a state transfer holds back are not the executor's lag.
+        let batches = self.ordering.dispatched().above(self.ordering.executed);
+        let age = self.oldest_unexecuted_age();
+        let unexecuted = self.last_proposed().above(self.ordering.executed);
         let has_queue = unexecuted > 1 && (age >= max_execution_age(self.context) || self.is_execution_slow());
         batches >= self.context.config.limits.execution_lag || (has_queue && !self.is_proposal_due())
+    }
+
+    /// The time since the next batch to execute was committed.
+    fn oldest_unexecuted_age(&self) -> Duration {
+        let Some(oldest) = self.ordering.committed(self.ordering.executed.next()) else { return Duration::ZERO };
+        self.context.now.monotonic.saturating_sub(self.times.committed_at(oldest.sequence))
     }
 
     /// Whether the last proposal is half a timeout old. The pause may be the primary's alone, and backups that have nothing to execute
     /// would soon replace it.
     fn is_proposal_due(&self) -> bool {
         let pause = self.context.config.timing.base_timeout.checked_div(2).unwrap_or_default();
-        let last = self.log.slot(self.proposer.next_sequence.minus(1));
-        last.is_none_or(|last| self.context.now.monotonic >= last.accepted_at.saturating_add(pause))
+        self.last_proposed_at().is_none_or(|at| self.context.now.monotonic >= at.saturating_add(pause))
     }
 }
 

@@ -3,10 +3,9 @@
 //! Trying has two costs: the primary's PREPARE, and the wait for the last vote. A replica pays each only while it has usually helped,
 //! so a cluster with a dead or distant replica runs the three phases and nothing more. Safety never depends on these decisions.
 
-use super::log::Slot;
+use super::times::SlotTimes;
+use super::waiting::Tally;
 use crate::agreement::context::Context;
-use crate::agreement::effects::Output;
-use crate::agreement::record::Record;
 use crate::agreement::timers::fraction;
 use pbft_message::{CommitCertificate, FastPathReport, NULL_DIGEST, ReplicaId, SequenceNumber};
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +34,6 @@ pub(crate) struct FastPath {
     late: BTreeMap<ReplicaId, History>,
     /// The time at which each delayed COMMIT is due.
     deadlines: BTreeMap<SequenceNumber, Duration>,
-    is_journal_marked: bool,
 }
 
 /// The batches that had some outcome.
@@ -59,16 +57,13 @@ impl History {
 }
 
 impl FastPath {
-    /// Journals [`Record::FastPath`] once. It must precede the first vote and the first commit certificate.
-    pub fn mark_journal(&mut self, context: &Context, output: &mut Output) {
-        if !self.is_journal_marked && context.has_fast_path() {
-            self.is_journal_marked = true;
-            output.record(Record::FastPath);
-        }
+    /// Whether this replica should send PREPARE. The primary's serves only the fast path.
+    pub fn is_prepare_useful(&self, context: &Context) -> bool {
+        !context.is_primary() || self.is_within_reach()
     }
 
     /// Whether the primary's PREPARE is likely to complete a fast certificate.
-    pub const fn is_within_reach(&self) -> bool {
+    const fn is_within_reach(&self) -> bool {
         !self.incomplete.is_usual()
     }
 
@@ -92,24 +87,24 @@ impl FastPath {
     }
 
     /// Records how a slot's batch was committed. Null requests come in bursts, and say little about the batches of clients.
-    pub fn record(&mut self, context: &Context, slot: &Slot, certificate: &CommitCertificate) {
+    pub fn record(&mut self, context: &Context, tally: Tally<'_>, times: SlotTimes, certificate: &CommitCertificate) {
         self.deadlines.remove(&certificate.sequence);
-        let genesis = context.genesis();
-        let Some(header) = slot.accepted().filter(|header| header.view == certificate.view) else { return };
+        let members = context.members();
+        let Some(header) = tally.slot.accepted().filter(|header| header.view == certificate.view) else { return };
         if !context.has_fast_path() || certificate.digest == NULL_DIGEST {
             return;
         }
-        let (is_fast, voters) = (certificate.is_fast(genesis), slot.prepare_senders().collect::<BTreeSet<_>>());
+        let (is_fast, voters) = (certificate.is_fast(members), tally.prepare_senders().collect::<BTreeSet<_>>());
         let is_missing = |replica: ReplicaId| !is_fast && !voters.contains(&replica);
-        let is_incomplete = genesis.replica_ids().any(|replica| replica != header.replica && is_missing(replica));
-        let waited = slot.preparable_at.map_or(Duration::ZERO, |since| context.now.monotonic.saturating_sub(since));
+        let is_incomplete = members.replica_ids().any(|replica| replica != header.replica && is_missing(replica));
+        let waited = times.preparable_at.map_or(Duration::ZERO, |since| context.now.monotonic.saturating_sub(since));
         self.fast.push(is_fast);
         self.ordinary.push(!is_fast);
         self.timely.push(is_fast && waited <= spread(context));
         // A primary that saves its vote because a backup's is missing is not the cause.
         let is_primary_excused = is_incomplete || !self.is_within_reach();
         self.incomplete.push(is_incomplete);
-        for replica in genesis.replica_ids() {
+        for replica in members.replica_ids() {
             self.late.entry(replica).or_default().push(is_missing(replica) && !(replica == header.replica && is_primary_excused));
         }
     }

@@ -1,12 +1,14 @@
 //! The limit on the memory that batch bodies take (R19).
 
-use super::log::{Bodies, Log};
-use super::state::Ordering;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::rejection::Rejection;
-use crate::agreement::view_change::state::ViewChanges;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::fast_path::ReportedVote;
+use crate::agreement::rules::log::Log;
+use crate::agreement::rules::view_change::ViewChanges;
 use pbft_crypto::Digest;
-use pbft_message::{Batch, NULL_DIGEST, PrePrepare, SequenceNumber, Verified, View};
+use pbft_message::{Batch, NULL_DIGEST, PrePrepare, SequenceNumber, Verified, View, ViewChange};
 use std::collections::BTreeSet;
 
 /// Stores bodies within the memory limit, and evicts those that are no longer needed.
@@ -31,13 +33,13 @@ impl BodyMemory<'_> {
     /// Whether to store a body that does not fit. The next batch may exceed the limit once; a checkpoint or a view change then
     /// frees memory. Nothing frees it for the batches that a view change carries over, so those are never refused.
     fn may_exceed_limit(&self, digest: Digest, is_next: bool) -> bool {
-        let is_cited = || self.view_changes.cited_digests(self.log.low(), self.context.genesis()).any(|cited| cited == digest);
+        let is_cited = || self.cited_digests().any(|cited| cited == digest);
         // Candidates may add up to more than one view can prepare (R32).
-        let mut reproposals = self.view_changes.current.iter().flat_map(|new_view| &new_view.pre_prepares);
+        let mut reproposals = self.view_changes.current().into_iter().flat_map(|new_view| &new_view.pre_prepares);
         if self.context.has_fast_path() && reproposals.any(|header| header.digest == digest && self.log.contains(header.sequence)) {
             return true;
         }
-        let builds_new_view = !self.context.active && self.context.is_primary();
+        let builds_new_view = !self.context.is_active() && self.context.is_primary();
         (is_next && self.bodies.bytes() <= self.context.config.limits.body_bytes) || ((is_next || builds_new_view) && is_cited())
     }
 
@@ -65,8 +67,8 @@ impl BodyMemory<'_> {
     /// Whether a backup may accept this new proposal: it takes no more above h than a correct primary proposes. Over half of the
     /// correct replicas accept each prepared batch, so all that a view prepares then fits into the next primary (R19).
     pub fn has_log_memory_for(&self, header: &PrePrepare) -> bool {
-        let max = (self.context.config.limits.body_bytes / 2).saturating_add(self.context.genesis().parameters.max_batch_bytes);
-        let is_exempt = header.digest == NULL_DIGEST || header.sequence <= self.view_changes.reproposed_through;
+        let max = (self.context.config.limits.body_bytes / 2).saturating_add(self.context.parameters().max_batch_bytes);
+        let is_exempt = header.digest == NULL_DIGEST || header.sequence <= self.view_changes.reproposed_through();
         is_exempt
             || self.bodies.bytes() <= max
             || proposed_bytes(self.log, self.bodies).saturating_add(self.bodies.size(&header.digest)) <= max
@@ -75,7 +77,7 @@ impl BodyMemory<'_> {
     /// Drops the certificates without a body that an installed state covers: they cannot be served to peers (R23).
     pub fn prune_skipped(&mut self, installed: SequenceNumber) {
         let bodies = &self.bodies;
-        self.ordering.committed.retain(|sequence, committed| *sequence > installed || bodies.holds(&committed.certificate.digest));
+        self.ordering.retain(|certificate| certificate.sequence > installed || bodies.holds(&certificate.digest));
         self.retain_needed_bodies();
     }
 
@@ -84,11 +86,12 @@ impl BodyMemory<'_> {
         let (bytes, settled) = (self.context.config.limits.settled_bytes(), self.log.low());
         let mut excess = self.bodies.bytes().saturating_sub(bytes);
         let mut last = None;
-        for (sequence, committed) in self.ordering.committed_above(SequenceNumber::GENESIS) {
+        for certificate in self.ordering.committed_above(SequenceNumber::GENESIS) {
+            let sequence = certificate.sequence;
             if excess == 0 || sequence > settled || sequence > self.ordering.executed_or_fetching() {
                 break;
             }
-            excess = excess.saturating_sub(self.bodies.size(&committed.certificate.digest));
+            excess = excess.saturating_sub(self.bodies.size(&certificate.digest));
             last = Some(sequence);
         }
         if let Some(last) = last {
@@ -99,7 +102,7 @@ impl BodyMemory<'_> {
 
     /// Evicts the bodies that were only proposed, in a view that this replica has left. Any replica that reports one keeps it.
     fn evict_abandoned(&mut self) {
-        let needed = self.needed_bodies(self.context.view);
+        let needed = self.needed_bodies(self.context.view());
         self.bodies.retain(&needed);
     }
 
@@ -117,10 +120,33 @@ impl BodyMemory<'_> {
             let voted = slot.own_prepare.as_ref().filter(|_| reports_votes).map(|prepare| prepare.digest);
             header.into_iter().chain(prepared).chain(voted)
         });
-        let committed = self.ordering.committed_above(SequenceNumber::GENESIS).map(|(_, committed)| committed.certificate.digest);
-        let proposed = self.view_changes.cited_digests(self.log.low(), self.context.genesis());
-        slots.chain(committed).chain(proposed).chain(self.view_changes.reported_digests(self.log.low())).collect()
+        let committed = self.ordering.committed_above(SequenceNumber::GENESIS).map(|certificate| certificate.digest);
+        let reported = reported_digests(self.view_changes, self.log.low());
+        slots.chain(committed).chain(self.cited_digests()).chain(reported).collect()
     }
+
+    /// The digests above h that the held view-changes and new-views refer to. Reported votes count only once they form a candidate,
+    /// because a faulty replica can report any digest (R32).
+    fn cited_digests(&self) -> impl Iterator<Item = Digest> {
+        let low = self.log.low();
+        let changes = || self.view_changes.received().values().map(|change| &***change);
+        let new_views = self.view_changes.built().into_iter().chain(self.view_changes.current());
+
+        let prepared = changes().flat_map(ViewChange::certificates).map(|certificate| (certificate.sequence, certificate.digest));
+        let candidates = ReportedVote::candidates(changes(), self.context.members(), low).map(|vote| (vote.sequence, vote.digest));
+        let proposed = new_views.flat_map(|new_view| &new_view.pre_prepares).map(|header| (header.sequence, header.digest));
+        let fetched = self.bodies.fetched_candidates.iter().map(|(sequence, digest)| (*sequence, *digest));
+        let cited = prepared.chain(candidates).chain(proposed).chain(fetched);
+        cited.filter(move |(sequence, _)| *sequence > low).map(|(_, digest)| digest)
+    }
+}
+
+/// The digests above h of the votes that this replica's pending view-change reports, whose bodies it must serve (R32). The log may
+/// lack such a vote after a restart: replay applies this replica's own new-view, even if the replica abandoned that view before the
+/// new-view was durable.
+pub(crate) fn reported_digests(view_changes: &ViewChanges, low: SequenceNumber) -> impl Iterator<Item = Digest> {
+    let votes = view_changes.own().into_iter().flat_map(|change| ReportedVote::all_in(change));
+    votes.filter(move |vote| vote.sequence > low).map(|vote| vote.digest)
 }
 
 /// Whether the proposals above h take half of the memory limit. The rest is headroom for backups, whose h may be lower.

@@ -1,21 +1,24 @@
-//! The primary's side of ordering: batching requests and proposing them (R3, R4).
+//! When the primary proposes, and which requests it puts into a batch (R3, R19).
 
 use super::fast_path::FastPath;
-use super::log::{Bodies, Header, Log, Slot};
 use super::memory::{is_log_memory_full, proposed_bytes};
-use super::state::{LARGE_BATCH_DIVISOR, Ordering, Proposer};
-use super::vote::Voter;
+use super::state::{LARGE_BATCH_DIVISOR, Proposer};
+use super::times::StepTimes;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
-use crate::agreement::effects::{Action, Deferred, Output};
+use crate::agreement::effects::{Action, Output};
 use crate::agreement::epoch::state::Epochs;
 use crate::agreement::liveness::monitor::PrimaryMonitor;
-use crate::agreement::record::Record;
 use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::rules::Rules;
+use crate::agreement::rules::checkpoint::Checkpoints;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::{Log, Slot};
+use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::{Timer, Timers, fraction};
 use crate::agreement::transfer::send::Sender;
-use crate::agreement::view_change::state::ViewChanges;
-use pbft_message::{Batch, Message, NULL_DIGEST, PrePrepare, SequenceNumber, Verified};
+use pbft_message::{Batch, Descriptor, Message, SequenceNumber, Verified};
 use std::time::Duration;
 
 /// The longest batching delay, used behind a full batch, is the base timeout divided by this.
@@ -31,15 +34,17 @@ const MAX_AWAITED_IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// Proposes batches and null requests, and sends heartbeats.
 pub(crate) struct Primary<'a> {
-    pub context: &'a Context,
-    pub ordering: &'a Ordering,
-    pub view_changes: &'a ViewChanges,
     pub peers: &'a Peers,
     pub epochs: &'a Epochs,
+    pub fast_path: &'a FastPath,
+    pub context: &'a mut Context,
     pub log: &'a mut Log,
     pub bodies: &'a mut Bodies,
+    pub ordering: &'a mut Ordering,
+    pub checkpoints: &'a mut Checkpoints,
+    pub view_changes: &'a mut ViewChanges,
+    pub times: &'a mut StepTimes,
     pub proposer: &'a mut Proposer,
-    pub fast_path: &'a mut FastPath,
     pub requests: &'a mut RequestPool,
     pub monitor: &'a mut PrimaryMonitor,
     pub timers: &'a mut Timers,
@@ -47,23 +52,18 @@ pub(crate) struct Primary<'a> {
 }
 
 impl Primary<'_> {
-    /// Journals that this primary is about to propose. The record must be durable before its first pre-prepare (R15).
+    /// Opens the first view of an epoch, or one in which this primary has not proposed before a restart.
     pub fn open_view(&mut self) {
-        self.output.record(Record::Opened(self.context.view));
-        self.output.await_durable(Deferred::Opened(self.context.view));
+        self.rules().open_view();
         self.timers.set(Timer::Heartbeat, self.context.now.monotonic);
         self.timers
             .set(Timer::IdleCheckpoint, self.context.now.monotonic.saturating_add(self.context.config.timing.idle_checkpoint));
     }
 
-    fn may_propose(&self) -> bool {
-        self.context.is_active_primary() && self.context.is_voting() && self.view_changes.opened == Some(self.context.view)
-    }
-
     /// Proposes waiting requests. A lone request is proposed immediately. Under load, requests accumulate into a larger batch
     /// while earlier ones are in flight: at most two, or `pipeline` if the batches are large or the rounds are slow.
     pub fn propose(&mut self) {
-        if !self.may_propose() {
+        if !self.rules().is_leading() {
             return;
         }
         while self.requests.has_unproposed() && self.has_capacity_to_propose() && !self.should_delay_batch() {
@@ -75,29 +75,29 @@ impl Primary<'_> {
             if requests.is_empty() {
                 return;
             }
-            let oldest = self.log.slot(executed.next()).filter(|slot| slot.accepted().is_some());
-            let oldest_age = oldest.map_or(Duration::ZERO, |slot| now.saturating_sub(slot.accepted_at));
-            bulk.record(self.context, self.proposer.next_sequence, executed, oldest_age, &requests);
+            let is_pending = self.log.slot(executed.next()).is_some_and(|slot| slot.accepted().is_some());
+            let oldest_age =
+                if is_pending { now.saturating_sub(self.times.of(executed.next()).accepted_at) } else { Duration::ZERO };
+            bulk.record(self.context, self.context.voter.next_sequence(), executed, oldest_age, &requests);
             // The time may be lower than an earlier batch's: the executor keeps it monotonic (R3).
             self.propose_body(Some(Batch::of_verified(self.context.now.wall, requests)));
         }
         let now = self.context.now.monotonic;
         self.proposer.next_batch_at = self.further_batch_due().filter(|due| *due > now && self.requests.has_unproposed());
         // Large batches have filled the memory, and only a checkpoint frees it: reach the next one with null requests.
-        if self.requests.has_unproposed() && self.proposer.next_sequence.minus(1) <= self.ordering.frontier && self.is_memory_full()
-        {
+        if self.requests.has_unproposed() && self.last_proposed() <= self.ordering.frontier && self.is_memory_full() {
             self.pad_to_checkpoint();
         }
         // Padding after an idle period continues only until a request arrives. Padding to the end of an epoch always continues.
-        let is_still_idle = self.proposer.padding_paused_at == Some(self.proposer.next_sequence.minus(1));
+        let is_still_idle = self.proposer.padding_paused_at == Some(self.last_proposed());
         if self.epochs.end.is_some() || (is_still_idle && !self.requests.has_unproposed()) {
             self.pad_to_checkpoint();
         }
     }
 
     /// Whether the log window, the pipeline, the executor's lag and the memory limit all allow another proposal (R19).
-    fn has_capacity_to_propose(&self) -> bool {
-        let in_flight = self.proposer.next_sequence.minus(1).above(self.ordering.frontier.max(self.log.low()));
+    fn has_capacity_to_propose(&mut self) -> bool {
+        let in_flight = self.last_proposed().above(self.ordering.frontier.max(self.log.low()));
         self.may_propose_next()
             && in_flight < self.context.config.limits.pipeline
             && (in_flight < 2 || self.is_large_batch_waiting() || self.is_further_batch_due())
@@ -112,36 +112,41 @@ impl Primary<'_> {
         if delays.idle_per_round() < SLOW_ROUND {
             return None;
         }
-        let last = self.log.slot(self.proposer.next_sequence.minus(1))?;
+        let last = self.last_proposed_at()?;
         let pipeline = u32::try_from(self.context.config.limits.pipeline).ok()?;
-        Some(last.accepted_at.saturating_add(fraction(delays.usual(), pipeline)))
+        Some(last.saturating_add(fraction(delays.usual(), pipeline)))
     }
 
     fn is_further_batch_due(&self) -> bool {
         self.further_batch_due().is_some_and(|due| due <= self.context.now.monotonic)
     }
 
-    /// Whether the next sequence number is at most H, in this epoch, and not yet committed, as it may be by a later view (R6).
-    fn may_propose_next(&self) -> bool {
-        let next = self.proposer.next_sequence;
-        if self.epochs.is_void(next) {
-            return false;
-        }
-        next <= self.log.high() && self.ordering.committed(next).is_none()
+    /// Whether the rules allow the next sequence number, and it is in this epoch.
+    fn may_propose_next(&mut self) -> bool {
+        !self.epochs.is_void(self.context.voter.next_sequence()) && self.rules().may_propose()
+    }
+
+    pub(super) fn last_proposed(&self) -> SequenceNumber {
+        self.context.voter.next_sequence().minus(1)
+    }
+
+    /// The time of the last proposal, unless a checkpoint covers it.
+    pub(super) fn last_proposed_at(&self) -> Option<Duration> {
+        self.log.slot(self.last_proposed())?;
+        Some(self.times.of(self.last_proposed()).accepted_at)
     }
 
     /// Whether to let the next batch grow. Under load it would only queue at the backups behind the batch in flight, so it waits
     /// here until it is full. The delay is short, because distant replicas are idle meanwhile. No timer is needed: votes and
     /// heartbeats trigger the next check.
     fn should_delay_batch(&self) -> bool {
-        let last = self.proposer.next_sequence.minus(1);
-        let Some(slot) = self.log.slot(last).filter(|_| last > self.ordering.frontier) else { return false };
+        let last = self.last_proposed();
+        let Some(proposed_at) = self.last_proposed_at().filter(|_| last > self.ordering.frontier) else { return false };
         // Use the last two batches. Clients answered together return together, and the first one's batch understates the load.
         let load = self.requests_at(last).max(self.requests_at(last.minus(1)));
         let (requests, bytes) = self.requests.size_unproposed();
-        let is_full =
-            requests >= self.context.config.limits.batch_requests || bytes >= self.context.genesis().parameters.max_batch_bytes;
-        !is_full && self.context.now.monotonic < slot.accepted_at.saturating_add(self.batch_delay(load))
+        let is_full = requests >= self.context.config.limits.batch_requests || bytes >= self.context.parameters().max_batch_bytes;
+        !is_full && self.context.now.monotonic < proposed_at.saturating_add(self.batch_delay(load))
     }
 
     fn requests_at(&self, sequence: SequenceNumber) -> usize {
@@ -152,7 +157,7 @@ impl Primary<'_> {
     /// The batching delay behind a batch of `requests`. It grows with the cluster: every replica verifies every vote, so batches
     /// must grow too, or the cost per request would be quadratic in the number of replicas.
     fn batch_delay(&self, requests: usize) -> Duration {
-        let requests = requests.saturating_mul(self.context.genesis().max_faulty());
+        let requests = requests.saturating_mul(self.context.members().max_faulty());
         let full = self.context.config.limits.batch_requests;
         if requests <= full.div_ceil(SMALL_BATCH_DIVISOR) {
             return Duration::ZERO;
@@ -170,7 +175,7 @@ impl Primary<'_> {
     /// Whether enough requests wait for a large batch. A batch's cost is mostly fixed, so many small ones would cut throughput.
     fn is_large_batch_waiting(&self) -> bool {
         let (requests, bytes) = self.requests.size_unproposed();
-        let (max, max_bytes) = (self.context.config.limits.batch_requests, self.context.genesis().parameters.max_batch_bytes);
+        let (max, max_bytes) = (self.context.config.limits.batch_requests, self.context.parameters().max_batch_bytes);
         requests >= max.div_ceil(LARGE_BATCH_DIVISOR) || bytes >= max_bytes.div_ceil(LARGE_BATCH_DIVISOR)
     }
 
@@ -180,37 +185,34 @@ impl Primary<'_> {
             || (self.bodies.bytes() >= self.context.config.limits.body_bytes && proposed_bytes(self.log, self.bodies) > 0)
     }
 
-    fn propose_body(&mut self, body: Option<Verified<Batch>>) {
-        let sequence = self.proposer.next_sequence;
-        let digest = body.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
-        let header = self.context.signer.sign(PrePrepare { view: self.context.view, sequence, digest, replica: self.context.id() });
-        let bytes = body.as_ref().map(|batch| batch.bytes().clone()).unwrap_or_default();
+    fn propose_body(&mut self, batch: Option<Verified<Batch>>) {
+        let sequence = self.context.voter.next_sequence();
         let now = self.context.now.monotonic;
-        let Some(slot) = self.log.slot_mut(sequence) else { return };
-        slot.header = Some(Header { signed: header.clone(), accepted: true });
-        slot.sent_at = now;
-        slot.accepted_at = now;
-        self.proposer.next_sequence = sequence.next();
-        if let Some(batch) = body {
-            self.context.config.authenticator.remember(&batch);
-            self.bodies.hold(batch, false);
-            let (base, interval) =
-                (self.context.config.timing.idle_checkpoint, self.context.genesis().parameters.checkpoint_interval);
-            self.proposer.idle.record_batch(now, base, interval);
-            self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
+        let bytes = batch.as_ref().map_or(0, |batch| batch.bytes().len());
+        if let Some(batch) = &batch {
+            self.context.config.authenticator.remember(batch);
+            self.sender().announce_proposal(sequence, Descriptor::new(batch.digest(), bytes));
+            self.restart_idle_timer();
         }
-        self.monitor.await_proposal(self.context, sequence, bytes.len());
-        self.sender().announce_proposal(&header, &bytes);
-        self.output.at_once(Action::Broadcast(Message::PrePrepare { header: (*header).clone(), body: bytes }));
-        self.bodies.journal(&digest, self.output);
-        self.output.record(Record::PrePrepare((*header).clone()));
-        self.voter().send_prepare(&header);
+        self.times.record_acceptance(sequence, now);
+        self.monitor.await_proposal(self.context, sequence, bytes);
+
+        self.rules().send_pre_prepare(batch);
+        if self.fast_path.is_prepare_useful(self.context) {
+            self.rules().send_prepare(sequence);
+        }
+    }
+
+    fn restart_idle_timer(&mut self) {
+        let base = self.context.config.timing.idle_checkpoint;
+        self.proposer.idle.record_batch(self.context.now.monotonic, base, self.context.parameters().checkpoint_interval);
+        self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
     }
 
     /// Shortens the idle time before padding, because a client waits for the checkpoint.
     pub fn hasten_padding(&mut self) {
         self.proposer.idle.reset();
-        if self.may_propose() {
+        if self.rules().is_leading() {
             let deadline = self.proposer.idle.deadline(self.context.config.timing.idle_checkpoint.min(MAX_AWAITED_IDLE_TIME));
             self.timers.set_at_most(Timer::IdleCheckpoint, deadline.max(self.context.now.monotonic));
         }
@@ -220,12 +222,12 @@ impl Primary<'_> {
     pub fn fill_to_checkpoint(&mut self) {
         let timing = &self.context.config.timing;
         self.timers.set(Timer::IdleCheckpoint, self.context.now.monotonic.saturating_add(timing.idle_checkpoint));
-        let next = self.proposer.next_sequence;
-        let interval = self.context.genesis().parameters.checkpoint_interval;
+        let next = self.context.voter.next_sequence();
+        let interval = self.context.parameters().checkpoint_interval;
         let done = next.minus(1);
         let at_checkpoint = done.0.checked_rem(interval) == Some(0);
         let unfinished = self.ordering.executed < done || self.requests.has_unproposed();
-        if !self.may_propose() || at_checkpoint || unfinished || done <= self.log.low() {
+        if !self.rules().is_leading() || at_checkpoint || unfinished || done <= self.log.low() {
             return;
         }
         self.pad_to_checkpoint();
@@ -237,8 +239,8 @@ impl Primary<'_> {
         if self.proposer.padding_paused_at.is_some_and(|last| self.ordering.executed < last) {
             return;
         }
-        let interval = self.context.genesis().parameters.checkpoint_interval;
-        let past = self.proposer.next_sequence.minus(1).0.checked_rem(interval).unwrap_or(0);
+        let interval = self.context.parameters().checkpoint_interval;
+        let past = self.last_proposed().0.checked_rem(interval).unwrap_or(0);
         let missing = if past == 0 { 0 } else { interval.saturating_sub(past) };
         for _ in 0..missing.min(PADDING_BURST) {
             if !self.may_propose_next() {
@@ -246,7 +248,7 @@ impl Primary<'_> {
             }
             self.propose_body(None);
         }
-        self.proposer.padding_paused_at = (missing > PADDING_BURST).then(|| self.proposer.next_sequence.minus(1));
+        self.proposer.padding_paused_at = (missing > PADDING_BURST).then(|| self.last_proposed());
     }
 
     pub fn send_heartbeat(&mut self) {
@@ -254,7 +256,7 @@ impl Primary<'_> {
             return;
         }
         self.proposer.heartbeat = self.proposer.heartbeat.saturating_add(1);
-        let heartbeat = Message::Heartbeat { view: self.context.view, counter: self.proposer.heartbeat };
+        let heartbeat = Message::Heartbeat { view: self.context.view(), counter: self.proposer.heartbeat };
         self.output.at_once(Action::Broadcast(heartbeat));
         self.timers.set(Timer::Heartbeat, self.context.now.monotonic.saturating_add(self.context.config.timing.heartbeat));
     }
@@ -264,8 +266,9 @@ impl Primary<'_> {
         Sender { context, peers, output }
     }
 
-    fn voter(&mut self) -> Voter<'_> {
-        let Self { context, ordering, log, fast_path, output, .. } = self;
-        Voter { context, ordering, log, fast_path, output }
+    fn rules(&mut self) -> Rules<'_> {
+        let Self { context, log, bodies, ordering, checkpoints, view_changes, output, .. } = self;
+        let Context { members, voter, voting, .. } = context;
+        Rules { members, voter, voting, log, bodies, ordering, checkpoints, view_changes, output }
     }
 }

@@ -28,7 +28,7 @@ impl Replica {
     /// A driver that answers reads on another thread must publish the barrier before it passes on the effects of the same step.
     pub fn read_barrier(&self) -> Option<ReadBarrier> {
         let accepted = self.log.slots().rev().find(|(_, slot)| slot.accepted().is_some()).map(|(sequence, _)| sequence);
-        let sequence = self.log.low().max(self.view_changes.reproposed_through).max(accepted.unwrap_or_default());
+        let sequence = self.log.low().max(self.view_changes.reproposed_through()).max(accepted.unwrap_or_default());
         self.context.is_voting().then(|| ReadBarrier { epoch: self.context.chain().epoch(), sequence })
     }
 }

@@ -1,10 +1,13 @@
-//! Counting a slot's votes, and taking the step that they allow: sending COMMIT, or committing on either path (R5, R6, R31).
+//! The way of a vote into the log, and when the replica tries the steps that votes allow (R5, R6, R31, R33).
 
 use super::unverified::UnverifiedVote;
 use crate::Now;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
-use pbft_message::{Commit, CommitCertificate, ReplicaId, SequenceNumber, Statement, StatementKey, StatementKind, Verified};
+use pbft_crypto::Signature;
+use pbft_message::{
+    Commit, Prepare, ReplicaId, SequenceNumber, Signed, Statement, StatementKey, StatementKind, Verified, VerifiedMessage,
+};
 
 impl Replica {
     /// Handles a vote that the driver has not verified. This is cheaper than [`handle_message`](Self::handle_message), because the
@@ -30,46 +33,101 @@ impl Replica {
         Ok(())
     }
 
+    pub(crate) fn on_prepare(&mut self, prepare: Verified<Signed<Prepare>>, pre_prepare: Signature) -> Result<(), Rejection> {
+        self.accuser().compare_proposals(&prepare, pre_prepare);
+        if prepare.view != self.context.view() {
+            return Err(Rejection::WrongView);
+        }
+        let sequence = prepare.sequence;
+        self.record_vote(VerifiedMessage::Prepare { prepare, pre_prepare })?;
+        self.count_prepares(sequence);
+        Ok(())
+    }
+
+    pub(crate) fn on_commit(&mut self, commit: Verified<Signed<Commit>>) -> Result<(), Rejection> {
+        let vote = **commit;
+        self.record_vote(VerifiedMessage::Commit(commit))?;
+        self.count_commits(&vote);
+        Ok(())
+    }
+
+    /// Puts a peer's vote into the log, whether it was verified on arrival or has waited.
+    pub(super) fn record_vote(&mut self, vote: VerifiedMessage) -> Result<(), Rejection> {
+        let replaced = match vote {
+            VerifiedMessage::Prepare { prepare, pre_prepare } => self.rules().record_prepare(prepare, pre_prepare)?,
+            VerifiedMessage::Commit(commit) => self.rules().record_commit(commit)?,
+            _ => None,
+        };
+        if let Some(replaced) = replaced {
+            self.equivocation_cache.insert(replaced);
+        }
+        Ok(())
+    }
+
     /// Commits the batch if all replicas have sent PREPARE. Sends COMMIT if it is prepared and that round is needed.
     pub(crate) fn count_prepares(&mut self, sequence: SequenceNumber) {
         // The votes of other backups admit a proposal that this one has no room for (R19).
-        if self.ordering.beyond_window.remove(&sequence) {
+        if self.beyond_window.remove(&sequence) {
             self.try_accept(sequence);
         }
         self.try_fast_commit(sequence);
-        let quorum = self.context.genesis().quorum();
-        if self.log.slot(sequence).is_some_and(|slot| slot.own_commit.is_none() && slot.can_prepare(quorum)) {
-            if self.voter().delays_commit(sequence) {
+
+        let Some(tally) = self.waiting_votes.tally(&self.log, sequence) else { return };
+        let has_quorum = tally.prepared_backups().saturating_add(1) >= self.context.members().quorum();
+        if has_quorum && tally.slot.own_commit.is_none() {
+            if self.delays_commit(sequence) {
                 return;
             }
-            self.vote_verifier().verify_waiting(sequence, StatementKind::Prepare);
+            self.verify_waiting(sequence, StatementKind::Prepare);
         }
-        self.voter().try_prepared(sequence);
+        if self.rules().send_commit(sequence) {
+            self.times.of_mut(sequence).sent_at = self.context.now.monotonic;
+        }
     }
 
     fn try_fast_commit(&mut self, sequence: SequenceNumber) {
-        let Some(slot) = self.log.slot(sequence) else { return };
-        let Some(header) = slot.accepted().map(|header| ***header) else { return };
-        let is_unanimous = self.context.has_fast_path() && slot.prepare_senders().count() >= self.context.genesis().replica_count();
+        let Some(tally) = self.waiting_votes.tally(&self.log, sequence) else { return };
+        let Some(header) = tally.slot.accepted() else { return };
+        let is_unanimous =
+            self.context.has_fast_path() && tally.prepare_senders().count() >= self.context.members().replica_count();
         if !is_unanimous || self.ordering.committed_digest(sequence) == Some(header.digest) {
             return;
         }
-        self.vote_verifier().verify_waiting(sequence, StatementKind::Prepare);
-        let prepares = self.log.slot(sequence).into_iter().flat_map(|slot| slot.prepares.values()).map(|(prepare, _)| prepare);
-        if let Some(certificate) = Verified::<CommitCertificate>::assemble_fast(&header, prepares, self.context.genesis()) {
-            self.learn_committed(certificate);
+        self.verify_waiting(sequence, StatementKind::Prepare);
+        if self.rules().commit_fast(sequence) {
+            self.after_commit(sequence);
         }
     }
 
-    /// Commits the batch if a quorum of commits matches `vote`, whichever view this replica is in (R6).
-    pub(super) fn count_commits(&mut self, vote: &Commit) {
-        let matching = self.log.slot(vote.sequence).map_or(0, |slot| slot.commit_senders(vote.view, vote.digest).count());
-        if matching >= self.context.genesis().quorum() && self.ordering.committed_digest(vote.sequence) != Some(vote.digest) {
-            self.vote_verifier().verify_waiting(vote.sequence, StatementKind::Commit);
+    /// Whether to hold back the COMMIT of a slot that could prepare, because nobody may need it (R31).
+    fn delays_commit(&mut self, sequence: SequenceNumber) -> bool {
+        if !self.context.has_fast_path() {
+            return false;
         }
-        let Some(slot) = self.log.slot(vote.sequence) else { return };
-        if let Some(certificate) = Verified::<CommitCertificate>::assemble(vote, slot.commits.values(), self.context.genesis()) {
-            self.learn_committed(certificate);
+        let Some(tally) = self.waiting_votes.tally(&self.log, sequence) else { return false };
+        let Some(header) = tally.slot.accepted() else { return false };
+        let since = *self.times.of_mut(sequence).preparable_at.get_or_insert(self.context.now.monotonic);
+        if tally.commit_senders(header.view, header.digest).next().is_some() {
+            return false;
+        }
+        if self.ordering.committed(sequence).is_some() {
+            return true;
+        }
+        // A COMMIT could not become durable before this replica's own prepare does.
+        let others = tally.prepare_senders().filter(|sender| *sender != self.context.id()).count();
+        let awaits_only_own_vote = others.saturating_add(1) == self.context.members().replica_count();
+        tally.slot.has_voted_in(header.view) && (awaits_only_own_vote || self.fast_path.wait(&self.context, sequence, since))
+    }
+
+    /// Commits the batch if a quorum of commits matches `vote` (R6).
+    pub(crate) fn count_commits(&mut self, vote: &Commit) {
+        let Some(tally) = self.waiting_votes.tally(&self.log, vote.sequence) else { return };
+        let has_quorum = tally.commit_senders(vote.view, vote.digest).count() >= self.context.members().quorum();
+        if has_quorum && self.ordering.committed_digest(vote.sequence) != Some(vote.digest) {
+            self.verify_waiting(vote.sequence, StatementKind::Commit);
+        }
+        if self.rules().commit(vote) {
+            self.after_commit(vote.sequence);
         }
         // The sender may need the COMMIT that this replica has delayed or skipped (R31).
         self.count_prepares(vote.sequence);

@@ -1,9 +1,11 @@
 //! The window, which limits the work that a faulty primary can leave for others to fetch and execute (R19).
 
-use super::log::{Bodies, Log};
-use super::state::Ordering;
+use super::waiting::WaitingVotes;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::config::Limits;
 use crate::agreement::context::Context;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
 use pbft_crypto::Digest;
 use pbft_message::{NULL_DIGEST, PrePrepare, SequenceNumber};
 
@@ -13,6 +15,7 @@ pub(crate) struct Window<'a> {
     pub log: &'a Log,
     pub bodies: &'a Bodies,
     pub ordering: &'a Ordering,
+    pub waiting_votes: &'a WaitingVotes,
 }
 
 impl Window<'_> {
@@ -24,16 +27,17 @@ impl Window<'_> {
     /// Under a faulty primary, one of f other backups is correct, so the proposal has fitted some correct backup's window. A slow
     /// or restarted backup thus still votes.
     fn is_accepted_elsewhere(&self, header: &PrePrepare) -> bool {
-        let senders = self.log.slot(header.sequence).into_iter().flat_map(|slot| slot.prepare_senders_for(header));
+        let tally = self.waiting_votes.tally(self.log, header.sequence);
+        let senders = tally.into_iter().flat_map(|tally| tally.prepare_senders_for(header));
         let backups = senders.filter(|sender| *sender != header.replica).count();
-        backups >= self.context.genesis().max_faulty() || self.ordering.committed(header.sequence).is_some()
+        backups >= self.context.members().max_faulty() || self.ordering.committed(header.sequence).is_some()
     }
 
     /// The window holds one pipeline of full batches, or two of smaller ones: one that is being agreed, and one that executes.
     fn has_room_for(&self, header: &PrePrepare) -> bool {
         let pipeline = self.context.config.limits.pipeline.max(Limits::default().pipeline) as usize;
         let max_batches = pipeline.saturating_mul(2);
-        let full_batch = self.context.genesis().parameters.max_batch_bytes;
+        let full_batch = self.context.parameters().max_batch_bytes;
         let max_bytes = pipeline.saturating_mul(full_batch);
 
         let first = self.ordering.executed.max(self.log.low()).next();
@@ -59,9 +63,9 @@ impl Window<'_> {
 
     /// The batch for which quorum - 1 backups have sent COMMIT. A faulty primary can commit it at will, and cannot undo it.
     fn lacks_only_primary(&self, sequence: SequenceNumber) -> Option<Digest> {
-        let slot = self.log.slot(sequence)?;
-        let header = slot.accepted()?;
-        let backups = slot.commit_senders(header.view, header.digest).filter(|sender| *sender != header.replica).count();
-        (backups.saturating_add(1) >= self.context.genesis().quorum()).then_some(header.digest)
+        let tally = self.waiting_votes.tally(self.log, sequence)?;
+        let header = tally.slot.accepted()?;
+        let backups = tally.commit_senders(header.view, header.digest).filter(|sender| *sender != header.replica).count();
+        (backups.saturating_add(1) >= self.context.members().quorum()).then_some(header.digest)
     }
 }

@@ -3,4 +3,3 @@
 mod non_voting;
 mod replay;
 pub(super) mod rollback;
-pub(super) mod state;

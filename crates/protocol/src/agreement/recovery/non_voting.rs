@@ -1,29 +1,19 @@
 //! Halting on an alarm, repairing a diverged state, and resuming voting (R9, R16).
 
-use super::state::Repair;
 use crate::agreement::alarm::Alarm;
-use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
 use crate::agreement::effects::Event;
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
+use crate::agreement::rules::checkpoint::Checkpoints;
 use crate::agreement::timers::Timer;
+use crate::agreement::voting::Repair;
 use pbft_message::{RecoveryResponse, ReplicaId, SequenceNumber, VerifiedMessage};
 
 impl Replica {
-    /// Stops voting, so that this replica neither contradicts its earlier votes nor spreads a wrong state. An alarm that cannot
-    /// be repaired replaces one that can.
     pub(crate) fn halt(&mut self, alarm: Alarm) {
-        let is_stronger = self.context.voting.halted.is_none_or(|known| known.is_repairable() && !alarm.is_repairable());
-        // The state installed by a repair has failed too, before it became durable.
-        let repair_failed = matches!(self.context.voting.repair, Repair::Installed(_));
-        if is_stronger || repair_failed {
-            self.context.voting.halted = Some(alarm);
-            self.context.voting.repair = Repair::None;
-            self.output.record(Record::Halted(alarm));
-            self.output.report(Event::Alarm(alarm));
-        }
+        self.context.voting.halt(alarm, &mut self.output);
     }
 
     /// Advances a requested repair when a suitable certified state is installed.
@@ -50,17 +40,16 @@ impl Replica {
 
     /// Casts the votes that this replica skipped while it was not voting.
     pub(super) fn catch_up_on_votes(&mut self) {
-        for (sequence, digest) in self.checkpoints.computed.clone() {
-            self.sign_checkpoint(sequence, digest);
+        let computed: Vec<SequenceNumber> = self.checkpoints.computed().keys().copied().collect();
+        for sequence in computed {
+            self.rules().send_checkpoint(sequence);
         }
         let known: Vec<SequenceNumber> = self.log.slots().filter(|(_, slot)| slot.header.is_some()).map(|(s, _)| s).collect();
         for sequence in known {
             self.try_accept(sequence);
             let Some(slot) = self.log.slot(sequence) else { continue };
-            let accepted =
-                slot.accepted().filter(|header| header.view == self.context.view && !slot.has_voted_in(header.view)).cloned();
-            if let Some(header) = accepted.filter(|header| self.ordering.other_committed(header).is_none()) {
-                self.voter().send_prepare(&header);
+            if !slot.has_voted_in(self.context.view()) && self.fast_path.is_prepare_useful(&self.context) {
+                self.rules().send_prepare(sequence);
             }
             self.count_prepares(sequence);
         }
@@ -119,7 +108,7 @@ impl Context {
     /// this replica signed, because it must never sign a second one for the same sequence number.
     pub fn min_repair_checkpoint(&self, checkpoints: &Checkpoints) -> Option<SequenceNumber> {
         let (Alarm::Diverged(sequence) | Alarm::ReplayDiffers(sequence)) = self.voting.halted? else { return None };
-        let signed = checkpoints.own.keys().next_back().copied();
+        let signed = checkpoints.own().keys().next_back().copied();
         (self.voting.repair == Repair::Asked).then_some(signed.map_or(sequence, |signed| signed.max(sequence)))
     }
 }

@@ -1,17 +1,17 @@
 //! Rebuilding a replica from its journal, so that it keeps every promise made before the restart (R15).
 
-use super::state::{Recovery, Repair};
 use crate::Now;
 use crate::agreement::config::Config;
 use crate::agreement::effects::{Action, Output};
-use crate::agreement::ordering::log::Header;
 use crate::agreement::reason::Reason;
 use crate::agreement::record::{Checked, VerifiedRecord};
 use crate::agreement::replica::Replica;
+use crate::agreement::rules::voter::Voter;
 use crate::agreement::timers::Timer;
+use crate::agreement::voting::{Recovery, Repair};
 use crate::execution::RequestWindow;
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, Prepare, SequenceNumber, Signed, Signer, Verified};
+use pbft_message::{ClientId, SequenceNumber, Signer};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl Replica {
@@ -27,7 +27,8 @@ impl Replica {
         restored: (SequenceNumber, BTreeMap<ClientId, RequestWindow>),
         records: impl IntoIterator<Item = VerifiedRecord>,
     ) -> Self {
-        let mut replica = Self::empty(config, signer, now);
+        let voter = Voter::new(signer, config.authenticator.chain());
+        let mut replica = Self::empty(config, voter, now);
         let (sequence, windows) = restored;
         replica.ordering.installed(sequence);
         replica.requests.restore(windows, now.monotonic);
@@ -48,47 +49,25 @@ impl Replica {
 
     fn replay(&mut self, record: Checked) {
         match record {
-            Checked::Opened(view) => self.view_changes.opened = Some(view),
+            Checked::Opened(_)
+            | Checked::PrePrepare(_)
+            | Checked::Prepare(_)
+            | Checked::Prepared(_)
+            | Checked::Commit(_)
+            | Checked::Checkpoint(_)
+            | Checked::ViewChange(_) => self.rules().replay(record),
             Checked::Body(batch) => self.bodies.hold(batch, true),
-            Checked::PrePrepare(signed) => {
-                let next = signed.sequence.next();
-                let accepted = self.bodies.holds(&signed.digest);
-                if let Some(slot) = self.log.slot_mut(signed.sequence) {
-                    slot.header = Some(Header { signed, accepted });
-                }
-                self.proposer.next_sequence = self.proposer.next_sequence.max(next);
-            }
-            Checked::Prepare(prepare) => self.replay_prepare(prepare),
-            Checked::Prepared(certificate) => {
-                if let Some(slot) = self.log.slot_mut(certificate.sequence) {
-                    slot.prepared = Some(certificate);
-                }
-            }
-            Checked::Commit(commit) => {
-                if let Some(slot) = self.log.slot_mut(commit.sequence) {
-                    slot.commits.insert(commit.replica, commit.clone());
-                    slot.own_commit = Some(commit);
-                }
-            }
-            Checked::Committed(certificate) => {
+            Checked::Committed(ref certificate) => {
                 if certificate.sequence > self.ordering.executed {
-                    self.ordering.insert(certificate, self.context.now.monotonic);
+                    self.times.record_commit(certificate.sequence, self.context.now.monotonic);
+                    self.rules().replay(record);
                     self.dispatcher().advance_frontier();
                 }
             }
-            Checked::Checkpoint(checkpoint) => _ = self.checkpoints.own.insert(checkpoint.sequence, checkpoint),
-            Checked::Stable(certificate) => self.advance_stable(certificate),
-            Checked::ViewChange(change) => {
-                self.context.view = change.view;
-                self.context.active = false;
-                self.view_changes.received.insert(self.context.id(), change.clone());
-                self.view_changes.own = Some(change);
-            }
+            Checked::Stable(certificate) => self.rules().advance_watermarks(certificate),
             Checked::NewView(new_view) => {
-                if new_view.replica == self.context.id() {
-                    self.view_changes.opened = Some(new_view.view);
-                }
-                self.install_new_view(&new_view);
+                let dropped = self.rules().replay_new_view(&new_view);
+                self.forget_earlier_view(&new_view, dropped);
             }
             Checked::Halted(alarm) => (self.context.voting.halted, self.context.voting.repair) = (Some(alarm), Repair::None),
             Checked::Repair => self.context.voting.repair = Repair::Asked,
@@ -104,30 +83,20 @@ impl Replica {
         }
     }
 
-    fn replay_prepare(&mut self, prepare: Verified<Signed<Prepare>>) {
-        let id = self.context.id();
-        let Some(slot) = self.log.slot_mut(prepare.sequence) else { return };
-        slot.own_prepare = Some(prepare.clone());
-        let Some(header) = slot.accepted().filter(|header| header.view == prepare.view).map(|header| header.signature()) else {
-            return;
-        };
-        slot.prepares.insert(id, (prepare, header));
-    }
-
     /// After replay, executes the committed batches and asks peers for the rest.
     fn resume(&mut self) {
         let now = self.context.now.monotonic;
-        let own: Vec<SequenceNumber> = self.checkpoints.own.keys().copied().collect();
+        let own: Vec<SequenceNumber> = self.checkpoints.own().keys().copied().collect();
         for sequence in own {
             self.own_checkpoint_durable(sequence);
         }
-        if let Some(stable) = self.checkpoints.stable.clone() {
+        if let Some(stable) = self.checkpoints.stable().cloned() {
             self.output.at_once(Action::Stable(stable));
         }
         self.dispatcher().advance_frontier();
-        self.dispatcher().dispatch();
+        self.dispatch();
         let committed = self.ordering.committed_above(self.ordering.frontier);
-        let mut missing: Vec<(SequenceNumber, Digest)> = committed.map(|(at, entry)| (at, entry.certificate.digest)).collect();
+        let mut missing: Vec<(SequenceNumber, Digest)> = committed.map(|entry| (entry.sequence, entry.digest)).collect();
         missing.retain(|(_, digest)| !self.bodies.holds(digest));
         for (sequence, digest) in missing {
             self.downloader().request_body(sequence, digest);
@@ -143,9 +112,9 @@ impl Replica {
         let now = self.context.now.monotonic;
         // Restart the request timers: the primary is not to blame for the time that this replica was not listening.
         self.requests.requeue(now);
-        if !self.context.active {
+        if !self.context.is_active() {
             self.timers.set(Timer::Resend, now);
-        } else if self.context.is_primary() && self.view_changes.opened == Some(self.context.view) {
+        } else if self.context.is_primary() && self.context.voter.has_opened_view() {
             // Proposals may have been sent before they were durable, so the primary must leave this view (R15).
             self.view_changer().leave_view(Reason::Restarted);
         } else {

@@ -7,11 +7,11 @@
 //! The journal is ordered, so only a vote that would lie beyond its end proves a loss. Votes in views that the replica has left,
 //! and at or below h, are not checked: it left the view, or moved h, while it still had all those votes.
 
-use crate::agreement::checkpoint::state::Checkpoints;
 use crate::agreement::context::Context;
-use crate::agreement::ordering::log::{Log, Slot};
+use crate::agreement::rules::checkpoint::Checkpoints;
+use crate::agreement::rules::log::{Log, Slot};
+use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::respond::Responder;
-use crate::agreement::view_change::state::ViewChanges;
 use pbft_message::{Commit, Prepare, ReplicaId, SequenceNumber, Signed, Statement, Verified, View, Votes};
 
 /// Compares the votes that peers report with those that the journal has kept.
@@ -28,10 +28,10 @@ impl RollbackCheck<'_> {
     pub fn has_lost_votes(&self, votes: &Votes) -> bool {
         let id = self.context.id();
         let Votes { pre_prepare, prepare, commit, checkpoint, view_change, new_view } = votes;
-        let opened = |view: View| view < self.context.view || (view == self.context.view && self.has_opened());
+        let opened = |view: View| view < self.context.view() || (view == self.context.view() && self.has_opened());
         let pre_prepare = pre_prepare.as_ref().is_some_and(|header| header.replica == id && !opened(header.view));
         let new_view = new_view.as_ref().is_some_and(|new_view| new_view.replica == id && !opened(new_view.view));
-        let view_change = view_change.as_ref().is_some_and(|change| change.replica == id && change.view > self.context.view);
+        let view_change = view_change.as_ref().is_some_and(|change| change.replica == id && change.view > self.context.view());
         let prepare = prepare.as_ref().filter(|prepare| prepare.replica == id).is_some_and(|lost| {
             let is_known = |own: &Verified<Signed<Prepare>>| (own.view, own.digest) == (lost.view, lost.digest);
             self.has_lost_vote(lost.view, lost.sequence, |slot| slot.own_prepare.as_ref().is_some_and(is_known))
@@ -41,22 +41,22 @@ impl RollbackCheck<'_> {
             self.has_lost_vote(lost.view, lost.sequence, |slot| slot.own_commit.as_ref().is_some_and(is_known))
         });
         let checkpoint = checkpoint.as_ref().filter(|checkpoint| checkpoint.replica == id).is_some_and(|lost| {
-            let own = self.checkpoints.own.get(&lost.sequence);
+            let own = self.checkpoints.own().get(&lost.sequence);
             lost.sequence > self.log.low() && own.is_none_or(|own| own.digest != lost.digest)
         });
         pre_prepare || prepare || commit || checkpoint || view_change || new_view
     }
 
     fn has_lost_vote(&self, view: View, sequence: SequenceNumber, knows: impl Fn(&Slot) -> bool) -> bool {
-        if view != self.context.view {
-            return view > self.context.view;
+        if view != self.context.view() {
+            return view > self.context.view();
         }
-        sequence > self.log.low() && !(self.context.active && self.log.slot(sequence).is_some_and(knows))
+        sequence > self.log.low() && !(self.context.is_active() && self.log.slot(sequence).is_some_and(knows))
     }
 
     /// Whether this replica may have proposed in the current view.
     fn has_opened(&self) -> bool {
-        self.view_changes.opened == Some(self.context.view) || self.view_changes.built.is_some()
+        self.context.voter.has_opened_view() || self.view_changes.built().is_some()
     }
 }
 
@@ -67,7 +67,7 @@ impl Responder<'_> {
         let prepared = self.log.slots().filter_map(|(_, slot)| slot.prepared.as_ref()).filter_map(|one| one.prepare_of(peer));
         prepared.for_each(|prepare| votes.note_prepare(&prepare));
         let committed = self.ordering.committed_above(SequenceNumber::GENESIS);
-        for vote in committed.filter_map(|(_, committed)| committed.certificate.vote_of(peer, self.context.genesis())) {
+        for vote in committed.filter_map(|certificate| certificate.vote_of(peer, self.context.members())) {
             match vote {
                 Statement::Prepare(prepare) => votes.note_prepare(&prepare),
                 Statement::Commit(commit) => votes.note_commit(&commit),
@@ -75,13 +75,13 @@ impl Responder<'_> {
             }
         }
         // The epoch's first certificate was signed in the previous one.
-        let stable = self.checkpoints.stable.as_ref().filter(|stable| stable.sequence > self.context.chain().start());
+        let stable = self.checkpoints.stable().filter(|stable| stable.sequence > self.context.chain().start());
         let stable = stable.and_then(|stable| stable.checkpoint_of(peer));
         stable.iter().for_each(|checkpoint| votes.note_checkpoint(checkpoint));
-        let current = self.view_changes.current.as_ref();
+        let current = self.view_changes.current();
         let cited = current.and_then(|new_view| new_view.view_changes.iter().find(|change| change.replica == peer));
         cited.into_iter().for_each(|change| votes.note_view_change(change));
-        self.view_changes.received.get(&peer).into_iter().for_each(|change| votes.note_view_change(change));
+        self.view_changes.received().get(&peer).into_iter().for_each(|change| votes.note_view_change(change));
         current.filter(|new_view| new_view.replica == peer).into_iter().for_each(|new_view| votes.note_new_view(new_view));
         votes
     }

@@ -126,9 +126,9 @@ impl RequestPool {
         self.count
     }
 
-    pub fn new(genesis: &Genesis, count: usize, bytes: usize) -> Self {
-        let per_client = genesis.parameters.requests_in_flight;
-        let clients = genesis.clients.iter().chain(&genesis.operators);
+    pub fn new(members: &Genesis, count: usize, bytes: usize) -> Self {
+        let per_client = members.parameters.requests_in_flight;
+        let clients = members.clients.iter().chain(&members.operators);
         let windows = clients.map(|client| (client.signing_key, RequestWindow::new(per_client))).collect();
         Self {
             windows,

@@ -28,7 +28,7 @@ impl Relayer<'_> {
         let (client, timestamp) = (request.client, request.timestamp);
         // A request that was ordered before its limit was lowered is still answered.
         if !self.requests.is_ordered(client, timestamp) {
-            self.context.genesis().parameters.check_request(&request)?;
+            self.context.parameters().check_request(&request)?;
         }
         self.check_report_size(&request)?;
         let watch = !self.context.is_active_primary();
@@ -51,7 +51,7 @@ impl Relayer<'_> {
 
     /// Keeps a faulty replica from filling the pool and the journals with requests of its own.
     fn check_report_size(&self, request: &Signed<Request>) -> Result<(), RequestRefusal> {
-        let is_of_replica = || self.context.genesis().replicas.iter().any(|entry| entry.signing_key == request.client.0);
+        let is_of_replica = || self.context.members().replicas.iter().any(|entry| entry.signing_key == request.client.0);
         if request.size() > MAX_REPORT_BYTES && is_of_replica() { Err(RequestRefusal::Malformed) } else { Ok(()) }
     }
 
@@ -60,7 +60,7 @@ impl Relayer<'_> {
     fn relay(&mut self, request: Signed<Request>) {
         if self.requests.mark_direct(request.client, request.timestamp) {
             self.sender().relay_to_all(request);
-        } else if self.context.active && !self.is_overdue(request.client) {
+        } else if self.context.is_active() && !self.is_overdue(request.client) {
             let primary = self.context.primary();
             self.sender().relay_to(primary, request);
         }
@@ -80,7 +80,7 @@ impl Relayer<'_> {
             self.sender().relay_to_all(request.into_inner());
         }
         // The primary ignored the first offer of these, because it was pulling a lower one (R24).
-        let is_backup = self.context.active && !is_active_primary;
+        let is_backup = self.context.is_active() && !is_active_primary;
         for request in self.requests.take_next_large().into_iter().filter(|_| is_backup) {
             let primary = self.context.primary();
             self.sender().relay_to(primary, request.into_inner());
@@ -99,7 +99,7 @@ impl Relayer<'_> {
             watch,
             Source::Relay,
         );
-        if result == Ok(Admitted::Watched) && self.context.active {
+        if result == Ok(Admitted::Watched) && self.context.is_active() {
             let primary = self.context.primary();
             self.sender().relay_to(primary, request.into_inner());
         }

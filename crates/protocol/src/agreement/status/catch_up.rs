@@ -2,10 +2,10 @@
 
 use super::bitmap::set_bit;
 use crate::agreement::effects::Action;
-use crate::agreement::ordering::log::Slot;
-use crate::agreement::recovery::state::Repair;
+use crate::agreement::ordering::waiting::Tally;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
+use crate::agreement::voting::Repair;
 use pbft_message::{Message, Request, Signed, StatementKind, Status};
 use std::time::Duration;
 
@@ -15,22 +15,22 @@ const DIVERGED_PERIODS: u32 = 64;
 impl Replica {
     /// The status message that this replica sends to its peers.
     pub fn status(&self) -> Status {
-        let window = self.context.genesis().parameters.log_window;
+        let window = self.context.parameters().log_window;
         let bytes = usize::try_from(window.div_ceil(8)).unwrap_or(0);
         let (mut prepared, mut committed) = (vec![0; bytes], vec![0; bytes]);
         for (sequence, slot) in self.log.slots() {
-            if slot.is_prepared_in(self.context.view) {
+            if slot.is_prepared_in(self.context.view()) {
                 set_bit(&mut prepared, sequence, self.log.low());
             }
         }
-        for (sequence, entry) in self.ordering.committed_above(self.log.low()) {
-            if self.bodies.holds(&entry.certificate.digest) {
-                set_bit(&mut committed, sequence, self.log.low());
+        for certificate in self.ordering.committed_above(self.log.low()) {
+            if self.bodies.holds(&certificate.digest) {
+                set_bit(&mut committed, certificate.sequence, self.log.low());
             }
         }
         Status {
-            view: self.context.view,
-            active: self.context.active,
+            view: self.context.view(),
+            active: self.context.is_active(),
             low_watermark: self.log.low(),
             // During a state transfer, only batches above the frontier are useful.
             executed: self.ordering.transferring.map_or(self.ordering.executed, |_| self.ordering.frontier),
@@ -63,7 +63,7 @@ impl Replica {
             return timing.idle_status;
         }
         // Each status brings a limited number of batches, so a replica that is far behind must not ask less often.
-        if self.log.low().above(self.ordering.executed) >= self.context.genesis().parameters.checkpoint_interval {
+        if self.log.low().above(self.ordering.executed) >= self.context.parameters().checkpoint_interval {
             return timing.status;
         }
         self.context.overload_pause().min(timing.idle_status).max(timing.status)
@@ -78,7 +78,7 @@ impl Replica {
         let primary = self.context.primary();
         let half = self.context.timeout().checked_div(2).unwrap_or_default();
         for request in self.requests.reminders(self.context.now.monotonic, half) {
-            if self.context.active {
+            if self.context.is_active() {
                 self.offer_to_backups_if_late(&request);
                 self.sender().relay_to(primary, request.into_inner());
             } else {
@@ -91,16 +91,17 @@ impl Replica {
     pub(crate) fn is_idle(&self) -> bool {
         let settled = self.ordering.frontier == self.ordering.executed && self.ordering.executed >= self.log.low();
         // A single vote may come from a faulty replica, for a sequence number that was never proposed (R19).
-        let weak_quorum = self.context.genesis().weak_quorum();
-        let voters = |slot: &Slot| slot.sender_count(StatementKind::Prepare).max(slot.sender_count(StatementKind::Commit));
-        let is_proposed = |slot: &Slot| slot.header.is_some() || voters(slot) >= weak_quorum;
-        let last = self.log.slots().rfind(|(_, slot)| is_proposed(slot)).map(|(sequence, _)| sequence);
+        let weak_quorum = self.context.members().weak_quorum();
+        let voters = |tally: Tally<'_>| tally.sender_count(StatementKind::Prepare).max(tally.sender_count(StatementKind::Commit));
+        let is_proposed = |tally: Tally<'_>| tally.slot.header.is_some() || voters(tally) >= weak_quorum;
+        let mut sequences = self.log.slots().map(|(sequence, _)| sequence);
+        let last = sequences.rfind(|sequence| self.waiting_votes.tally(&self.log, *sequence).is_some_and(is_proposed));
         let settled = settled && !self.context.is_recovering();
-        self.context.active
+        self.context.is_active()
             && settled
             && self.requests.is_empty()
             && last <= Some(self.ordering.frontier)
-            && !self.peers.are_ahead(self.log.low(), self.context.genesis())
+            && !self.peers.are_ahead(self.log.low(), self.context.members())
     }
 
     /// Offers an overdue request to the other backups, so as not to suspect the primary alone (R2).

@@ -1,7 +1,7 @@
 //! Fetching missing batch bodies from peers by digest.
 
+use crate::agreement::bodies::Wanted;
 use crate::agreement::effects::Action;
-use crate::agreement::ordering::log::Wanted;
 use crate::agreement::timers::Timer;
 use crate::agreement::transfer::receive::Downloader;
 use pbft_crypto::Digest;
@@ -29,7 +29,7 @@ impl Downloader<'_> {
         let Some(Wanted { attempts: attempt, .. }) = self.bodies.wanted.get_mut(&digest) else { return };
         let others: Vec<ReplicaId> = self.peers.keys().copied().collect();
         // Different replicas begin with different peers.
-        let turn = usize::try_from(attempt.wrapping_add(self.context.signer.replica().0)).unwrap_or(0);
+        let turn = usize::try_from(attempt.wrapping_add(self.context.id().0)).unwrap_or(0);
         *attempt = attempt.wrapping_add(1);
         if let Some(peer) = turn.checked_rem(others.len()).and_then(|index| others.get(index))
             && !self.is_sent_by(*peer, &digest)

@@ -51,13 +51,15 @@ impl Held {
 impl Replica {
     /// The current sizes of this replica's collections.
     pub fn held(&self) -> Held {
+        let votes = self.checkpoints.votes().chain(self.later_checkpoints.iter()).count();
+        let own = self.checkpoints.own().len().saturating_add(self.checkpoints.computed().len());
         Held {
             slots: self.log.slots().count(),
             body_bytes: self.bodies.bytes(),
             wanted_bodies: self.bodies.wanted.len(),
             requests: self.requests.count(),
-            checkpoints: self.checkpoints.count(),
-            view_changes: self.view_changes.received.len(),
+            checkpoints: votes.saturating_add(own),
+            view_changes: self.view_changes.received().len(),
             evidence: self.evidence.len(),
             overheard: self.equivocation_cache.count(),
         }
@@ -65,14 +67,14 @@ impl Replica {
 
     /// The limits on [`held`](Self::held) that follow from the configuration.
     pub fn bounds(&self) -> Held {
-        let (genesis, limits) = (self.context.genesis(), &self.context.config.limits);
-        let replicas = genesis.replica_count();
-        let window = usize::try_from(genesis.parameters.log_window).unwrap_or(usize::MAX);
-        let checkpoints = genesis.parameters.log_window.checked_div(genesis.parameters.checkpoint_interval).unwrap_or(0);
+        let (members, limits) = (self.context.members(), &self.context.config.limits);
+        let replicas = members.replica_count();
+        let window = usize::try_from(members.parameters.log_window).unwrap_or(usize::MAX);
+        let checkpoints = members.parameters.log_window.checked_div(members.parameters.checkpoint_interval).unwrap_or(0);
         let checkpoints = usize::try_from(checkpoints).unwrap_or(usize::MAX);
         Held {
             slots: window,
-            body_bytes: limits.body_bytes.saturating_add(genesis.parameters.max_batch_bytes),
+            body_bytes: limits.body_bytes.saturating_add(members.parameters.max_batch_bytes),
             // Bodies named by the log, by commit certificates, by view-changes and by new-views.
             wanted_bodies: window.saturating_mul(replicas.saturating_add(6)),
             requests: self.requests.max_count(),

@@ -3,14 +3,15 @@
 use super::peer::Peers;
 use super::state::{CatchUp, MAX_STALLED_PERIODS};
 use crate::agreement::alarm::Alarm;
-use crate::agreement::checkpoint::state::Checkpoints;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Event, Output};
 use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::ordering::dispatch::Dispatcher;
-use crate::agreement::ordering::log::{Bodies, Log};
-use crate::agreement::ordering::state::Ordering;
 use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::rules::checkpoint::Checkpoints;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
 use pbft_message::SequenceNumber;
 
 /// Notices that execution cannot go on from the log, and starts a state transfer or raises an alarm.
@@ -33,7 +34,7 @@ impl LagDetector<'_> {
         let executed = self.ordering.executed;
         let progress = executed > self.catch_up.executed_before;
         self.catch_up.executed_before = executed;
-        let stable = self.checkpoints.stable.as_ref().map(|stable| stable.sequence);
+        let stable = self.checkpoints.stable().map(|stable| stable.sequence);
         if self.context.has_diverged() {
             if self.ordering.transferring.is_none()
                 && self.context.min_repair_checkpoint(self.checkpoints).is_some_and(|min| stable >= Some(min))
@@ -46,12 +47,12 @@ impl LagDetector<'_> {
         let next = self.ordering.executed_or_fetching().next();
         let held = self.ordering.committed_digest(next).is_some_and(|digest| self.bodies.holds(&digest));
         if stable < Some(next) || progress || held {
-            self.ordering.stalled_periods = 0;
+            self.catch_up.stalled_periods = 0;
             return;
         }
-        self.ordering.stalled_periods = self.ordering.stalled_periods.saturating_add(1);
-        let is_unavailable = self.ordering.stalled_periods > 2 && self.is_dropped(next);
-        if is_unavailable || self.ordering.stalled_periods > MAX_STALLED_PERIODS {
+        self.catch_up.stalled_periods = self.catch_up.stalled_periods.saturating_add(1);
+        let is_unavailable = self.catch_up.stalled_periods > 2 && self.is_dropped(next);
+        if is_unavailable || self.catch_up.stalled_periods > MAX_STALLED_PERIODS {
             self.dispatcher().fetch_newest_state();
         }
     }
@@ -68,7 +69,7 @@ impl LagDetector<'_> {
 
     fn is_dropped(&self, sequence: SequenceNumber) -> bool {
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
-        statuses.filter(|status| status.oldest_served > sequence).count() >= self.context.genesis().weak_quorum()
+        statuses.filter(|status| status.oldest_served > sequence).count() >= self.context.members().weak_quorum()
     }
 
     /// Raises an alarm, once, if the log stays full without a stable checkpoint. The quorum is never lowered (R9).
@@ -85,7 +86,7 @@ impl LagDetector<'_> {
     }
 
     fn dispatcher(&mut self) -> Dispatcher<'_> {
-        let Self { context, log, bodies, checkpoints, ordering, requests, monitor, output, .. } = self;
-        Dispatcher { context, log, bodies, checkpoints, ordering, requests, monitor, output }
+        let Self { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output, .. } = self;
+        Dispatcher { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output }
     }
 }

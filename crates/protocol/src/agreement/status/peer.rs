@@ -1,9 +1,10 @@
 //! The state that a replica keeps for each peer.
 
+use crate::agreement::members::Members;
 use crate::agreement::ordering::unverified::UnverifiedVote;
 use crate::agreement::transfer::downloads::Downloads;
 use crate::agreement::view_change::stranded::Strandings;
-use pbft_message::{Genesis, ReplicaId, SequenceNumber, StatementKind, Status, VerifiedMessage, View, Votes};
+use pbft_message::{ReplicaId, SequenceNumber, StatementKind, Status, VerifiedMessage, View, Votes};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -64,24 +65,24 @@ impl Peers {
     }
 
     /// Whether a weak quorum reports a stable checkpoint above `low`.
-    pub fn are_ahead(&self, low: SequenceNumber, genesis: &Genesis) -> bool {
+    pub fn are_ahead(&self, low: SequenceNumber, members: &Members) -> bool {
         let ahead = |peer: &&Peer| peer.status.as_ref().is_some_and(|status| status.low_watermark > low);
-        self.values().filter(ahead).count() >= genesis.weak_quorum()
+        self.values().filter(ahead).count() >= members.weak_quorum()
     }
 
     /// The highest sequence number that a weak quorum, and so at least one correct replica, reports as executed.
-    pub fn executed(&self, genesis: &Genesis) -> SequenceNumber {
+    pub fn executed(&self, members: &Members) -> SequenceNumber {
         let statuses = self.values().filter_map(|peer| peer.status.as_ref());
         let mut executed: Vec<SequenceNumber> = statuses.map(|status| status.executed).collect();
         executed.sort_unstable_by(|first, second| second.cmp(first));
-        executed.get(genesis.weak_quorum().saturating_sub(1)).copied().unwrap_or_default()
+        executed.get(members.weak_quorum().saturating_sub(1)).copied().unwrap_or_default()
     }
 
     /// The round-trip time to the nearest peers that form a quorum with this replica.
-    pub fn quorum_round_trip(&self, genesis: &Genesis) -> Duration {
+    pub fn quorum_round_trip(&self, members: &Members) -> Duration {
         let mut times: Vec<Duration> = self.values().map(|peer| peer.round_trip).collect();
         times.sort_unstable();
-        times.get(genesis.quorum().saturating_sub(2)).copied().unwrap_or_default()
+        times.get(members.quorum().saturating_sub(2)).copied().unwrap_or_default()
     }
 
     /// Records the sender's highest votes, even if the message is then rejected (R16).

@@ -5,8 +5,8 @@ use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::delays::RequestDelays;
 use crate::agreement::timers::Timer;
-use crate::agreement::view_change::state::Suspicion;
-use pbft_message::{Awaited, FastPathReport, ReplicaId, SequenceNumber, Status, View};
+use crate::agreement::view_change::suspicion::Suspicion;
+use pbft_message::{Awaited, FastPathReport, ReplicaId, SequenceNumber, Status, TimeoutReport, View};
 use std::time::Duration;
 
 /// A summary of a replica's progress. Cheap to compute.
@@ -57,18 +57,18 @@ impl Replica {
     /// A summary of this replica's progress.
     pub fn progress(&self) -> Progress {
         Progress {
-            view: self.context.view,
-            active: self.context.active,
+            view: self.context.view(),
+            active: self.context.is_active(),
             primary: self.context.primary(),
             committed: self.ordering.frontier,
             executed: self.ordering.executed,
-            executed_elsewhere: self.peers.executed(self.context.genesis()),
+            executed_elsewhere: self.peers.executed(self.context.members()),
             low_watermark: self.log.low(),
             high_watermark: self.log.high(),
             transferring: self.ordering.transferring,
             timeout: self.context.timeout(),
             awaited: self.awaited(),
-            suspicion: self.view_changes.suspicion.map(Suspicion::reason),
+            suspicion: self.context.suspicion.map(Suspicion::reason),
             request_bytes: self.requests.bytes(),
             watched_since: self.requests.watched_since(),
         }
@@ -76,7 +76,7 @@ impl Replica {
 
     /// The reported progress of each peer.
     pub fn peers(&self) -> impl Iterator<Item = PeerProgress> {
-        let (view, now) = (self.context.view, self.context.now.monotonic);
+        let (view, now) = (self.context.view(), self.context.now.monotonic);
         self.peers.iter().map(move |(replica, peer)| PeerProgress {
             replica: *replica,
             status: peer.status.clone(),
@@ -87,6 +87,11 @@ impl Replica {
     /// The running timers and their deadlines, on the monotonic clock.
     pub fn timers(&self) -> impl Iterator<Item = (Timer, Duration)> {
         self.timers.running()
+    }
+
+    /// The current timeout, and the reasons why it is above the base timeout.
+    pub fn timeout_report(&self) -> TimeoutReport {
+        self.context.timeout_report()
     }
 
     /// The waiting times of the requests that this replica has seen (R18).
@@ -105,9 +110,9 @@ impl Replica {
     }
 
     fn awaited(&self) -> Option<Awaited> {
-        if !self.context.active {
-            let here = self.view_changes.received.values().filter(|change| change.view >= self.context.view).count();
-            return Some(if here < self.context.genesis().quorum() { Awaited::ViewChanges(here as u64) } else { Awaited::NewView });
+        if !self.context.is_active() {
+            let here = self.view_changes.received().values().filter(|change| change.view >= self.context.view()).count();
+            return Some(if here < self.context.members().quorum() { Awaited::ViewChanges(here as u64) } else { Awaited::NewView });
         }
         let next = self.ordering.frontier.next();
         if self.log.contains(next) { self.awaited_for(next) } else { self.awaited_checkpoint() }
@@ -124,7 +129,7 @@ impl Replica {
             return Some(Awaited::Batch(next));
         }
         // Agreement waits for the executor, whose lag has its own report.
-        if self.ordering.beyond_window.contains(&next) {
+        if self.beyond_window.contains(&next) {
             return None;
         }
         if !header.accepted {
@@ -133,17 +138,19 @@ impl Replica {
             }
             return Some(Awaited::Time(next));
         }
-        if !slot.is_prepared_in(self.context.view) {
-            return Some(Awaited::Prepares(next, slot.prepared_backups().saturating_add(1) as u64));
+        let tally = self.waiting_votes.tally(&self.log, next)?;
+        if !slot.is_prepared_in(self.context.view()) {
+            return Some(Awaited::Prepares(next, tally.prepared_backups().saturating_add(1) as u64));
         }
-        let commits = slot.commit_senders(self.context.view, header.signed.digest).count();
+        let commits = tally.commit_senders(self.context.view(), header.signed.digest).count();
         Some(Awaited::Commits(next, commits as u64))
     }
 
     /// With a full log, agreement waits for the next checkpoint's votes, once that checkpoint is executed (R9).
     fn awaited_checkpoint(&self) -> Option<Awaited> {
-        let checkpoint = self.log.low().plus(self.context.genesis().parameters.checkpoint_interval);
-        let here = self.checkpoints.matching_at(checkpoint);
+        let checkpoint = self.log.low().plus(self.context.parameters().checkpoint_interval);
+        let matching = |digest| self.checkpoints.votes_at(checkpoint).filter(|vote| vote.digest == digest).count();
+        let here = self.checkpoints.votes_at(checkpoint).map(|vote| matching(vote.digest)).max().unwrap_or(0);
         (self.ordering.executed >= checkpoint).then_some(Awaited::Checkpoints(checkpoint, here as u64))
     }
 }

@@ -2,16 +2,19 @@
 
 use super::bitmap::has_bit;
 use super::peer::Peers;
-use crate::agreement::checkpoint::state::Checkpoints;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Event, Output};
 use crate::agreement::liveness::monitor::PrimaryMonitor;
-use crate::agreement::ordering::log::{Bodies, Log};
-use crate::agreement::ordering::state::Ordering;
+use crate::agreement::ordering::times::StepTimes;
+use crate::agreement::ordering::waiting::WaitingVotes;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::rules::checkpoint::Checkpoints;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
+use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::transfer::send::Sender;
-use crate::agreement::view_change::state::ViewChanges;
 use pbft_message::{Blob, Message, NULL_DIGEST, PrePrepare, RecoveryResponse, ReplicaId, SequenceNumber, StatementKind, Status};
 use std::time::Duration;
 
@@ -25,6 +28,8 @@ pub(crate) struct Responder<'a> {
     pub log: &'a Log,
     pub bodies: &'a Bodies,
     pub ordering: &'a Ordering,
+    pub waiting_votes: &'a WaitingVotes,
+    pub times: &'a StepTimes,
     pub requests: &'a RequestPool,
     pub monitor: &'a PrimaryMonitor,
     pub checkpoints: &'a Checkpoints,
@@ -38,7 +43,7 @@ impl Responder<'_> {
     pub fn on_status(&mut self, from: ReplicaId, status: Status) -> Result<(), Rejection> {
         let now = self.context.now.monotonic;
         let gap = self.context.answer_gap();
-        let longest = usize::try_from(self.context.genesis().parameters.log_window.div_ceil(8)).unwrap_or(0);
+        let longest = usize::try_from(self.context.parameters().log_window.div_ceil(8)).unwrap_or(0);
         if status.prepared.len() > longest || status.committed.len() > longest {
             return Err(Rejection::OutsideWatermarks);
         }
@@ -68,14 +73,14 @@ impl Responder<'_> {
     }
 
     fn answer_view(&mut self, from: ReplicaId, status: &Status) {
-        let lower = status.view < self.context.view || (status.view == self.context.view && !status.active);
+        let lower = status.view < self.context.view() || (status.view == self.context.view() && !status.active);
         if !lower {
             return;
         }
-        if self.context.active {
+        if self.context.is_active() {
             return self.send_new_view(from);
         }
-        let own = self.view_changes.received.get(&self.context.id()).filter(|own| own.view == self.context.view);
+        let own = self.view_changes.received().get(&self.context.id()).filter(|own| own.view == self.context.view());
         // If the view-change is large or this replica is overloaded, only the resend timer retransmits it.
         if let Some(own) = own.filter(|own| self.context.retransmit_pause(own.size()).is_zero()) {
             self.output.at_once(Action::Send(from, Message::ViewChange((**own).clone())));
@@ -83,7 +88,7 @@ impl Responder<'_> {
     }
 
     fn send_new_view(&mut self, to: ReplicaId) {
-        let Some(new_view) = &self.view_changes.current else { return };
+        let Some(new_view) = self.view_changes.current() else { return };
         let (now, pause) = (self.context.now.monotonic, self.context.retransmit_pause(new_view.size()));
         let Some(peer) = self.peers.get_mut(&to).filter(|peer| peer.new_view_until <= now) else { return };
         peer.new_view_until = now.saturating_add(pause);
@@ -99,10 +104,10 @@ impl Responder<'_> {
         let view_age = self.monitor.view_age(now);
         peer.strandings.hold.reset_after_long_view(view_age, base_timeout);
 
-        let view = self.context.view.next();
-        let has_asked = self.view_changes.received.get(&from).is_some_and(|change| change.view == view);
+        let view = self.context.view().next();
+        let has_asked = self.view_changes.received().get(&from).is_some_and(|change| change.view == view);
         let is_stranded = has_asked && status.view == view && !status.active && status.votes;
-        if !is_stranded || !self.context.active || !self.context.is_voting() {
+        if !is_stranded || !self.context.is_active() || !self.context.is_voting() {
             return;
         }
         let Some(hold) = peer.strandings.observe(view, now, base_timeout) else { return };
@@ -112,17 +117,17 @@ impl Responder<'_> {
         if peer.followed_to.replace(view) != Some(view) {
             self.output.report(Event::PeerStranded { peer: from, view });
         }
-        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view }));
+        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view() }));
     }
 
     fn answer_checkpoint(&mut self, from: ReplicaId, status: &Status) {
         if status.low_watermark < self.log.low()
-            && let Some(stable) = &self.checkpoints.stable
+            && let Some(stable) = self.checkpoints.stable()
         {
             self.output.at_once(Action::Send(from, Message::Stable((**stable).clone())));
             return;
         }
-        let own = self.checkpoints.own_durable_above(status.low_watermark, self.context.id());
+        let own = self.checkpoints.votes().filter(|vote| vote.replica == self.context.id() && vote.sequence > status.low_watermark);
         for checkpoint in own.take(4) {
             self.output.at_once(Action::Send(from, Message::Checkpoint((**checkpoint).clone())));
         }
@@ -137,17 +142,18 @@ impl Responder<'_> {
         let from_here = self.serve_from(from, status.executed);
         let horizon = self.catch_up_horizon(from, status.executed);
         let in_reach =
-            self.ordering.committed_above(from_here).take_while(|(sequence, _)| horizon.is_none_or(|end| *sequence < end));
-        for (sequence, committed) in in_reach.take(MAX_ANSWER_SLOTS) {
+            self.ordering.committed_above(from_here).take_while(|certificate| horizon.is_none_or(|end| certificate.sequence < end));
+        for certificate in in_reach.take(MAX_ANSWER_SLOTS) {
+            let sequence = certificate.sequence;
             if has_bit(&status.committed, sequence, status.low_watermark) {
                 continue;
             }
             // The proposal may still be in flight, and later batches are useless without it.
-            if committed.at.saturating_add(self.context.transmission_time(self.bodies.size(&committed.certificate.digest))) > cutoff
-            {
+            let transmission = self.context.transmission_time(self.bodies.size(&certificate.digest));
+            if self.times.committed_at(sequence).saturating_add(transmission) > cutoff {
                 break;
             }
-            let certificate = (*committed.certificate).clone();
+            let certificate = (**certificate).clone();
             let body = self.bodies.get(&certificate.digest).map(|batch| batch.bytes().clone());
             let Some(body) = body.or_else(|| (certificate.digest == NULL_DIGEST).then(Blob::default)) else { continue };
             // Always send the first batch, even if it exceeds the limit.
@@ -163,7 +169,7 @@ impl Responder<'_> {
         if let (false, Some(peer)) = (answers.is_empty(), self.peers.get_mut(&from)) {
             peer.served = (served, self.context.now.monotonic.saturating_add(self.context.bandwidth.transmission_time(sent)));
         }
-        if answers.is_empty() && status.view == self.context.view && status.active && self.context.active {
+        if answers.is_empty() && status.view == self.context.view() && status.active && self.context.is_active() {
             answers = self.own_messages_for(from, status, cutoff);
             let proposed =
                 answers.iter().map(|message| if let Message::PrePrepare { body, .. } = message { body.len() } else { 0 });
@@ -202,15 +208,17 @@ impl Responder<'_> {
         let id = self.context.id();
         let proposes = self.peers.get(&peer).is_none_or(|peer| peer.proposals_until <= self.context.now.monotonic);
         let lacking = |sequence: &SequenceNumber| !has_bit(&status.committed, *sequence, status.low_watermark);
-        let slots = self.log.slots().filter(|(sequence, slot)| lacking(sequence) && slot.sent_at <= cutoff);
+        let slots = self.log.slots().filter(|(sequence, _)| lacking(sequence) && self.times.of(*sequence).sent_at <= cutoff);
         for (sequence, slot) in slots.take(MAX_ANSWER_SLOTS) {
             if !has_bit(&status.prepared, sequence, status.low_watermark) {
                 let arrives = |header: &PrePrepare| {
-                    slot.sent_at.saturating_add(self.context.transmission_time(self.bodies.size(&header.digest)))
+                    self.times.of(sequence).sent_at.saturating_add(self.context.transmission_time(self.bodies.size(&header.digest)))
                 };
                 let proposed = slot.accepted().filter(|header| header.replica == id && proposes && arrives(header) <= cutoff);
                 // A peer that has sent its prepare has the proposal.
-                if let Some(header) = proposed.filter(|header| !slot.has_vote_since(StatementKind::Prepare, peer, header.view)) {
+                let tally = self.waiting_votes.tally(self.log, sequence);
+                let has_voted = |view| tally.is_some_and(|tally| tally.has_vote_since(StatementKind::Prepare, peer, view));
+                if let Some(header) = proposed.filter(|header| !has_voted(header.view)) {
                     let body = self.bodies.get(&header.digest).map(|batch| batch.bytes().clone()).unwrap_or_default();
                     if body.len() > remaining && !messages.is_empty() {
                         break;

@@ -10,6 +10,8 @@ pub(super) const MAX_STALLED_PERIODS: u32 = 20;
 pub(crate) struct CatchUp {
     /// Consecutive status periods that ended with the whole log executed and no stable checkpoint.
     pub(super) full_periods: u32,
+    /// Consecutive status periods that ended below h with nothing executed.
+    pub stalled_periods: u32,
     /// The last executed sequence number at the end of the previous status period.
     pub(super) executed_before: SequenceNumber,
 }

@@ -2,16 +2,17 @@
 
 use super::downloads::{Download, Downloads};
 use super::send::Sender;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::Output;
 use crate::agreement::liveness::monitor::PrimaryMonitor;
-use crate::agreement::ordering::log::{Bodies, Log};
-use crate::agreement::ordering::state::Ordering;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::requests::pool::RequestPool;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
+use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::Timers;
-use crate::agreement::view_change::state::ViewChanges;
 use pbft_crypto::Digest;
 use pbft_message::{Descriptor, Item, Notice, ReplicaId, SequenceNumber, View};
 
@@ -51,7 +52,7 @@ impl Downloader<'_> {
         let senders = promised.filter(|other| other.body == body && is_same(other)).count();
         // A small request comes from f + 1 peers, so that a faulty one cannot make the primary look slow (R18).
         let enough = match item {
-            _ if !body.is_large() => self.context.genesis().weak_quorum(),
+            _ if !body.is_large() => self.context.members().weak_quorum(),
             Item::Request(..) => 1,
             Item::Proposal(..) => self.senders_per_batch(),
         };
@@ -94,7 +95,7 @@ impl Downloader<'_> {
         // A re-proposal has no announcement of its own.
         let is_parked = |sequence: &SequenceNumber| self.proposed_digest(*sequence) == Some(body.digest);
         let first = self.log.slots().map(|(sequence, _)| sequence).find(is_parked);
-        if let Some(sequence) = first.filter(|sequence| *sequence <= self.view_changes.reproposed_through) {
+        if let Some(sequence) = first.filter(|sequence| *sequence <= self.view_changes.reproposed_through()) {
             self.monitor.await_proposal(self.context, sequence, body.bytes());
         }
         self.expect(from, None, body)
@@ -102,9 +103,9 @@ impl Downloader<'_> {
 
     /// Checks that the sender may have the body, and that this replica needs it.
     fn check_notice(&self, from: ReplicaId, item: Option<Item>, body: Descriptor) -> Result<(), Rejection> {
-        let parameters = &self.context.genesis().parameters;
+        let parameters = &self.context.parameters();
         let max_bytes = match item {
-            Some(Item::Proposal(view, _)) if from != self.context.genesis().primary(view) => return Err(Rejection::NotPrimary),
+            Some(Item::Proposal(view, _)) if from != self.context.members().primary(view) => return Err(Rejection::NotPrimary),
             Some(Item::Request(..)) => parameters.max_request_bytes,
             Some(Item::Proposal(..)) | None => parameters.max_batch_bytes,
         };
@@ -115,7 +116,7 @@ impl Downloader<'_> {
         match item {
             Some(Item::Request(client, timestamp)) => self.requests.is_new(client, timestamp),
             Some(Item::Proposal(view, sequence)) => {
-                let is_open = view == self.context.view && sequence > self.ordering.frontier && self.log.contains(sequence);
+                let is_open = view == self.context.view() && sequence > self.ordering.frontier && self.log.contains(sequence);
                 is_open && self.proposed_digest(sequence).is_none_or(|proposed| !self.bodies.holds(&proposed))
             }
             None => self.bodies.wanted.contains_key(digest),
@@ -125,7 +126,7 @@ impl Downloader<'_> {
     /// The digest of the current view's proposal for `sequence`, if its header is known.
     fn proposed_digest(&self, sequence: SequenceNumber) -> Option<Digest> {
         let header = &self.log.slot(sequence)?.header.as_ref()?.signed;
-        (header.view == self.context.view).then_some(header.digest)
+        (header.view == self.context.view()).then_some(header.digest)
     }
 
     /// Starts waiting for a body. A batch may queue behind the others from that peer. A request gets no such allowance, because
@@ -159,9 +160,9 @@ impl Downloader<'_> {
     /// The number of peers that may send one batch at a time. A view change waits for its batches, so a faulty peer that sends
     /// them as slowly as it may would get a correct primary replaced.
     pub fn senders_per_batch(&self) -> usize {
-        let awaits_reproposals = self.ordering.frontier.max(self.log.low()) < self.view_changes.reproposed_through;
-        let builds_new_view = !self.context.active && self.context.is_primary();
-        if builds_new_view || awaits_reproposals { self.context.genesis().weak_quorum() } else { 1 }
+        let awaits_reproposals = self.ordering.frontier.max(self.log.low()) < self.view_changes.reproposed_through();
+        let builds_new_view = !self.context.is_active() && self.context.is_primary();
+        if builds_new_view || awaits_reproposals { self.context.members().weak_quorum() } else { 1 }
     }
 
     pub fn is_sent_by(&self, peer: ReplicaId, digest: &Digest) -> bool {

@@ -3,7 +3,7 @@
 use crate::agreement::context::{Context, OFFERED_REQUEST_BYTES};
 use crate::agreement::effects::{Action, Output};
 use crate::agreement::status::peer::Peers;
-use pbft_message::{Blob, Descriptor, Item, Message, Notice, PrePrepare, ReplicaId, Request, Signed};
+use pbft_message::{Descriptor, Item, Message, Notice, ReplicaId, Request, SequenceNumber, Signed};
 
 /// Sends requests and notices in the form that each peer understands.
 pub(crate) struct Sender<'a> {
@@ -39,7 +39,7 @@ impl Sender<'_> {
             return self.output.at_once(Action::Broadcast(Message::Request(request)));
         }
         let is_due =
-            |peer: &ReplicaId| !self.context.active || *peer == self.context.primary() || !self.is_offered(*peer, &request);
+            |peer: &ReplicaId| !self.context.is_active() || *peer == self.context.primary() || !self.is_offered(*peer, &request);
         let recipients: Vec<ReplicaId> = self.peers.keys().copied().filter(is_due).collect();
         recipients.into_iter().for_each(|peer| self.relay_to(peer, request.clone()));
     }
@@ -52,11 +52,10 @@ impl Sender<'_> {
     }
 
     /// Announces a large proposal on the lane of the votes, so that backups wait for it instead of fetching it.
-    pub fn announce_proposal(&mut self, header: &PrePrepare, body: &Blob) {
-        let body = Descriptor::new(header.digest, body.len());
+    pub fn announce_proposal(&mut self, sequence: SequenceNumber, body: Descriptor) {
         if body.is_large() {
             let peers: Vec<ReplicaId> = self.peers.keys().copied().collect();
-            peers.into_iter().for_each(|peer| self.notify(peer, Notice::Proposing(header.view, header.sequence, body)));
+            peers.into_iter().for_each(|peer| self.notify(peer, Notice::Proposing(self.context.view(), sequence, body)));
         }
     }
 

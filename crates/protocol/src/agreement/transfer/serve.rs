@@ -2,7 +2,6 @@
 
 use crate::Bandwidth;
 use crate::agreement::effects::Action;
-use crate::agreement::ordering::state::Committed;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::status::respond::Responder;
 use pbft_crypto::Digest;
@@ -34,16 +33,17 @@ impl Responder<'_> {
 
     /// The first batch that a peer at `executed` is not told of yet, if any. It fetches the bodies of all certificates at once.
     pub fn catch_up_horizon(&self, peer: ReplicaId, executed: SequenceNumber) -> Option<SequenceNumber> {
+        if !self.peers.takes_notices(peer) {
+            return None;
+        }
         let mut bytes: usize = 0;
-        let is_beyond = |(_, committed): &(SequenceNumber, &Committed)| {
-            let is_full = bytes >= CATCH_UP_WINDOW_BYTES;
-            bytes = bytes.saturating_add(self.bodies.size(&committed.certificate.digest));
-            is_full
-        };
-        self.peers
-            .takes_notices(peer)
-            .then(|| self.ordering.committed_above(executed).find(is_beyond))?
-            .map(|(sequence, _)| sequence)
+        for certificate in self.ordering.committed_above(executed) {
+            if bytes >= CATCH_UP_WINDOW_BYTES {
+                return Some(certificate.sequence);
+            }
+            bytes = bytes.saturating_add(self.bodies.size(&certificate.digest));
+        }
+        None
     }
 
     pub fn on_pull(&mut self, from: ReplicaId, item: Item) -> Result<(), Rejection> {

@@ -1,12 +1,12 @@
 //! Collecting view-changes, and taking the steps that they call for (R10, R11).
 
-use super::state::Suspicion;
+use super::suspicion::Suspicion;
 use crate::Now;
 use crate::agreement::reason::Reason;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::timers::Timer;
-use pbft_message::{Signed, Statement, Verified, View, ViewChange};
+use pbft_message::{Signed, Verified, View, ViewChange};
 
 impl Replica {
     /// Prepares for shutdown: a primary leaves its view now, so that the backups need not wait for a timeout (R10).
@@ -16,31 +16,23 @@ impl Replica {
         if self.context.is_active_primary() {
             self.view_changer().leave_view(Reason::HandedOver);
         }
-        self.context.active || !self.context.is_voting()
+        self.context.is_active() || !self.context.is_voting()
     }
 
     pub(crate) fn own_view_change_durable(&mut self, view: View) {
-        let Some(own) = self.view_changes.own.clone().filter(|own| own.view == view && view == self.context.view) else { return };
-        self.view_changes.received.insert(self.context.id(), own);
-        self.after_view_change();
+        if self.rules().view_change_durable(view) {
+            self.after_view_change();
+        }
     }
 
     pub(crate) fn on_view_change(&mut self, change: Verified<Signed<ViewChange>>) -> Result<(), Rejection> {
         let sender = change.replica;
-        if self.view_changes.received.get(&sender) == Some(&change) {
+        if self.view_changes.received().get(&sender) == Some(&change) {
             return Err(Rejection::Duplicate);
         }
         self.accuser().compare_view_change(&change);
-        if let Some(known) = self.view_changes.received.get(&sender).filter(|known| known.view >= change.view) {
-            let differs = ***known != **change;
-            return Err(match known.view == change.view {
-                true if differs => Rejection::ConflictingVote,
-                true => Rejection::Duplicate,
-                false => Rejection::Stale,
-            });
-        }
-        if let Some(earlier) = self.view_changes.received.insert(sender, change) {
-            self.equivocation_cache.insert(Statement::ViewChange(Box::new(earlier.into_inner())));
+        if let Some(replaced) = self.rules().record_view_change(change)? {
+            self.equivocation_cache.insert(replaced);
         }
         if self.view_changer().has_primary_left() {
             self.view_changer().suspect(Suspicion::Proven(Reason::PrimaryLeft));
@@ -60,11 +52,11 @@ impl Replica {
     /// Starts the new-view timer once a quorum has asked for this view (R10). Replicas in a higher view count too: they will
     /// never ask for this one, so waiting for them would never end.
     fn after_view_change(&mut self) {
-        if self.context.active {
+        if self.context.is_active() {
             return;
         }
-        let wanted = self.view_changes.received.values().filter(|change| change.view >= self.context.view).count();
-        if wanted >= self.context.genesis().quorum() {
+        let wanted = self.view_changes.received().values().filter(|change| change.view >= self.context.view()).count();
+        if wanted >= self.context.members().quorum() {
             self.timers.set_if_idle(Timer::NewView, self.context.now.monotonic.saturating_add(self.context.timeout()));
         }
         self.try_new_view();

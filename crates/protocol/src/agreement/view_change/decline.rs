@@ -13,7 +13,7 @@ impl Replica {
 
     pub(crate) fn decline_if_due(&mut self) {
         let Some(mut hold) = self.context.resigns_after else { return };
-        if !self.context.active || !self.context.is_voting() {
+        if !self.context.is_active() || !self.context.is_voting() {
             return;
         }
         let base_timeout = self.context.config.timing.base_timeout;
@@ -29,7 +29,7 @@ impl Replica {
 
     fn may_resign(&self) -> bool {
         let statuses = self.peers.values().filter_map(|peer| peer.status.as_ref());
-        let voters = statuses.filter(|status| status.view == self.context.view && status.active && status.votes);
-        voters.count() >= self.context.genesis().quorum() && self.monitor.has_served_first_round(&self.requests)
+        let voters = statuses.filter(|status| status.view == self.context.view() && status.active && status.votes);
+        voters.count() >= self.context.members().quorum() && self.monitor.has_served_first_round(&self.requests)
     }
 }

@@ -1,24 +1,29 @@
 //! Suspecting the primary, and leaving its view once a weak quorum agrees (R10, R11).
 
-use super::state::{Suspicion, ViewChanges};
-use crate::agreement::checkpoint::state::Checkpoints;
+use super::suspicion::Suspicion;
+use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
-use crate::agreement::effects::{Action, Deferred, Event, Output};
+use crate::agreement::effects::{Action, Event, Output};
 use crate::agreement::liveness::backoff::EndedView;
-use crate::agreement::ordering::log::Log;
 use crate::agreement::reason::Reason;
-use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
+use crate::agreement::rules::Rules;
+use crate::agreement::rules::checkpoint::Checkpoints;
+use crate::agreement::rules::execute::Ordering;
+use crate::agreement::rules::log::Log;
+use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::{Peer, Peers};
 use crate::agreement::timers::{Timer, Timers, micros};
-use pbft_message::{Message, PreparedCertificate, ReplicaId, View, ViewChange};
+use pbft_message::{Message, ReplicaId, View};
 use std::time::Duration;
 
 /// Counts suspicions of the primary, and leaves its view.
 pub(crate) struct ViewChanger<'a> {
-    pub log: &'a Log,
-    pub checkpoints: &'a Checkpoints,
     pub context: &'a mut Context,
+    pub log: &'a mut Log,
+    pub bodies: &'a mut Bodies,
+    pub ordering: &'a mut Ordering,
+    pub checkpoints: &'a mut Checkpoints,
     pub view_changes: &'a mut ViewChanges,
     pub peers: &'a mut Peers,
     pub timers: &'a mut Timers,
@@ -41,24 +46,24 @@ impl ViewChanger<'_> {
             .unwrap_or(0);
         let jitter = resend.checked_div(32).unwrap_or_default().saturating_mul(u32::try_from(spread).unwrap_or(0));
         let own =
-            self.view_changes.own.as_ref().or(self.view_changes.received.get(&self.context.id())).filter(|_| !self.context.active);
+            self.view_changes.own().or(self.view_changes.received().get(&self.context.id())).filter(|_| !self.context.is_active());
         // A SUSPECT gets no pause, because it would expire at the peers.
         let pause = own.map_or(Duration::ZERO, |own| self.context.retransmit_pause(own.size()));
         self.context.now.monotonic.saturating_add(resend).saturating_add(jitter).saturating_add(pause)
     }
 
     pub fn suspect(&mut self, suspicion: Suspicion) {
-        if !may_suspect(self.context, self.view_changes, suspicion) {
+        if !may_suspect(self.context, suspicion) {
             return;
         }
-        self.view_changes.suspicion = Some(suspicion);
-        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view }));
+        self.context.suspicion = Some(suspicion);
+        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view() }));
         self.schedule_resend();
         self.count_suspicion();
     }
 
     pub fn on_suspect(&mut self, from: ReplicaId, view: View) -> Result<(), Rejection> {
-        if view != self.context.view || !self.context.active {
+        if view != self.context.view() || !self.context.is_active() {
             return Err(Rejection::WrongView);
         }
         let until = self.context.now.monotonic.saturating_add(self.context.config.timing.resend.saturating_mul(4));
@@ -71,62 +76,50 @@ impl ViewChanger<'_> {
 
     /// Leaves the view on a weak quorum of SUSPECT(v) or VIEW-CHANGE(> v), so one isolated replica never leaves alone (R10).
     pub fn count_suspicion(&mut self) {
-        if !self.context.active {
+        if !self.context.is_active() {
             return;
         }
-        let (view, now) = (self.context.view, self.context.now.monotonic);
+        let (view, now) = (self.context.view(), self.context.now.monotonic);
         let suspects = |(id, peer): &(&ReplicaId, &Peer)| {
-            peer.suspects(view, now) || self.view_changes.received.get(id).is_some_and(|change| change.view > view)
+            peer.suspects(view, now) || self.view_changes.received().get(id).is_some_and(|change| change.view > view)
         };
         let others = self.peers.iter().filter(suspects).count();
-        let own = usize::from(self.view_changes.suspicion.is_some());
-        if others.saturating_add(own) >= self.context.genesis().weak_quorum() {
-            let reason = self.view_changes.suspicion.map_or(Reason::OthersSuspect, Suspicion::reason);
+        let own = usize::from(self.context.suspicion.is_some());
+        if others.saturating_add(own) >= self.context.members().weak_quorum() {
+            let reason = self.context.suspicion.map_or(Reason::OthersSuspect, Suspicion::reason);
             self.start_view_change(view.next(), reason);
         }
     }
 
     /// Starts the change to the next view.
     pub fn leave_view(&mut self, reason: Reason) {
-        self.start_view_change(self.context.view.next(), reason);
+        self.start_view_change(self.context.view().next(), reason);
     }
 
-    /// Stops voting in all views below `target`, and broadcasts a VIEW-CHANGE with the prepared certificates (R11).
+    /// Asks for the view `target`, if the rules allow it, and stops the timers of the view that it leaves.
     pub fn start_view_change(&mut self, target: View, reason: Reason) {
-        if !self.context.is_voting() || target <= self.context.view {
+        let ended = EndedView {
+            primary: self.context.primary(),
+            was_entered: self.context.is_active(),
+            at: self.context.now.monotonic,
+            timeout: self.context.timeout(),
+        };
+        if !self.rules().send_view_change(target) {
             return;
         }
-        self.back_off(reason);
-        self.context.view = target;
-        self.context.active = false;
-        let changes = &mut self.view_changes;
-        changes.suspicion = None;
-        changes.built = None;
-        changes.count = changes.count.saturating_add(1);
+        self.back_off(ended, reason);
+        self.context.suspicion = None;
+        self.context.view_change_count = self.context.view_change_count.saturating_add(1);
         for timer in [Timer::Heartbeat, Timer::PrimaryAlive, Timer::Request, Timer::Measure, Timer::NewView, Timer::IdleCheckpoint]
         {
             self.timers.clear(timer);
         }
-        let prepared = self.log.slots().filter_map(|(_, slot)| slot.prepared.as_ref()).map(|certificate| (**certificate).clone());
-        let mut prepared: Vec<PreparedCertificate> = prepared.chain(self.reported_votes()).collect();
-        prepared.sort_by_key(PreparedCertificate::sort_key);
-        let change = self.context.signer.sign(ViewChange {
-            view: target,
-            stable: self.checkpoints.stable.as_ref().map(|stable| (**stable).clone()),
-            prepared,
-            replica: self.context.id(),
-        });
-        self.view_changes.own = Some(change.clone());
-        let change = change.into_inner();
-        self.output.record(Record::ViewChange(change.clone()));
-        self.output.await_durable(Deferred::ViewChange(target));
-        self.output.after(Action::Broadcast(Message::ViewChange(change)));
         self.schedule_resend();
         self.output.report(Event::ViewChange { view: target, reason });
     }
 
     /// Tells the backoff that the view ends, unless the reason shows that no timeout was too short (R10).
-    fn back_off(&mut self, reason: Reason) {
+    fn back_off(&mut self, view: EndedView, reason: Reason) {
         let context = &mut *self.context;
         let is_explained = matches!(
             reason,
@@ -135,44 +128,37 @@ impl ViewChanger<'_> {
         if is_explained {
             return;
         }
-        let view = EndedView {
-            primary: context.primary(),
-            was_entered: context.active,
-            at: context.now.monotonic,
-            timeout: context.timeout(),
-        };
-        context.backoff.end_view(view, context.config.genesis().max_faulty(), &context.config.timing);
-    }
-
-    /// The last prepare that this replica signed at each sequence number. One that is not durable yet will still be sent (R32).
-    fn reported_votes(&self) -> impl Iterator<Item = PreparedCertificate> {
-        let has_fast_path = self.context.has_fast_path();
-        let votes = self.log.slots().filter_map(|(_, slot)| slot.own_prepare.as_ref()).filter(move |_| has_fast_path);
-        votes.map(|vote| PreparedCertificate::reported_vote(vote.view, vote.sequence, vote.digest))
+        context.backoff.end_view(view, context.members.max_faulty(), &context.config.timing);
     }
 
     /// Whether the primary has asked for a higher view, and so will never vote in this one again (R10).
     pub fn has_primary_left(&self) -> bool {
-        self.view_changes.received.get(&self.context.primary()).is_some_and(|change| change.view > self.context.view)
+        self.view_changes.received().get(&self.context.primary()).is_some_and(|change| change.view > self.context.view())
     }
 
     /// If a weak quorum has asked for higher views, joins the (f+1)-th highest (R10).
     pub fn join_higher_view(&mut self) {
         let mut views: Vec<View> =
-            self.view_changes.received.values().map(|change| change.view).filter(|view| *view > self.context.view).collect();
+            self.view_changes.received().values().map(|change| change.view).filter(|view| *view > self.context.view()).collect();
         views.sort_unstable_by(|first, second| second.cmp(first));
-        let weak_quorum = self.context.genesis().weak_quorum();
+        let weak_quorum = self.context.members().weak_quorum();
         if let Some(target) = views.get(weak_quorum.saturating_sub(1)).copied() {
             self.start_view_change(target, Reason::OthersLeft);
         }
     }
+
+    fn rules(&mut self) -> Rules<'_> {
+        let Self { context, log, bodies, ordering, checkpoints, view_changes, output, .. } = self;
+        let Context { members, voter, voting, .. } = context;
+        Rules { members, voter, voting, log, bodies, ordering, checkpoints, view_changes, output }
+    }
 }
 
 /// Whether this replica is a voting backup and `suspicion` is new, or stronger than its current one.
-pub(crate) fn may_suspect(context: &Context, view_changes: &ViewChanges, suspicion: Suspicion) -> bool {
-    let is_stronger = match view_changes.suspicion {
+pub(crate) fn may_suspect(context: &Context, suspicion: Suspicion) -> bool {
+    let is_stronger = match context.suspicion {
         None => true,
         Some(known) => matches!((known, suspicion), (Suspicion::Late(_), Suspicion::Proven(_))),
     };
-    is_stronger && context.active && !context.is_primary() && context.is_voting()
+    is_stronger && context.is_active() && !context.is_primary() && context.is_voting()
 }

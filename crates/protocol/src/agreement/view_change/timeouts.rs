@@ -1,6 +1,6 @@
 //! Raising, repeating and withdrawing the suspicion of a late or silent primary (R10, R18).
 
-use super::state::Suspicion;
+use super::suspicion::Suspicion;
 use crate::agreement::effects::Action;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
@@ -9,7 +9,7 @@ use pbft_message::{Message, ReplicaId, View};
 impl Replica {
     /// Gives the primary a clean record.
     pub(crate) fn begin_watching(&mut self) {
-        let reproposed_through = self.view_changes.reproposed_through;
+        let reproposed_through = self.view_changes.reproposed_through();
         self.watcher().begin(reproposed_through);
         self.watch_primary();
     }
@@ -24,7 +24,7 @@ impl Replica {
     }
 
     pub(crate) fn on_heartbeat(&mut self, from: ReplicaId, view: View, counter: u64) -> Result<(), Rejection> {
-        if view != self.context.view || !self.context.active {
+        if view != self.context.view() || !self.context.is_active() {
             return Err(Rejection::WrongView);
         }
         if from != self.context.primary() {
@@ -46,19 +46,19 @@ impl Replica {
 
     /// Retransmits SUSPECT or VIEW-CHANGE, or withdraws the suspicion if nothing is late any more (R10).
     pub(crate) fn on_resend_timeout(&mut self) {
-        if !self.context.active {
-            if let Some(own) = self.view_changes.received.get(&self.context.id()).filter(|own| own.view == self.context.view) {
+        if !self.context.is_active() {
+            if let Some(own) = self.view_changes.received().get(&self.context.id()).filter(|own| own.view == self.context.view()) {
                 self.output.at_once(Action::Broadcast(Message::ViewChange((**own).clone())));
             }
             self.view_changer().schedule_resend();
             return;
         }
-        let Some(suspicion) = self.view_changes.suspicion else { return };
+        let Some(suspicion) = self.context.suspicion else { return };
         if matches!(suspicion, Suspicion::Late(_)) && self.watcher().update().is_none() {
-            self.view_changes.suspicion = None;
+            self.context.suspicion = None;
             return;
         }
-        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view }));
+        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view() }));
         self.view_changer().schedule_resend();
     }
 }

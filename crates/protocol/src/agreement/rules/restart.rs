@@ -1,0 +1,56 @@
+//! Restarting: the journal's records restore the promises that the replica made before it stopped (R15).
+
+use super::Rules;
+use super::log::Header;
+use super::new_view::Dropped;
+use crate::agreement::record::Checked;
+use pbft_message::{NewView, Signed, Verified};
+
+impl Rules<'_> {
+    /// Repeats the change that a step made when it wrote this record. Nothing is signed.
+    ///
+    /// Relies on *durable first*: no vote has left that the journal lacks. R16 covers a disk that loses records.
+    pub fn replay(&mut self, record: Checked) {
+        match record {
+            Checked::Opened(view) => self.opening_durable(view),
+            Checked::PrePrepare(signed) => {
+                self.voter.next_sequence = self.voter.next_sequence.max(signed.sequence.next());
+                let accepted = self.bodies.holds(&signed.digest);
+                let Some(slot) = self.log.slot_mut(signed.sequence) else { return };
+                slot.header = Some(Header { signed, accepted });
+            }
+            Checked::Prepare(prepare) => {
+                let (view, sequence) = (prepare.view, prepare.sequence);
+                let Some(slot) = self.log.slot_mut(sequence) else { return };
+                slot.own_prepare = Some(prepare);
+                self.prepare_durable(view, sequence);
+            }
+            Checked::Prepared(certificate) => {
+                let Some(slot) = self.log.slot_mut(certificate.sequence) else { return };
+                slot.prepared = Some(certificate);
+            }
+            Checked::Commit(commit) => {
+                let Some(slot) = self.log.slot_mut(commit.sequence) else { return };
+                slot.commits.insert(commit.replica, commit.clone());
+                slot.own_commit = Some(commit);
+            }
+            Checked::Committed(certificate) => _ = self.ordering.committed.insert(certificate.sequence, certificate),
+            Checked::Checkpoint(checkpoint) => _ = self.checkpoints.own.insert(checkpoint.sequence, checkpoint),
+            Checked::ViewChange(change) => {
+                self.voter.view = change.view;
+                self.voter.is_active = false;
+                self.view_changes.received.insert(self.voter.id(), change.clone());
+                self.view_changes.own = Some(change);
+            }
+            _ => {}
+        }
+    }
+
+    /// Enters the view of a journaled new-view again.
+    pub fn replay_new_view(&mut self, new_view: &Verified<Signed<NewView>>) -> Dropped {
+        if new_view.replica == self.voter.id() {
+            self.voter.opened = Some(new_view.view);
+        }
+        self.enter_view(new_view)
+    }
+}

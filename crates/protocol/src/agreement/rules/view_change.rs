@@ -1,0 +1,103 @@
+//! Leaving a view: a replica stops voting, and reports every batch that may have committed with its help (R11).
+//!
+//! Leaving is always safe. The timers only decide when it is useful (R10).
+
+use super::Rules;
+use super::fast_path::ReportedVote;
+use crate::agreement::effects::{Action, Deferred};
+use crate::agreement::record::Record;
+use crate::agreement::rejection::Rejection;
+use pbft_message::{
+    Message, NewView, PreparedCertificate, ReplicaId, SequenceNumber, Signed, Statement, Verified, View, ViewChange,
+};
+use std::collections::BTreeMap;
+
+impl Rules<'_> {
+    /// Stops voting in all views below `target`, and sends VIEW-CHANGE for it. Returns whether it did.
+    ///
+    /// Keeps *no way back*, so the report stays complete. Relies on *certificates stay*.
+    pub fn send_view_change(&mut self, target: View) -> bool {
+        if !self.is_voting() || target <= self.voter.view {
+            return false;
+        }
+        self.voter.view = target;
+        self.voter.is_active = false;
+        self.view_changes.built = None;
+
+        let certificates = self.log.slots().filter_map(|(_, slot)| slot.prepared.as_deref().cloned());
+        let votes = self.votes_to_report().into_iter().map(ReportedVote::into_entry);
+        let mut prepared: Vec<PreparedCertificate> = certificates.chain(votes).collect();
+        prepared.sort_by_key(PreparedCertificate::sort_key);
+        let stable = self.checkpoints.stable().map(|stable| (**stable).clone());
+        let change = self.voter.signer.sign(ViewChange { view: target, stable, prepared, replica: self.voter.id() });
+        self.view_changes.own = Some(change.clone());
+
+        let change = change.into_inner();
+        self.output.record(Record::ViewChange(change.clone()));
+        self.output.await_durable(Deferred::ViewChange(target));
+        self.output.after(Action::Broadcast(Message::ViewChange(change)));
+        true
+    }
+
+    /// Counts this replica's own VIEW-CHANGE, now that it is durable. Returns false if the replica has moved on.
+    pub fn view_change_durable(&mut self, view: View) -> bool {
+        let Some(own) = &self.view_changes.own else { return false };
+        if own.view != view || view != self.voter.view {
+            return false;
+        }
+        self.view_changes.received.insert(own.replica, own.clone());
+        true
+    }
+
+    /// Keeps another replica's VIEW-CHANGE. Returns the sender's one for a lower view, if this one replaces it.
+    /// `Verified` says that all its certificates are valid.
+    pub fn record_view_change(&mut self, change: Verified<Signed<ViewChange>>) -> Result<Option<Statement>, Rejection> {
+        if let Some(known) = self.view_changes.received.get(&change.replica) {
+            if known.view > change.view {
+                return Err(Rejection::Stale);
+            }
+            if known.view == change.view {
+                return Err(if ***known == **change { Rejection::Duplicate } else { Rejection::ConflictingVote });
+            }
+        }
+        let replaced = self.view_changes.received.insert(change.replica, change);
+        Ok(replaced.map(|change| Statement::ViewChange(Box::new(change.into_inner()))))
+    }
+}
+
+/// The view-changes and new-views that a replica holds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ViewChanges {
+    pub(super) received: BTreeMap<ReplicaId, Verified<Signed<ViewChange>>>,
+    pub(super) own: Option<Verified<Signed<ViewChange>>>,
+    pub(super) built: Option<Verified<Signed<NewView>>>,
+    pub(super) current: Option<Verified<Signed<NewView>>>,
+    pub(super) reproposed_through: SequenceNumber,
+}
+
+impl ViewChanges {
+    /// Each sender's view-change for the highest view. This replica's is added once it is durable.
+    pub const fn received(&self) -> &BTreeMap<ReplicaId, Verified<Signed<ViewChange>>> {
+        &self.received
+    }
+
+    /// This replica's view-change for the view that it is trying to enter.
+    pub const fn own(&self) -> Option<&Verified<Signed<ViewChange>>> {
+        self.own.as_ref()
+    }
+
+    /// The new-view that this replica built as primary, until it is durable.
+    pub const fn built(&self) -> Option<&Verified<Signed<NewView>>> {
+        self.built.as_ref()
+    }
+
+    /// The new-view of the view that was last entered.
+    pub const fn current(&self) -> Option<&Verified<Signed<NewView>>> {
+        self.current.as_ref()
+    }
+
+    /// The last sequence number that it proposed again.
+    pub const fn reproposed_through(&self) -> SequenceNumber {
+        self.reproposed_through
+    }
+}
