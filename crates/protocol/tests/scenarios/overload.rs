@@ -162,7 +162,7 @@ fn relays(cluster: &Cluster) -> usize {
 #[test]
 fn r02_a_backup_does_not_relay_the_later_requests_of_an_overdue_client() {
     let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
+    cluster.delay = Box::new(|_, to, message| if to == 0 && message.name() == "request" { MS * 400 } else { MS });
     let mut relays_of_ten_requests = |pause| {
         cluster.run(pause);
         cluster.sent.clear();
