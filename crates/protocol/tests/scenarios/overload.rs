@@ -173,25 +173,26 @@ fn r02_a_backup_does_not_relay_the_later_requests_of_an_overdue_client() {
     assert_eq!([0, 30, 40].map(&mut relays_of_ten_requests), [10, 10, 0]);
 }
 
-#[test]
-fn r18_a_client_that_reaches_only_backups_catches_up_while_others_pay_the_debt() {
-    let mut cluster = Cluster::new(4);
-    cluster.delay = Box::new(|_, _, _| MS * 3);
-    let mut step = 0;
-    let mut run_with_load = |cluster: &mut Cluster, milliseconds| {
-        for _ in 0..milliseconds / 5 {
-            step += 1;
-            let paying = cluster.request_of(1, step, &["pays"; 64]);
+/// Each millisecond, client 0 sends a request to the backups only. Every fifth, client 1 sends one that pays the primary's debt.
+fn run_with_relayed_load(cluster: &mut Cluster, milliseconds: u64) {
+    for step in 0..milliseconds {
+        if step % 5 == 0 {
+            let paying = cluster.request_of(1, cluster.wall(), &["pays"; 64]);
             cluster.send_request(0, &paying).unwrap();
-            cluster.submit_as(0, 1..4, "relayed");
-            cluster.run(5);
         }
-        2 * step as usize
-    };
+        cluster.submit_as(0, 1..4, "relayed");
+        cluster.run(1);
+    }
+}
+
+#[test]
+fn r02_a_client_that_reaches_only_backups_catches_up_and_stays_punctual() {
+    let mut cluster = Cluster::with(4, Parameters { requests_in_flight: 1024, ..Parameters::default() });
+    cluster.delay = Box::new(|_, _, _| MS * 4);
     cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
-    run_with_load(&mut cluster, 100);
+    run_with_relayed_load(&mut cluster, 100);
     cluster.clear_filter();
-    let submitted = run_with_load(&mut cluster, 1_000);
-    cluster.run(30);
-    assert_eq!((cluster.views(), cluster.requests_executed(1)), (vec![0; 4], submitted));
+    run_with_relayed_load(&mut cluster, 650);
+    cluster.run(40);
+    assert_eq!((cluster.views(), cluster.requests_executed(1)), (vec![0; 4], 900));
 }

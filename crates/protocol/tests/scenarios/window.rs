@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
+use pbft_protocol::agreement::UnverifiedVote;
 
 /// The executors of these backups stand still.
 fn cluster_with_stalled(replicas: u64, stalled: impl IntoIterator<Item = usize>) -> Cluster {
@@ -85,6 +86,22 @@ fn r19_batches_that_lack_only_the_primarys_commit_count_at_their_own_size() {
         cluster.drop_messages(move |_, _, message| lost_commits && message.name() == "commit");
         propose(&mut cluster, 1..=20, 1, &[]);
         assert_eq!((accepted(&cluster, 1), cluster.requests_executed(1)), (window, 0));
+    }
+}
+
+#[test]
+fn r19_the_commits_of_fewer_backups_do_not_make_a_batch_final() {
+    for (committers, window) in [(4, 8), (3, 4)] {
+        let mut cluster = cluster_with_stalled(7, []);
+        cluster.drop_messages(move |from, to, message| match message.name() {
+            "commit" => from > committers,
+            // Replica 1 must not follow the others' windows.
+            "prepare" => to == 1 && UnverifiedVote::of(message).unwrap().key().sequence.0 > 4,
+            _ => false,
+        });
+        (5..7).for_each(|id| cluster.crash(id));
+        propose(&mut cluster, 1..=20, 1, &[]);
+        assert_eq!(accepted(&cluster, 1), window);
     }
 }
 

@@ -192,16 +192,9 @@ impl Watcher<'_> {
     pub fn relays_per_client(&mut self) -> usize {
         let is_in_debt = self.monitor.debt.exceeds(fraction(self.context.timeout(), RELAY_DIVISOR).saturating_add(self.advance()));
         let now = self.context.now.monotonic;
-        let pause = if !is_in_debt || self.monitor.is_paused {
-            // Other clients' work may pay for a client whose later requests were never relayed (R2).
-            self.context.timeout()
-        } else if self.monitor.slots.is_empty() {
-            Duration::ZERO
-        } else {
-            // A primary with batches in flight may just be overloaded, but a client can also keep it busy with a trickle.
-            fraction(self.context.timeout(), 4)
-        };
-        if now >= self.monitor.relayed_all_at.saturating_add(pause) {
+        // A primary with batches in flight may just be overloaded, but a client can also keep it busy with a trickle.
+        let pause = if self.monitor.slots.is_empty() { Duration::ZERO } else { fraction(self.context.timeout(), 4) };
+        if is_in_debt && !self.monitor.is_paused && now >= self.monitor.relayed_all_at.saturating_add(pause) {
             self.monitor.relayed_all_at = now;
             return usize::MAX;
         }

@@ -6,3 +6,4 @@ pub(super) mod delays;
 pub(super) mod pool;
 pub(super) mod relay;
 pub(super) mod waits;
+mod withheld;

@@ -4,6 +4,7 @@ mod invariants;
 
 use super::delays::{NotCompared, RequestDelays};
 use super::waits::{RelayTime, Waits};
+use super::withheld::Withheld;
 use crate::execution::{Admission, RequestWindow};
 use pbft_crypto::Digest;
 use pbft_invariant::deduct;
@@ -45,6 +46,7 @@ pub(crate) struct RequestPool {
     waits: Waits,
     /// Clients that had a direct request removed. Their next one may need to be broadcast (R2).
     advanced: BTreeSet<ClientId>,
+    pub(super) withheld: Withheld,
     /// The large relayed requests that a turn has made their clients' lowest.
     next_large: BTreeMap<ClientId, Timestamp>,
     count: usize,
@@ -137,6 +139,7 @@ impl RequestPool {
             unproposed: 0,
             waits: Waits::default(),
             advanced: BTreeSet::new(),
+            withheld: Withheld::default(),
             next_large: BTreeMap::new(),
             count: 0,
             bytes: 0,
@@ -241,15 +244,26 @@ impl RequestPool {
         is_lowest
     }
 
-    /// Returns the direct requests that have become their client's lowest, each only once.
-    pub fn take_new_lowest(&mut self) -> Vec<Verified<Signed<Request>>> {
-        let lowest = |client| {
-            let waiting = self.waiting.get_mut(&client)?;
-            let (timestamp, is_broadcast) = waiting.direct.iter_mut().next().filter(|(_, is_broadcast)| !**is_broadcast)?;
-            *is_broadcast = true;
-            waiting.requests.get(timestamp).map(|pending| pending.request.clone())
-        };
-        std::mem::take(&mut self.advanced).into_iter().filter_map(lowest).collect()
+    /// Returns the clients that have had a direct request removed since the last call.
+    pub fn take_advanced(&mut self) -> BTreeSet<ClientId> {
+        std::mem::take(&mut self.advanced)
+    }
+
+    /// Returns the client's lowest direct request, but each only once.
+    pub fn take_new_lowest(&mut self, client: ClientId) -> Option<Verified<Signed<Request>>> {
+        let waiting = self.waiting.get_mut(&client)?;
+        let (timestamp, is_broadcast) = waiting.direct.iter_mut().next().filter(|(_, is_broadcast)| !**is_broadcast)?;
+        *is_broadcast = true;
+        self.withheld.remove(client, *timestamp);
+        waiting.requests.get(timestamp).map(|pending| pending.request.clone())
+    }
+
+    /// Returns the client's withheld requests that are not proposed yet.
+    pub fn take_withheld(&mut self, client: ClientId) -> Vec<Verified<Signed<Request>>> {
+        let withheld = self.withheld.take(client);
+        let Some(waiting) = self.waiting.get(&client) else { return Vec::new() };
+        let pending = withheld.intersection(&waiting.unproposed).filter_map(|timestamp| waiting.requests.get(timestamp));
+        pending.map(|pending| pending.request.clone()).collect()
     }
 
     /// Returns the large relayed requests that have become their client's lowest, each only once.
@@ -409,6 +423,7 @@ impl RequestPool {
         }
         if waiting.direct.remove(&timestamp).is_some() {
             self.advanced.insert(client);
+            self.withheld.remove(client, timestamp);
         }
         if self.waiting.get(&client).is_some_and(|waiting| waiting.requests.is_empty()) {
             self.waiting.remove(&client);

@@ -1,6 +1,7 @@
 //! Accepting requests from clients and peers, and relaying them to the primary (R2).
 
 use super::pool::{Admitted, RETRY_AFTER_MS, RequestPool, Source};
+use super::withheld::Withheld;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Output};
 use crate::agreement::rejection::Rejection;
@@ -60,7 +61,9 @@ impl Relayer<'_> {
     fn relay(&mut self, request: Signed<Request>) {
         if self.requests.mark_direct(request.client, request.timestamp) {
             self.sender().relay_to_all(request);
-        } else if self.context.is_active() && !self.is_overdue(request.client) {
+        } else if self.context.is_active() && self.is_overdue(request.client) {
+            self.requests.withheld.insert(request.client, request.timestamp, self.context.now.monotonic);
+        } else if self.context.is_active() {
             let primary = self.context.primary();
             self.sender().relay_to(primary, request);
         }
@@ -76,8 +79,15 @@ impl Relayer<'_> {
     /// Relays the requests that have become their client's lowest: a direct one to all, and any other large one to the primary.
     pub fn relay_new_lowest(&mut self) {
         let is_active_primary = self.context.is_active_primary();
-        for request in self.requests.take_new_lowest().into_iter().filter(|_| !is_active_primary) {
-            self.sender().relay_to_all(request.into_inner());
+        for client in self.requests.take_advanced() {
+            if let Some(lowest) = self.requests.take_new_lowest(client)
+                && !is_active_primary
+            {
+                self.sender().relay_to_all(lowest.into_inner());
+            }
+            if !self.is_overdue(client) {
+                self.relay_withheld(client);
+            }
         }
         // The primary ignored the first offer of these, because it was pulling a lower one (R24).
         let is_backup = self.context.is_active() && !is_active_primary;
@@ -118,9 +128,23 @@ impl Relayer<'_> {
         for request in overdue.into_iter().filter(|request| request.size() < LARGE_BODY_BYTES) {
             self.sender().relay_to(primary, request.into_inner());
         }
+        for client in self.requests.withheld.clients_due(self.context.now.monotonic, self.context.timeout()) {
+            self.relay_withheld(client);
+        }
+    }
+
+    fn relay_withheld(&mut self, client: ClientId) {
+        if !self.context.is_active() || self.context.is_primary() {
+            return;
+        }
+        let primary = self.context.primary();
+        for request in self.requests.take_withheld(client) {
+            self.sender().relay_to(primary, request.into_inner());
+        }
     }
 
     pub fn relay_waiting(&mut self) {
+        self.requests.withheld = Withheld::default();
         if self.context.is_primary() {
             return;
         }
