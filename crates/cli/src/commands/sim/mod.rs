@@ -4,6 +4,7 @@ mod delay;
 mod failure_report;
 mod interrupt;
 mod panic_hook;
+mod play;
 mod progress;
 mod report;
 mod trace;
@@ -86,6 +87,11 @@ pub struct Sim {
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     delay: Option<u64>,
+    /// Play a scripted trace instead of seeds, and print what the replicas do. `-` reads standard input. The folder docs/traces
+    /// has examples, and describes the commands.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "seeds", "seed_start", "time", "twins", "membership", "store"])]
+    #[arg(conflicts_with_all = ["accounts", "delay", "replicas", "byzantine", "faults", "requests", "threads", "trace"])]
+    play: Option<PathBuf>,
     /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
@@ -122,6 +128,7 @@ fn after_help() -> String {
     let faults = Fault::ALL.map(Fault::name).join(", ");
     let examples = "Examples:\
         \n  pbft sim\
+        \n  pbft sim --play docs/traces/06-view-change.txt\
         \n  pbft sim --duration 10m\
         \n  pbft sim --twins 20000\
         \n  pbft sim --membership 1000\
@@ -130,7 +137,7 @@ fn after_help() -> String {
         \n  pbft sim --seed 7 --trace seed-7.txt\
         \n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
         \n\nCtrl-C stops the run early and prints the results so far.\
-        \n\nExit code 0 if all seeds passed, 1 if a seed failed, 130 if interrupted.";
+        \n\nExit code 0 if all seeds passed, 1 if a seed failed, 3 for a mistake in a trace, 130 if interrupted.";
     format!("Faults: {faults}\n\n{}\n\n{examples}", strategies())
 }
 
@@ -150,6 +157,9 @@ fn parse_faults(text: &str) -> Result<Selection<BTreeSet<Fault>>, UnknownFault> 
 impl Sim {
     pub fn run(self) -> ExitCode {
         let format = self.format.format;
+        if let Some(path) = &self.play {
+            return format.end(play::play(path), |played| print_text(&played.lines.join("\n")));
+        }
         format.end(self.simulate(), |report| print_text(&report.to_string()))
     }
 
