@@ -1,5 +1,9 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
+mod wrapper;
+
+pub use wrapper::Wrapper;
+
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, Epoch, MembershipError, MembershipOperation, PolicyRefusal, SequenceNumber};
 use serde::{Deserialize, Serialize};
@@ -17,6 +21,8 @@ use std::sync::Arc;
 /// The state is a list of *chunks* under a Merkle root that replicas sign at checkpoints. A replica that lost its state
 /// fetches and verifies the chunks one by one. A small service has one chunk. A large one splits its state, so that the cost
 /// of a checkpoint is proportional to the changes.
+///
+/// A service that is built on another one should implement [`Wrapper`] instead.
 ///
 /// ```
 /// use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};

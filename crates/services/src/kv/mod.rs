@@ -4,20 +4,20 @@
 //! changes of a transaction share one revision. Reads, deletions of absent keys, failed compare-and-swaps and refused operations
 //! leave it unchanged.
 //!
-//! - [`Operation`] and [`KvResult`]: the requests and results that every version accepts.
-//! - [`Command`] and [`Response`]: those of version 2, which adds history, leases, [`Event`]s and a quota to the same entries.
+//! - [`Command`] and [`Response`]: the requests and results since version 2, which adds history, leases, [`Event`]s and a quota.
+//! - [`Operation`] and [`KvResult`]: those of version 1, which every version still accepts. New programs should send commands.
 //! - [`KeyValueStore`]: the replicated service.
 //! - [`Model`]: a simple reference implementation to check results against.
 //!
-//! An operation runs in three steps: `limits` checks its size, `draft` (for a command, `evaluate`) computes its result and changes
-//! without modifying the store, and `commit` applies the changes. A refused operation therefore has no effect.
+//! A command runs in three steps: `limits` checks its size, `evaluate` computes its result and changes without modifying the store,
+//! and `commit` applies the changes. A refused command therefore has no effect.
 //!
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
 //! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
 //! In version 4, logins, guards and leases follow a change of that policy, and the `history` is kept by zone.
 //!
-//! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, apart
-//! from version 1's hashed placement in `table`.
+//! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, and
+//! the evaluation of operations.
 
 mod access;
 mod bounds;
@@ -25,7 +25,6 @@ mod changes;
 mod command;
 mod commit;
 mod compat;
-mod draft;
 mod entries;
 mod evaluate;
 mod feed;
@@ -33,6 +32,7 @@ mod fetch;
 mod header;
 mod history;
 mod invariants;
+mod lease_size;
 mod leases;
 mod legacy;
 mod limits;

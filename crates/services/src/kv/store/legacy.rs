@@ -3,7 +3,7 @@
 use super::KeyValueStore;
 use crate::kv::changes::Change;
 use crate::kv::entries::StoredEntry;
-use crate::kv::legacy::max_bucket_bytes;
+use crate::kv::legacy::buckets::placement::max_bucket_bytes;
 use crate::kv::refusal::{Exceeded, Refusal};
 use crate::kv::table::framed_size;
 

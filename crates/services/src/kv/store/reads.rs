@@ -2,8 +2,8 @@
 
 use super::KeyValueStore;
 use super::commands::RESPONSE_BYTES;
-use crate::kv::draft::Draft;
 use crate::kv::evaluate::{Evaluation, Outcome};
+use crate::kv::legacy::draft::Draft;
 use crate::kv::work::Work;
 use crate::kv::{Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
 use pbft_message::{Blobs, ClientId, codec};

@@ -9,11 +9,11 @@
 //! A failed read is recorded in the table, and the caller continues as if nothing was found. The store must therefore check
 //! [`MapTable::failure`] before it gives out a result.
 
-use super::lease_size::LeaseSize;
 use crate::kv::LeaseId;
 use crate::kv::access::{AccountId, DEFAULT_ID, EncodedStamp};
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::{METADATA_BYTES, StoredEntry};
+use crate::kv::lease_size::LeaseSize;
 use crate::kv::work::{Task, Work};
 use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
 use pbft_invariant::{Checked, deduct};

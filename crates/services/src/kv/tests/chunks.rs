@@ -2,7 +2,7 @@
 
 use super::{chunks, run, store};
 use crate::kv::header::Header;
-use crate::kv::legacy::bucket_of;
+use crate::kv::legacy::buckets::placement::bucket_of;
 use crate::kv::snapshot::chunk_of;
 use crate::kv::{Entry, Expected, KeyValueStore, KvError, KvResult, Operation, RangeEnd, Step, StepResult};
 use pbft_message::{ServiceParameters, codec};

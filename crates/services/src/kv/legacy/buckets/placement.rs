@@ -12,12 +12,12 @@ const MIN_BUCKET_LIMIT: u64 = 16 << 20;
 const TOTAL_BUCKET_BYTES: u64 = 4 << 30;
 
 /// The number of the bucket that holds `key` in version 1, in `0..count`.
-pub(super) fn bucket_of(key: &[u8], count: u32) -> u32 {
+pub(in crate::kv) fn bucket_of(key: &[u8], count: u32) -> u32 {
     let [first, second, third, fourth, ..] = *Digest::of("pbft kv bucket", &[key]).as_bytes();
     u32::from_le_bytes([first, second, third, fourth]).checked_rem(count).unwrap_or(0)
 }
 
 /// The size limit of each of `count` buckets.
-pub(super) fn max_bucket_bytes(count: u32) -> u64 {
+pub(in crate::kv) fn max_bucket_bytes(count: u32) -> u64 {
     TOTAL_BUCKET_BYTES.checked_div(count.into()).unwrap_or(0).clamp(MIN_BUCKET_LIMIT, MAX_CHUNK_BYTES)
 }

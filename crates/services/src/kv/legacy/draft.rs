@@ -1,13 +1,13 @@
 //! Evaluates an operation against a read-only store, collecting its changes and enforcing the limits on its result and work.
 
-use super::bounds::Bounds;
-use super::changes::Change;
-use super::entries::{Entries, Metadata, StoredEntry};
-use super::limits::{Limits, result_too_large};
-use super::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
-use super::table::{EntryRef, Table, merge_by_key};
-use super::work::{Task, Work};
-use super::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult, Target};
+use crate::kv::bounds::Bounds;
+use crate::kv::changes::Change;
+use crate::kv::entries::{Entries, Metadata, StoredEntry};
+use crate::kv::limits::{Limits, result_too_large};
+use crate::kv::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
+use crate::kv::table::{EntryRef, Table, merge_by_key};
+use crate::kv::work::{Task, Work};
+use crate::kv::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult, Target};
 use pbft_message::Blob;
 
 /// The pending changes of an operation. A key is in at most one of the two sets.
@@ -25,7 +25,7 @@ impl Changes {
 }
 
 /// An operation under evaluation. If its result turns out too large, the draft is dropped and the store is unchanged.
-pub(super) struct Draft<'a> {
+pub(in crate::kv) struct Draft<'a> {
     /// The store's entries.
     entries: &'a Table,
     limits: &'a Limits,
@@ -40,7 +40,13 @@ pub(super) struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(entries: &'a Table, limits: &'a Limits, work: &'a Work, revision: u64, max_result_bytes: usize) -> Self {
+    pub(in crate::kv) fn new(
+        entries: &'a Table,
+        limits: &'a Limits,
+        work: &'a Work,
+        revision: u64,
+        max_result_bytes: usize,
+    ) -> Self {
         Self {
             entries,
             limits,
@@ -53,7 +59,7 @@ impl<'a> Draft<'a> {
     }
 
     /// Evaluates an operation that has passed [`Limits::check`].
-    pub(super) fn run(&mut self, operation: &Operation) -> Result<KvResult, KvError> {
+    pub(in crate::kv) fn run(&mut self, operation: &Operation) -> Result<KvResult, KvError> {
         match operation {
             Operation::Step(step) => {
                 self.reserve(STEP_BYTES)?;
@@ -65,13 +71,13 @@ impl<'a> Draft<'a> {
     }
 
     /// The changes: first the deletions, then the puts, each in the order of their keys.
-    pub(super) fn finish(self) -> Vec<Change> {
+    pub(in crate::kv) fn finish(self) -> Vec<Change> {
         let deleted = self.changes.deleted.iter().map(|entry| Change { key: entry.key().into(), entry: None });
         deleted.chain(self.changes.put.iter().map(|entry| Change { key: entry.key().into(), entry: Some(entry.clone()) })).collect()
     }
 
     /// The size of the result so far, in bytes.
-    pub(super) const fn used(&self) -> usize {
+    pub(in crate::kv) const fn used(&self) -> usize {
         self.max_result_bytes.saturating_sub(self.remaining)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::kv::Entry;
 use crate::kv::entries::{Entries, StoredEntry};
-use crate::kv::legacy::bucket_of;
+use crate::kv::legacy::buckets::placement::bucket_of;
 use pbft_invariant::deduct;
 use pbft_message::{Blob, codec};
 

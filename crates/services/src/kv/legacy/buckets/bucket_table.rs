@@ -5,11 +5,11 @@
 
 use super::bucket::{Bucket, framed_size};
 use super::cow_buckets::CowBuckets;
-use super::lease_size::LeaseSize;
 use crate::kv::LeaseId;
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::StoredEntry;
-use crate::kv::legacy::bucket_of;
+use crate::kv::lease_size::LeaseSize;
+use crate::kv::legacy::buckets::placement::bucket_of;
 use pbft_invariant::{Checked, deduct, ensure_equal};
 use pbft_protocol::execution::MAX_CHUNK_BYTES;
 use std::borrow::Borrow;
