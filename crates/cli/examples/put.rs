@@ -1,7 +1,7 @@
 //! A complete client program. Run it as `put net/client-0` against a key-value cluster created by `pbft testnet`.
 
 use pbft_client::Client;
-use pbft_services::kv::{KvResult, Operation};
+use pbft_services::kv::{Command, KeyRange, Put, Range, Response};
 use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
@@ -14,17 +14,17 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Writes two keys, and returns the result of reading one of them.
-pub async fn run(home: &Path) -> Result<KvResult, Box<dyn Error>> {
+pub async fn run(home: &Path) -> Result<Response, Box<dyn Error>> {
     let client = Client::open(home)?;
     client.wait_for_quorum(Duration::from_secs(30)).await?;
 
     // Several requests may be in flight. Each is executed at most once, even if it is retransmitted.
-    let put = |key| client.request(vec![Operation::put(key, "from a program").encode()]);
+    let put = |key| client.request(vec![Command::from(Put::new(key, "from a program")).encode()]);
     let (one, other) = tokio::try_join!(put("colour"), put("shape"))?;
     println!("ordered at {} and {}", one.sequence, other.sequence);
 
-    let read = client.request(vec![Operation::get("colour").encode()]).await?;
+    let read = client.request(vec![Command::from(Range::new(KeyRange::key("colour"))).encode()]).await?;
     client.close().await;
     let result = read.results.first().ok_or("the reply contains no result")?;
-    Ok(KvResult::decode(result)?)
+    Ok(Response::decode(result)?)
 }

@@ -37,6 +37,7 @@ fn every_client_command_returns_the_expected_document_and_exit_code() {
     status(&network);
     a_replicas_home_shows_its_view(&network);
     a_large_range_is_read_in_pages(&network);
+    a_put_has_one_size_limit_with_any_options(&network);
     a_client_whose_clock_was_ahead_is_told_and_then_served(&network);
     without_a_quorum_the_outcome_is_unknown(&mut network);
 }
@@ -112,6 +113,14 @@ fn binary_keys_and_values(network: &Network) {
     assert_eq!(network.pbft(&["get", "bytes"]).stdout, [0xff, 0]);
     assert_eq!(network.json(&["cas", "bytes", "YQ==", "--value-base64", "--expect-value", "/wA="]).0, 0);
     assert_eq!(network.json(&["get", "Ynl0ZXM=", "--key-base64"]).1["value"], "a");
+}
+
+fn a_put_has_one_size_limit_with_any_options(network: &Network) {
+    for put in [&["put", "largest", "-"][..], &["put", "largest", "-", "--prev-kv"]] {
+        assert_eq!(network.json_with_input(put, &vec![b'v'; 3 << 19]).0, 0);
+        assert_error(network.json_with_input(put, &vec![b'v'; (3 << 19) + 1]), 4, "TooLarge");
+        assert_eq!(network.json(&["delete", "largest"]).1["deleted"], 1);
+    }
 }
 
 fn refusals_name_their_reason(network: &Network) {

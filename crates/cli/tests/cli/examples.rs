@@ -8,14 +8,16 @@ mod put;
 mod store;
 
 use crate::harness::Network;
-use pbft_services::kv::{KvResult, StepResult};
+use pbft_services::kv::{ActionResult, ResponseBody};
 use tokio::runtime::Runtime;
 
 #[test]
 fn the_client_example_reads_what_it_wrote() {
     let network = Network::start(None);
     let result = Runtime::new().unwrap().block_on(put::run(&network.client())).unwrap();
-    let KvResult::Step(StepResult::Get { entry: Some(entry), .. }) = result else { panic!("{result:?}") };
+    let ResponseBody::Actions(results) = &result.body else { panic!("{result:?}") };
+    let [ActionResult::Range(read)] = results.as_slice() else { panic!("{result:?}") };
+    let [entry] = read.entries.as_slice() else { panic!("{result:?}") };
     assert_eq!((&*entry.key, &*entry.value), (&b"colour"[..], &b"from a program"[..]));
 }
 

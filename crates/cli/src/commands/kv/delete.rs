@@ -11,6 +11,7 @@ use pbft_node::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KvResult, Operation, StepResult};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{by_ok, print_stderr};
+use pbft_toolkit::store_access::has_commands;
 use serde::Serialize;
 
 const NO_SUCH_KEY: ErrorBody = ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" };
@@ -63,15 +64,16 @@ impl Delete {
 
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {
         let keys = self.keys.range()?;
-        let (revision, deleted, previous, position) = if self.keys.is_range() || self.prev_kv {
-            let (result, position) = self.options.execute_action(Action::Delete { keys, previous: self.prev_kv })?;
-            let ActionResult::Delete { revision, deleted, previous } = result else { return Err(unexpected()) };
-            (revision, deleted, previous, position)
-        } else {
-            let (result, position) = self.options.execute(&Operation::delete(&*keys.start))?;
+        let (result, position) = self.options.run(async |cluster, receipts| {
+            if self.keys.is_range() || self.prev_kv || has_commands(&cluster.client) {
+                return self.options.act(cluster, receipts, Action::Delete { keys, previous: self.prev_kv }).await;
+            }
+            let deletion = Operation::delete(&*keys.start);
+            let (result, position) = RequestOptions::request(cluster, receipts, &deletion, self.options.timestamp).await?;
             let KvResult::Step(StepResult::Delete { revision, deleted }) = result else { return Err(unexpected()) };
-            (revision, deleted, Vec::new(), position)
-        };
+            Ok((ActionResult::Delete { revision, deleted, previous: Vec::new() }, position))
+        })?;
+        let ActionResult::Delete { revision, deleted, previous } = result else { return Err(unexpected()) };
         let ok = deleted > 0 || self.keys.is_range();
         let text = self.prev_kv.then(|| previous.iter().map(EntryJson::from).collect());
         Ok(by_ok(ok, Output { ok, revision, deleted, text, position, error: (!ok).then_some(NO_SUCH_KEY), previous }))

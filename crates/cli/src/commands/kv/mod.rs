@@ -1,6 +1,8 @@
 //! The key-value commands. Each request contains one operation.
 //!
-//! A form that store version 1 can serve is sent as an [`Operation`](pbft_services::kv::Operation), so it works on every cluster. All others are a [`Command`](pbft_services::kv::Command).
+//! They send a [`Command`](pbft_services::kv::Command), with two exceptions that need the older
+//! [`Operation`](pbft_services::kv::Operation). Store version 1 accepts nothing else. And for `cas`, `txn`, `range`, and a plain `get`
+//! or `put`, only its result holds the released JSON keys of receipts and `pbft request status`, such as `swapped`.
 
 mod access_json;
 mod cas;

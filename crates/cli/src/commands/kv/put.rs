@@ -2,12 +2,15 @@
 
 use super::errors::{unexpected, usage};
 use super::input::{bytes, value_bytes};
+use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::{EntryJson, parse_lease};
 use pbft_node::ExitCode;
 use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, StepResult};
+use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
+use pbft_toolkit::store_access::has_commands;
 use serde::Serialize;
 use std::io::{IsTerminal, stdin};
 
@@ -69,24 +72,29 @@ impl Put {
 
     fn put(&self) -> Result<Output, Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
-        match self.value()? {
-            Some(value) if self.lease.is_none() && !self.ignore_lease && !self.prev_kv => self.put_plain(key, value),
-            value => {
-                let lease = (!self.ignore_lease).then(|| self.lease.unwrap_or(0));
-                // `previous_revision` needs the replaced entry too.
-                self.put_with_options(kv::Put { key: key.into(), value: value.map(Into::into), lease, previous: true })
+        let value = self.value()?;
+        let has_options = self.lease.is_some() || self.ignore_lease || self.prev_kv;
+        let lease = (!self.ignore_lease).then(|| self.lease.unwrap_or(0));
+        self.options.run(async |cluster, receipts| match value {
+            Some(value) if !has_options && !needs_command(cluster, &value) => {
+                self.put_plain(cluster, receipts, Operation::put(key, value)).await
             }
-        }
+            // `previous_revision` needs the replaced entry too.
+            value => {
+                let put = kv::Put { key: key.into(), value: value.map(Into::into), lease, previous: true };
+                self.put_with_options(cluster, receipts, put).await
+            }
+        })
     }
 
-    fn put_plain(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Output, Failure> {
-        let (result, position) = self.options.execute(&Operation::put(key, value))?;
+    async fn put_plain(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, put: Operation) -> Result<Output, Failure> {
+        let (result, position) = RequestOptions::request(cluster, receipts, &put, self.options.timestamp).await?;
         let KvResult::Step(StepResult::Put { revision, previous }) = result else { return Err(unexpected()) };
         Ok(Output { ok: true, revision, previous_revision: previous, text: None, position, previous: None })
     }
 
-    fn put_with_options(&self, put: kv::Put) -> Result<Output, Failure> {
-        let (result, position) = self.options.execute_action(Action::Put(put))?;
+    async fn put_with_options(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, put: kv::Put) -> Result<Output, Failure> {
+        let (result, position) = self.options.act(cluster, receipts, Action::Put(put)).await?;
         let ActionResult::Put { revision, previous } = result else { return Err(unexpected()) };
         let previous_revision = previous.as_ref().map(|entry| entry.mod_revision);
         let previous = previous.filter(|_| self.prev_kv);
@@ -108,6 +116,12 @@ impl Put {
         }
         Ok(Some(piped))
     }
+}
+
+/// Whether a value is too large for an operation, and the store has commands, which take larger ones. An operation is preferred,
+/// because it reports the replaced revision without reading the replaced value, which would also end up in a receipt.
+fn needs_command(cluster: &Cluster, value: &[u8]) -> bool {
+    value.len() > cluster.genesis.service.max_value_bytes && has_commands(&cluster.client)
 }
 
 fn show(output: &Output) {

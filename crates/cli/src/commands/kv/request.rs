@@ -50,25 +50,33 @@ impl RequestOptions {
 
     /// Submits an action of store version 2 and waits for its result.
     pub(super) fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
+        self.run(async |cluster, receipts| self.act(cluster, receipts, action).await)
+    }
+
+    /// Sends an action, and decodes its result.
+    pub(super) async fn act(
+        &self,
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        action: Action,
+    ) -> Result<(ActionResult, Position), Failure> {
         let is_deletion = matches!(action, Action::Delete { .. });
         let command = Command::Action(action);
-        self.run(async |cluster, receipts| {
-            let mut retries = Retries::within(cluster.timeout);
-            loop {
-                let (result, position) = Self::send(cluster, receipts, command.encode(), self.timestamp, command.is_read()).await?;
-                match Response::decode(&result).map(|response| response.body) {
-                    Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
-                    Ok(_) => return Err(unexpected()),
-                    Err(StoreError::Busy) if self.timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
-                    Err(error) if is_deletion && error.refusal() == Some(Refusal::Work) => {
-                        let mut failure = connection::refusal(&error);
-                        failure.message.push_str(". --in-parts deletes a range of any size");
-                        return Err(failure);
-                    }
-                    Err(error) => return Err(connection::refusal(&error)),
+        let mut retries = Retries::within(cluster.timeout);
+        loop {
+            let (result, position) = Self::send(cluster, receipts, command.encode(), self.timestamp, command.is_read()).await?;
+            match Response::decode(&result).map(|response| response.body) {
+                Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
+                Ok(_) => return Err(unexpected()),
+                Err(StoreError::Busy) if self.timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
+                Err(error) if is_deletion && error.refusal() == Some(Refusal::Work) => {
+                    let mut failure = connection::refusal(&error);
+                    failure.message.push_str(". --in-parts deletes a range of any size");
+                    return Err(failure);
                 }
+                Err(error) => return Err(connection::refusal(&error)),
             }
-        })
+        }
     }
 
     /// Sends an operation, and decodes its result.

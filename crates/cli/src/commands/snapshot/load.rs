@@ -11,8 +11,8 @@ use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
-    AccountStatus, Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvError, KvResult, Operand,
-    Operation, Put, Query, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
+    AccountStatus, Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvResult, Operand, Operation,
+    Put, Query, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
 };
 use pbft_storage::ChunkFiles;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
@@ -127,7 +127,7 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
         return Err(wrong_service(&cluster.genesis.service.name));
     }
     // A change may have lowered the limits of the genesis.
-    let members = cluster.current_chain().await?.head().amended().clone();
+    let chain = cluster.current_chain().await?;
     require_data_access(&cluster.client)?;
     let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
@@ -140,7 +140,7 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
             next = following;
             let (entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
             output.leased = output.leased.saturating_add(leased.len() as u64);
-            waiting.extend(pack_requests(entries, &members));
+            waiting.extend(pack_requests(entries, chain.head().amended(), chain.head().service_version()));
         }
         let Some(wave) = waves.take(&mut waiting, |request| weight(request)) else { return Ok(output) };
         put(&cluster, wave, &mut output).await.map_err(|failure| Failure {
@@ -163,12 +163,12 @@ fn weight_of_all(requests: &VecDeque<Vec<Vec<u8>>>) -> usize {
 }
 
 /// Packs one operation per entry into requests that respect the cluster's limits on operations and bytes.
-fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
+fn pack_requests(entries: Vec<Entry>, genesis: &Genesis, store_version: u32) -> Vec<Vec<Vec<u8>>> {
     let (max_operations, max_bytes) =
         (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD));
     let (mut requests, mut bytes) = (vec![Vec::new()], 0_usize);
     for Entry { key, value, .. } in entries {
-        let operation = put_if_absent(&key, &value, &genesis.service);
+        let operation = put_if_absent(&key, &value, store_version);
         let size = operation.len().saturating_add(8);
         bytes = bytes.saturating_add(size);
         match requests.last_mut().filter(|last| last.is_empty() || (bytes <= max_bytes && last.len() < max_operations)) {
@@ -184,12 +184,11 @@ fn pack_requests(entries: Vec<Entry>, genesis: &Genesis) -> Vec<Vec<Vec<u8>>> {
 }
 
 /// Uses a transaction because compare-and-swap returns the existing value, and many of those could exceed the reply limit.
-fn put_if_absent(key: &[u8], value: &[u8], limits: &ServiceParameters) -> Vec<u8> {
-    if value.len() <= limits.max_value_bytes {
+fn put_if_absent(key: &[u8], value: &[u8], store_version: u32) -> Vec<u8> {
+    if store_version == 1 {
         let compare = vec![Compare::new(key, Relation::Equal, Target::Version(0))];
         return Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }.encode();
     }
-    // Only the commands of version 2 may take a larger value.
     let conditions = vec![Condition { keys: KeyRange::key(key), relation: Relation::Equal, operand: Operand::Version(0) }];
     Command::Transaction(vec![Transaction { conditions, success: vec![Action::Put(Put::new(key, value))], failure: vec![] }])
         .encode()
@@ -240,9 +239,6 @@ fn was_written(result: &[u8]) -> Result<bool, Failure> {
     let refused = |reason: String| Err(Failure::new(ExitCode::Refused, "Refused", reason));
     match (KvResult::decode(result), Response::decode(result)) {
         (Ok(KvResult::Transaction { succeeded, .. }), _) => Ok(succeeded),
-        (Ok(KvResult::Error(KvError::Malformed)), _) => {
-            refused("a value is larger than this cluster's service.max_value_bytes".to_owned())
-        }
         (Ok(KvResult::Error(error)), _) => refused(error.to_string()),
         (_, Ok(Response { body: ResponseBody::Actions(results), .. })) => {
             Ok(matches!(results.first(), Some(ActionResult::Transaction { succeeded: true, .. })))
@@ -291,10 +287,10 @@ mod tests {
         let limits = ServiceParameters::default();
         let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
         let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1000 };
-        let (mut store, put) = (KeyValueStore::new(&limits), put_if_absent(b"key", &vec![0; 1_500_000], &limits));
-        assert_eq!(was_written(&store.execute(&context, &put)).map_err(|failure| failure.code), Err("Refused"));
+        let (mut store, put) = (KeyValueStore::new(&limits), |version| put_if_absent(b"key", &vec![0; 1_500_000], version));
+        assert_eq!(was_written(&store.execute(&context, &put(1))).map_err(|failure| failure.code), Err("Refused"));
         store.set_version(2);
-        assert_eq!([(); 2].map(|()| was_written(&store.execute(&context, &put))), [Ok(true), Ok(false)]);
+        assert_eq!([(); 2].map(|()| was_written(&store.execute(&context, &put(2)))), [Ok(true), Ok(false)]);
     }
 
     #[test]
@@ -303,8 +299,8 @@ mod tests {
         let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
         let (mut store, mut output) = (KeyValueStore::new(&limits), Output::default());
         store.set_version(3);
-        let mut operations: Vec<_> = (0..1000).map(|key| put_if_absent(format!("{key:4096}").as_bytes(), b"", &limits)).collect();
-        operations.push(put_if_absent(&[b'k'; 4096], &vec![0; 1_500_000], &limits));
+        let mut operations: Vec<_> = (0..1000).map(|key| put_if_absent(format!("{key:4096}").as_bytes(), b"", 3)).collect();
+        operations.push(put_if_absent(&[b'k'; 4096], &vec![0; 1_500_000], 3));
         for (sequence, is_done) in [(1, false), (2, true)] {
             let context =
                 Context { client, time: sequence * 1_000_000, sequence: SequenceNumber(sequence), max_result_bytes: 1000 };
@@ -328,7 +324,7 @@ mod tests {
             lease: 0,
         };
         let entries = (0..4).map(|number| entry(number, 10)).chain([entry(4, 2000), entry(5, 2000), entry(6, 10)]).collect();
-        let sizes: Vec<usize> = pack_requests(entries, &genesis).iter().map(Vec::len).collect();
+        let sizes: Vec<usize> = pack_requests(entries, &genesis, 4).iter().map(Vec::len).collect();
         assert_eq!(sizes, [3, 2, 2]);
     }
 }

@@ -80,7 +80,7 @@ fn r22_a_liar_is_evicted_and_its_proof_stays_valid() {
 }
 
 #[test]
-fn r2_a_write_that_ran_before_its_limit_was_lowered_is_answered_from_the_reply_cache() {
+fn r02_a_write_that_ran_before_its_limit_was_lowered_is_answered_from_the_reply_cache() {
     let network = Network::start(None);
     let value = vec![b'v'; 900_000];
     let (_, first) = network.json_with_input(&["put", "large"], &value);

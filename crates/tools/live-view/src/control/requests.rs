@@ -4,7 +4,8 @@ use super::action::{ControlError, Outcome, RequestAction};
 use crate::lock;
 use crate::trace::{Collector, describe_operation};
 use pbft_client::{Client, ClientError};
-use pbft_services::kv::{KvResult, Operation, StepResult};
+use pbft_message::Blob;
+use pbft_services::kv::{ActionResult, Command, KeyRange, Put, Range, Response, ResponseBody};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -44,8 +45,8 @@ impl Requests {
 
     pub async fn perform(&self, action: RequestAction) -> Result<Outcome, ControlError> {
         match action {
-            RequestAction::Put { key, value } => self.send(&Operation::put(key, value)).await,
-            RequestAction::Get { key } => self.send(&Operation::get(key)).await,
+            RequestAction::Put { key, value } => self.send(&Put::new(key, value).into()).await,
+            RequestAction::Get { key } => self.send(&Range::new(KeyRange::key(key)).into()).await,
             RequestAction::Load { on } => {
                 self.set_load(on);
                 Ok(Outcome::text(if on { "The load is running." } else { "The load has stopped." }.to_owned()))
@@ -53,24 +54,19 @@ impl Requests {
         }
     }
 
-    async fn send(&self, operation: &Operation) -> Result<Outcome, ControlError> {
-        let (bytes, began) = (operation.encode(), Instant::now());
+    async fn send(&self, command: &Command) -> Result<Outcome, ControlError> {
+        let (bytes, began) = (command.encode(), Instant::now());
         self.collector.submitted(self.client.id(), describe_operation(&bytes));
         let accepted = self.client.request_with_timeout(vec![bytes], TIMEOUT).await.map_err(|error| self.explain(&error))?;
         let (latency, sequence) = (began.elapsed(), accepted.sequence);
         self.latencies.add(latency);
-        let (text, value) = match accepted.results.first().map(|result| KvResult::decode(result)) {
-            Some(Ok(KvResult::Step(StepResult::Put { revision, .. }))) => (format!("Stored at revision {revision}"), None),
-            Some(Ok(KvResult::Step(StepResult::Get { entry: None, .. }))) => ("No such key".to_owned(), None),
-            Some(Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. }))) => {
-                ("Found".to_owned(), Some(String::from_utf8_lossy(&entry.value).into_owned()))
-            }
-            Some(Ok(KvResult::Error(error))) => return Err(ControlError::Invalid(error.to_string())),
-            _ => {
-                return Err(ControlError::Failed(
-                    "the store refused the operation; pbft put or pbft get gives the reason".to_owned(),
-                ));
-            }
+        let (text, value) = match only_result(&accepted.results)? {
+            ActionResult::Put { revision, .. } => (format!("Stored at revision {revision}"), None),
+            ActionResult::Range(read) => match read.entries.first() {
+                Some(entry) => ("Found".to_owned(), Some(String::from_utf8_lossy(&entry.value).into_owned())),
+                None => ("No such key".to_owned(), None),
+            },
+            _ => return Err(unexpected()),
         };
         let (text, latency_ms) = (format!("{text} (sequence number {sequence})."), latency.as_micros() as f64 / 1e3);
         Ok(Outcome { text, sequence: Some(sequence), value, latency_ms: Some(latency_ms) })
@@ -111,10 +107,22 @@ impl Requests {
     }
 }
 
+fn only_result(results: &[Blob]) -> Result<ActionResult, ControlError> {
+    let response = Response::decode(results.first().ok_or_else(unexpected)?);
+    match response.map_err(|error| ControlError::Invalid(error.to_string()))?.body {
+        ResponseBody::Actions(mut results) => results.pop().ok_or_else(unexpected),
+        _ => Err(unexpected()),
+    }
+}
+
+fn unexpected() -> ControlError {
+    ControlError::Failed("the store's result does not match the command".to_owned())
+}
+
 async fn write(client: Client, writer: usize, latencies: Arc<Latencies>) {
     for count in 0..u64::MAX {
-        let (operation, began) = (Operation::put(format!("load/{writer}"), count.to_string()), Instant::now());
-        if client.request_with_timeout(vec![operation.encode()], TIMEOUT).await.is_ok() {
+        let (put, began) = (Command::from(Put::new(format!("load/{writer}"), count.to_string())), Instant::now());
+        if client.request_with_timeout(vec![put.encode()], TIMEOUT).await.is_ok() {
             latencies.add(began.elapsed());
         }
         sleep(LOAD_PAUSE).await;

@@ -6,7 +6,9 @@ use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, codec,
 };
-use pbft_services::kv::{Action, ActionResult, Command, KvResult, Operation, Put, Response, ResponseBody, Step, StepResult};
+use pbft_services::kv::{
+    Action, ActionResult, Command, KvResult, Operation, Put, Range, RangeEnd, Response, ResponseBody, Step, StepResult,
+};
 use serde_json::{Map, Value, json};
 
 /// Maximum number of characters shown of a key or a value.
@@ -67,8 +69,17 @@ pub fn describe_operation(bytes: &[u8]) -> String {
     if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(bytes) {
         return describe_change(&signed.change.amendment);
     }
-    if let Some(Command::Action(Action::Put(Put { key, value: Some(value), .. }))) = Command::decode(bytes) {
-        return format!("put {} = {}", text(&key), text(&value));
+    match Command::decode(bytes) {
+        Some(Command::Action(Action::Put(Put { key, value: Some(value), .. }))) => {
+            return format!("put {} = {}", text(&key), text(&value));
+        }
+        Some(Command::Action(Action::Range(Range { keys, .. }))) if keys.end == RangeEnd::Start => {
+            return format!("get {}", text(&keys.start));
+        }
+        Some(Command::Action(Action::Delete { keys, .. })) if keys.end == RangeEnd::Start => {
+            return format!("delete {}", text(&keys.start));
+        }
+        _ => {}
     }
     match Operation::decode(bytes) {
         Ok(Operation::Step(Step::Put { key, value })) => format!("put {} = {}", text(&key), text(&value)),
@@ -87,10 +98,16 @@ fn describe_change(amendment: &Amendment) -> String {
 }
 
 fn describe_result(bytes: &[u8]) -> String {
-    if let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(bytes)
-        && let [ActionResult::Put { revision, .. }] = results.as_slice()
-    {
-        return format!("stored at revision {revision}");
+    if let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(bytes) {
+        match results.as_slice() {
+            [ActionResult::Put { revision, .. }] => return format!("stored at revision {revision}"),
+            [ActionResult::Range(read)] => match read.entries.as_slice() {
+                [entry] => return format!("value {}", text(&entry.value)),
+                [] if read.count == 0 => return "no such key".to_owned(),
+                _ => {}
+            },
+            _ => {}
+        }
     }
     match KvResult::decode(bytes) {
         Ok(KvResult::Step(StepResult::Put { revision, .. })) => format!("stored at revision {revision}"),
