@@ -31,7 +31,7 @@ FROZEN: dict[str, set[str]] = {
 # Not released: the test harness, the fuzz targets and the libraries that are internal to pbft.
 INTERNAL: set[str] = {
     "pbft_tests", "pbft_fuzz_targets", "pbft_invariant", "pbft_toolkit", "pbft_backup", "pbft_bench", "pbft_demo", "pbft_live_view",
-    "pbft_gateway_program",
+    "pbft_gateway_program", "pbft_command", "pbft_process", "pbft_traces",
 }
 
 Shapes = dict[str, list[str]]
@@ -59,8 +59,8 @@ def non_exhaustive_enums(path: Path) -> set[str]:
     return {item["name"] for item in items if "enum" in item["inner"] and "non_exhaustive" in item["attrs"]}
 
 
-def reexported_functions(path: Path) -> set[str]:
-    """The paths at which a crate exports functions of other crates. cargo-semver-checks does not see those."""
+def reexported(path: Path, kind: str) -> set[str]:
+    """The paths at which a crate exports functions or enums of other crates. cargo-semver-checks does not see those."""
     crate: dict[str, Any] = json.loads(path.read_text())
     index, paths = crate["index"], crate["paths"]
     found: set[str] = set()
@@ -69,7 +69,7 @@ def reexported_functions(path: Path) -> set[str]:
             item = index[str(child)]
             use = item["inner"].get("use") if item["visibility"] == "public" else None
             target = paths.get(str(use["id"])) if use else None
-            if use and target and target["crate_id"] != 0 and target["kind"] == "function":
+            if use and target and target["crate_id"] != 0 and target["kind"] == kind:
                 found.add("::".join([*paths[module_id]["path"], use["name"]]))
     return found
 
@@ -99,8 +99,9 @@ def semver_errors(released: Path, current: Path) -> list[str]:
         return [f"cargo-semver-checks failed: {result.stderr}"]
 
     def is_allowed(lint: str, place: str) -> bool:
-        if lint == "function_missing":
-            return any(place.startswith(f"function {name},") for name in reexported_functions(current))
+        if lint in ("function_missing", "enum_missing"):
+            kind = lint.removesuffix("_missing")
+            return any(place.startswith(f"{kind} {name},") for name in reexported(current, kind))
         enums = EXTENSIBLE.get(released.stem, set())
         return lint == "enum_variant_added" and any(place.startswith(f"variant {name}:") for name in enums)
 

@@ -54,10 +54,10 @@ fn the_production_daemon_reaches_no_byzantine_code() {
 }
 
 #[test]
-fn the_gateway_program_reaches_no_byzantine_code_and_no_demonstrations() {
+fn the_gateway_program_reaches_neither_the_daemon_nor_code_for_tests() {
     let gateway = reached("pbft-gateway-program");
     assert!(gateway.contains("pbft-gateway"), "the check sees the program's dependencies");
-    for banned in ["pbft-byzantine", "pbft-simulator", "pbft-demo", "pbft-bench", "pbft-live-view"] {
+    for banned in ["pbft-node", "pbft-localnet", "pbft-byzantine", "pbft-simulator", "pbft-demo", "pbft-bench", "pbft-live-view"] {
         assert!(!gateway.contains(banned), "pbft-gateway-program must not reach {banned}");
     }
 }
@@ -70,6 +70,63 @@ fn the_pure_crates_reach_no_runtime_and_no_sockets() {
             assert!(!reached.contains(banned), "{pure} must not reach {banned}");
         }
     }
+}
+
+/// The packages that a build compiles, each with its features.
+fn compiled(selection: &[&str]) -> BTreeSet<String> {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "--prefix=none", "--format={p} with {f}"])
+        .args(selection)
+        .current_dir(root())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().lines().map(|line| line.replace(" (*)", "")).collect()
+}
+
+/// A package whose features differ is compiled again, and so is everything that depends on it.
+#[test]
+fn the_tests_reuse_the_build_of_the_demo() {
+    let demo = compiled(&["--edges=normal,build"]);
+    let tests = compiled(&["--edges=normal,build,dev", "--workspace"]);
+    assert!(demo.iter().any(|package| package.starts_with("tokio v")), "{demo:?}");
+    assert_eq!(Vec::from_iter(demo.difference(&tests)), Vec::<&String>::new(), "the tests enable other features of these");
+}
+
+const CORE: &str = "crates/protocol/src/agreement";
+
+/// The modules of the core that a file imports, as paths such as `rules::log::Log`.
+fn imports(path: &Path, text: &str) -> Vec<String> {
+    let module = path.strip_prefix(root().join(CORE)).unwrap().with_extension("");
+    let mut parent: Vec<&str> = module.iter().map(|part| part.to_str().unwrap()).filter(|part| *part != "mod").collect();
+    parent.pop();
+    let code = text.split("#[cfg(test)]").next().unwrap().replace("super::", &format!("crate::agreement::{}::", parent.join("::")));
+    let paths = code.split("crate::agreement::").skip(1).map(|rest| rest.trim_start_matches(':'));
+    paths.map(|rest| rest.chars().take_while(|char| char.is_alphanumeric() || "_:".contains(*char)).collect()).collect()
+}
+
+#[test]
+fn the_rules_import_no_tuning() {
+    let allowed = ["rules", "alarm", "bodies", "effects", "members", "reason", "record", "rejection", "voting"];
+    let is_allowed = |module: &str| allowed.contains(&module.split([':', '/', '.']).next().unwrap());
+    let mut checked = 0;
+    for (path, text) in sources(&[CORE]) {
+        if is_allowed(path.strip_prefix(root().join(CORE)).unwrap().to_str().unwrap()) {
+            let upward: Vec<String> = imports(&path, &text).into_iter().filter(|import| !is_allowed(import)).collect();
+            assert_eq!(upward, Vec::<String>::new(), "{}", path.display());
+            assert!(!text.contains("Duration") && !text.contains("Now"), "{} must not know the time", path.display());
+            checked += 1;
+        }
+    }
+    assert!(checked >= 20, "only {checked} files were checked");
+}
+
+#[test]
+fn the_timers_do_not_import_the_replica_that_uses_them() {
+    let sources = sources(&[&format!("{CORE}/liveness")]);
+    let all: Vec<String> = sources.iter().flat_map(|(path, text)| imports(path, text)).collect();
+    assert!(all.contains(&"rules::log::Log".to_owned()) && all.contains(&"liveness::debt::Debt".to_owned()), "{all:?}");
+    assert!(!all.iter().any(|import| import.starts_with("replica")), "{all:?}");
 }
 
 #[test]

@@ -96,8 +96,8 @@ pub struct ServiceParameters {
     /// Maximum size of one request's results; at least `max_key_bytes` plus `max_value_bytes` plus 4 KiB, at most 16 MiB.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_result_bytes: usize,
-    /// Number of buckets, each one chunk of the state; 1 to 131072. More buckets make checkpoints cheaper for a large state
-    /// with few changes, and costlier for a small state.
+    /// Number of buckets, each one chunk of the state; 1 to 131072. Only store versions 1 and 2 keep entries in them. Later
+    /// versions leave them empty, so keep the default.
     pub buckets: u32,
 }
 

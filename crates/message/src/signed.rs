@@ -69,7 +69,7 @@ struct Parts<T> {
 }
 
 impl<T: Body> Signed<T> {
-    /// The digest that the signature must cover. It is computed from the received bytes, never from a re-encoding.
+    /// The digest that the signature must cover. It is computed from the bytes with which this value was received or built.
     pub fn digest(&self, domain: &Domain) -> Digest {
         let hash = || domain.digest(T::TYPE, &self.0.bytes);
         let (known, digest) = self.0.cached_digest.get_or_init(|| (*domain, hash()));

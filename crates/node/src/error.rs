@@ -1,9 +1,10 @@
 //! The errors that stop a replica.
 
-use crate::exit::{ExitCode, recovery_exit_code};
+use crate::exit::recovery_exit_code;
 use crate::setup::home_error::HomeError;
 use crate::telemetry::http::HttpError;
 use pbft_network::BindError;
+use pbft_process::ExitCode;
 use pbft_replica::{ExecutionError, RecoveryError};
 use pbft_storage::{DiskError, JournalError, OpenError, SnapshotError};
 use std::io;

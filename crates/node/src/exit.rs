@@ -1,35 +1,8 @@
-//! Process exit codes, shared by `pbftd` and `pbft`.
+//! The exit code of a replica that cannot recover.
 
+use pbft_process::ExitCode;
 use pbft_replica::RecoveryError;
 use pbft_storage::{OpenError, SnapshotError};
-
-/// The exit code of a process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum ExitCode {
-    /// Success.
-    Yes = 0,
-    /// A negative answer: a failed check, a mismatch, a missing key or invalid evidence.
-    No = 1,
-    /// Invalid command line.
-    Usage = 2,
-    /// Invalid configuration, keys or genesis.
-    Configuration = 3,
-    /// The cluster refused the request.
-    Refused = 4,
-    /// No quorum, or a timeout: the outcome is unknown.
-    Unknown = 5,
-    /// An I/O error, or a port that cannot be opened.
-    Io = 6,
-    /// Interrupted by a signal.
-    Interrupted = 130,
-}
-
-impl From<ExitCode> for std::process::ExitCode {
-    fn from(code: ExitCode) -> Self {
-        Self::from(code as u8)
-    }
-}
 
 /// The exit code for a failed recovery: `Io` if the disk failed, the only case in which a retry can help.
 pub(crate) const fn recovery_exit_code(error: &RecoveryError) -> ExitCode {

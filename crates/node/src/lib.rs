@@ -19,7 +19,6 @@ mod check;
 mod clock;
 mod epoch;
 mod error;
-mod escape;
 mod exit;
 mod ingress;
 mod lifecycle;
@@ -34,27 +33,25 @@ mod version;
 
 pub use check::{check, check_with};
 pub use error::RunError;
-pub use escape::{escape, escape_json, escape_lines};
-pub use exit::ExitCode;
 pub use lifecycle::{BUILT_IN_SERVICES, run, run_named_service, run_with};
 pub use pbft_network::NetworkConfig;
+#[doc(hidden)]
+pub use pbft_process::unknown_variables;
+pub use pbft_process::{
+    ExitCode, LogFormat, escape, escape_json, escape_lines, parse_command_line, print_error, start_logging, stop_on_signals,
+};
 pub use setup::arguments;
-pub use setup::command_line::parse_command_line;
-pub use setup::config::{LimitsConfig, LogFormat, ReplicaConfig, StorageConfig, TimingConfig, malformed_address};
+pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig, malformed_address};
 pub use setup::home::{Home, initialise_data, is_development_key, toml_mistake};
 pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;
 pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
-pub use setup::signals::stop_on_signals;
-pub use setup::variables::unknown_variables;
 pub use setup::warnings::genesis_warnings;
 pub use telemetry::healthcheck::{fetch_status, healthcheck};
 pub use telemetry::http::HttpError;
 pub use telemetry::local_report::{
     LocalReport, PeerStatus, local_fast_path_report, local_pending_proposals, local_report, local_timeout_report,
 };
-pub use telemetry::log::output::print_error;
-pub use telemetry::log::start_logging;
 pub use telemetry::status_page::StatusPage;
 pub use version::VERSION;

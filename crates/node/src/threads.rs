@@ -297,7 +297,7 @@ mod tests {
             let stop = CancellationToken::new();
             stop.cancel();
             let threads = Threads { stop_core, stop_ingress: stop.clone(), executor, threads: vec![stuck], failed };
-            let runtime = Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
+            let runtime = Builder::new_current_thread().enable_time().build().unwrap();
             runtime.block_on(threads.wait(stop)).unwrap();
             drop(runtime);
             result.send(()).unwrap();

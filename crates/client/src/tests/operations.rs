@@ -196,7 +196,7 @@ fn too_many_operations() -> RequestRefusal {
 }
 
 #[tokio::test]
-async fn r2_a_lagging_replica_and_a_liar_cannot_refuse_a_request_that_is_within_the_limits() {
+async fn r02_a_lagging_replica_and_a_liar_cannot_refuse_a_request_that_is_within_the_limits() {
     let (cluster, _client, [_, coalesced], [second, third]) = with_coalesced_request().await;
     // Each reply follows its replica's refusal on one stream, so the client has both refusals before it has both replies.
     for replica in [1, 2] {
@@ -207,7 +207,7 @@ async fn r2_a_lagging_replica_and_a_liar_cannot_refuse_a_request_that_is_within_
 }
 
 #[tokio::test]
-async fn r2_operations_that_were_sent_before_a_limit_was_lowered_are_not_signed_again() {
+async fn r02_operations_that_were_sent_before_a_limit_was_lowered_are_not_signed_again() {
     let (mut cluster, client, [alone, coalesced], pending) = with_coalesced_request().await;
     cluster.change_parameters(&client, Parameters { max_operations: 1, ..Parameters::default() }).await;
     for replica in [0, 3] {
@@ -222,7 +222,7 @@ async fn r2_operations_that_were_sent_before_a_limit_was_lowered_are_not_signed_
 }
 
 #[tokio::test]
-async fn r2_a_retry_that_exceeds_a_lowered_limit_is_sent_and_a_new_request_is_not() {
+async fn r02_a_retry_that_exceeds_a_lowered_limit_is_sent_and_a_new_request_is_not() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     cluster.change_parameters(&client, Parameters { max_operations: 1, ..Parameters::default() }).await;
     let operations = || vec![b"b".to_vec(), b"c".to_vec()];

@@ -75,7 +75,7 @@ async fn acquire(deleted: &'static str, react: impl Fn(usize) -> Reaction + Send
 }
 
 #[tokio::test]
-async fn r8_a_contender_sends_the_same_request_again_after_an_unknown_outcome() {
+async fn r08_a_contender_sends_the_same_request_again_after_an_unknown_outcome() {
     let first = OnceLock::new();
     let is_outage = move || first.get_or_init(Instant::now).elapsed() < REQUEST_TIMEOUT * 2;
     let (token, requests) = acquire("other", move |_| if is_outage() { Reaction::Ignore } else { Reaction::Execute }).await;
@@ -83,7 +83,7 @@ async fn r8_a_contender_sends_the_same_request_again_after_an_unknown_outcome() 
 }
 
 #[tokio::test]
-async fn r8_a_forgotten_request_is_replaced_only_if_the_history_shows_that_it_had_no_effect() {
+async fn r08_a_forgotten_request_is_replaced_only_if_the_history_shows_that_it_had_no_effect() {
     let react = |requests| if requests == 1 { Reaction::TooOld } else { Reaction::Execute };
     let ((spared, replaced), (evicted, kept)) = tokio::join!(acquire("other", react), acquire(KEY, react));
     assert_eq!((spared.unwrap(), replaced, kept), (7, 2, 1));

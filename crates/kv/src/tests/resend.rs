@@ -11,7 +11,7 @@ use tokio::time::timeout;
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[tokio::test]
-async fn r8_a_write_keeps_its_bytes_when_the_store_gains_logins_between_two_attempts() {
+async fn r08_a_write_keeps_its_bytes_when_the_store_gains_logins_between_two_attempts() {
     let (requests, first) = (Arc::new(Mutex::new(BTreeSet::new())), OnceLock::new());
     let seen = requests.clone();
     let store = start(REQUEST_TIMEOUT, move |_, _, message| {

@@ -294,28 +294,6 @@ pub fn malformed_address(addresses: &[String]) -> Option<&String> {
     addresses.iter().find(|text| !is_host_and_port(text))
 }
 
-/// The format of log lines.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LogFormat {
-    /// Human-readable text.
-    #[default]
-    Text,
-    /// One JSON object per line.
-    Json,
-}
-
-impl FromStr for LogFormat {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "text" => Ok(Self::Text),
-            "json" => Ok(Self::Json),
-            other => Err(format!("unknown log format {other}: use text or json")),
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

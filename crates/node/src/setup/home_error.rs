@@ -1,9 +1,9 @@
 //! The reasons why a home directory cannot be used.
 
-use crate::exit::ExitCode;
 use pbft_crypto::KeyFileError;
 use pbft_files::ReadError;
 use pbft_message::{GenesisError, ReplicaId};
+use pbft_process::ExitCode;
 use pbft_storage::{CreateError, LockError};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,6 @@
 //! Everything before a replica runs: command line, configuration, home directory, recovery and runtime.
 
 pub mod arguments;
-pub mod command_line;
 pub mod config;
 pub mod home;
 pub mod home_error;
@@ -12,7 +11,5 @@ pub mod recovery;
 pub mod rejoin;
 pub mod runtime;
 pub mod safe_range;
-pub mod signals;
 pub mod transport;
-pub mod variables;
 pub mod warnings;

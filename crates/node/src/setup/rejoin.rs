@@ -1,9 +1,10 @@
 //! Operator actions: rejoining after a lost disk (R16) and repairing a diverged state (R9).
 
-use crate::exit::{ExitCode, recovery_exit_code};
+use crate::exit::recovery_exit_code;
 use crate::setup::home::{Home, random_secret};
 use crate::setup::home_error::HomeError;
 use pbft_files::create_directory;
+use pbft_process::ExitCode;
 use pbft_replica::{RejoinError, RepairError, create_learner, import_restored_batches};
 use pbft_storage::{
     Disk, END_FILE, FileDisk, Identity, LockError, SEGMENT_SIZE, SnapshotError, SnapshotReader, Snapshots, is_segment, is_snapshot,

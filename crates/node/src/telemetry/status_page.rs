@@ -3,10 +3,10 @@
 #![allow(missing_docs, reason = "the fields are described in the manual")]
 
 use crate::clock::millis;
-use crate::escape::escape_json;
 use crate::shared::{ReplicaStatus, StatusDetails};
 use crate::telemetry::inspector::Inspector;
 use pbft_message::ReplicaId;
+use pbft_process::escape_json;
 use pbft_protocol::agreement::{NonVotingReason, PeerProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

@@ -90,7 +90,7 @@ fn r15_a_sync_of_the_old_epoch_does_not_make_a_vote_of_the_new_one_count() {
 }
 
 #[test]
-fn r9_a_replica_halts_if_its_last_state_differs_from_the_hand_off() {
+fn r09_a_replica_halts_if_its_last_state_differs_from_the_hand_off() {
     let alarm_after = |digest| {
         let mut backup = Backup::new();
         backup.replica.handle_executed(backup.now, END, Some(digest));

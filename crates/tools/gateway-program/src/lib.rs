@@ -8,12 +8,12 @@ mod tuning;
 
 use clap::builder::BoolishValueParser;
 use pbft_client::{Client, ClientHome};
+use pbft_command::client_home::{ClientOptions, connect, load_client_home, parse_time};
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, print_json, print_text};
+use pbft_command::store_access::{require_data_access, require_store};
 use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
-use pbft_node::{ExitCode, LogFormat, start_logging, stop_on_signals};
-use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home, parse_time};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{Format, print_json, print_text};
-use pbft_toolkit::store_access::{require_data_access, require_store};
+use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

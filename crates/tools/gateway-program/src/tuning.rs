@@ -2,12 +2,12 @@
 
 use clap::ValueEnum;
 use pbft_client::Client;
+use pbft_command::failure::Failure;
 use pbft_files::{duration, size};
 use pbft_gateway::{AutoCompaction, GatewayConfig};
 use pbft_kv::Store;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::max_command_value_bytes;
-use pbft_toolkit::failure::Failure;
 use std::time::Duration;
 
 /// The most puts that fit into the work of one command, with keys of up to 1 KiB.

@@ -6,22 +6,18 @@
 #![allow(missing_docs, reason = "an internal library")]
 
 pub mod ceremony;
-pub mod client_home;
 pub mod cluster;
 pub mod doctor;
 pub mod evidence;
-pub mod failure;
 pub mod files;
 pub mod link_options;
 pub mod observer;
-pub mod output;
 pub mod postings;
 pub mod profile;
 pub mod progress;
 pub mod service_options;
 pub mod signals;
-pub mod signing_key;
-pub mod store_access;
 pub mod submit_change;
 pub mod testnet;
-pub mod usage;
+
+pub use pbft_command::{client_home, failure, output, signing_key, store_access, usage};

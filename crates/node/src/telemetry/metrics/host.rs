@@ -1,11 +1,11 @@
 //! Metrics for the process, CPU time by stage, queues, the store, the disk and the log.
 
-use crate::escape::escape_lines;
 use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
 use crate::telemetry::inspector::Inspector;
-use crate::telemetry::log::rate_limit::line_counts;
 use crate::telemetry::metrics::writer::Writer;
 use pbft_files::process;
+use pbft_process::escape_lines;
+use pbft_process::line_counts;
 use std::fmt::Result;
 use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;

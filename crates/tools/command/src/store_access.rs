@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use pbft_client::Client;
 use pbft_message::Genesis;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 
 /// Fails unless the cluster runs the key-value store, and the client is not an operator. A home may learn only from its first
 /// request that it has become an operator's, so ask again after an error.
@@ -25,4 +25,9 @@ pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
     }
     let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
     Err(Failure::new(ExitCode::Configuration, "WrongService", message))
+}
+
+/// Whether the store accepts commands, as far as the client knows. Version 1 accepts only operations.
+pub fn has_commands(client: &Client) -> bool {
+    client.chain().head().service_version() > 1
 }

@@ -1,7 +1,7 @@
 //! Rate limiting of log lines per call site.
 
-use crate::telemetry::log::output;
-use crate::telemetry::log::queue::LineQueue;
+use crate::log::output;
+use crate::log::queue::LineQueue;
 use pbft_replica::Bucket;
 use std::collections::BTreeMap;
 use std::fmt::Debug;

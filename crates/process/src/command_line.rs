@@ -1,4 +1,4 @@
-//! Parses the command lines of `pbft` and `pbftd`: common options may precede the subcommand, and errors are safe to print.
+//! Parses the command lines of all programs: common options may precede the subcommand, and errors are safe to print.
 
 use crate::escape::{escape, escape_lines};
 use clap::error::{ContextKind, ContextValue};
@@ -63,7 +63,7 @@ fn escape_error(mut error: clap::Error) -> clap::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::setup::arguments::Arguments;
+    use clap::Arg;
 
     fn moved(line: &str) -> String {
         let group = Command::new("evidence").subcommand(Command::new("list"));
@@ -83,7 +83,9 @@ mod tests {
     #[test]
     fn an_error_shows_the_arguments_escaped() {
         for line in [["pbftd", "check", "--http=\u{1b}[2J\n\u{202e}"], ["pbftd", "check", "--\u{1b}[2J\n\u{202e}"]] {
-            let error = escape_error(Arguments::try_parse_from(line).err().unwrap());
+            let http = Arg::new("http").long("http").value_parser(clap::value_parser!(std::net::SocketAddr));
+            let command = Command::new("pbftd").subcommand(Command::new("check").arg(http));
+            let error = escape_error(command.try_get_matches_from(line).unwrap_err());
             let message = error.render().ansi().to_string();
             assert!(message.contains(r"\u{1b}[2J\n\u{202e}") && !message.contains("\u{1b}[2J") && !message.contains('\u{202e}'));
         }

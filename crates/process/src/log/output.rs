@@ -1,6 +1,6 @@
 //! The process's log output. Only its own thread writes to standard error, so no reader can block a replica.
 
-use crate::telemetry::log::queue::LineQueue;
+use crate::log::queue::LineQueue;
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -60,6 +60,7 @@ impl Write for Output {
 pub struct NonBlockingLog(());
 
 impl NonBlockingLog {
+    /// Makes logging stop waiting until the guard is dropped.
     pub fn begin() -> Self {
         NON_BLOCKING.fetch_add(1, Ordering::Relaxed);
         Self(())

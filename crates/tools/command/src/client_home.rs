@@ -7,7 +7,7 @@ use pbft_client::{Client, ClientError, ClientHome, HomeError};
 use pbft_crypto::{key_path, read_secret_key};
 use pbft_files::{Limit, address_mistake, duration};
 use pbft_message::{Chain, Genesis, Timestamp};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::read_hand_offs;
 use pbft_storage::FileDisk;
 use serde::de::DeserializeOwned;

@@ -2,7 +2,7 @@
 
 use crate::output::{print_json, record_write_error};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use std::io::{Write, stderr};
 
 /// Prints a clap error and returns the exit code. Also handles `--help` and `--version`, which clap returns as errors.

@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::output::escape_path;
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, check_key_permissions};
 use pbft_files::{Limit, read_text};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use ssh_key::public::KeyData;
 use ssh_key::{Algorithm, PrivateKey};
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 use crate::failure::Failure;
 use clap::ValueEnum;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use pbft_node::{ExitCode, escape, escape_json, escape_lines};
+use pbft_process::{ExitCode, escape, escape_json, escape_lines};
 use serde::Serialize;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::Path;

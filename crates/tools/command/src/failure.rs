@@ -1,6 +1,6 @@
 //! The error type shared by all commands.
 
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 
 /// A failed command's exit code, error code and message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,0 +1,21 @@
+//! What every PBFT program does as a process: it parses its command line, logs, handles signals and exits with a code.
+//!
+//! This library is internal. `pbft-node` exports the items that a custom daemon needs.
+
+#![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
+
+mod command_line;
+mod escape;
+mod exit;
+mod log;
+mod signals;
+mod variables;
+
+pub use command_line::parse_command_line;
+pub use escape::{escape, escape_json, escape_lines};
+pub use exit::ExitCode;
+pub use log::output::{NonBlockingLog, print_error};
+pub use log::rate_limit::{line_counts, report_dropped, report_dropped_periodically};
+pub use log::{LogFormat, start_logging};
+pub use signals::stop_on_signals;
+pub use variables::unknown_variables;

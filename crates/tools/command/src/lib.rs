@@ -1,0 +1,13 @@
+//! The code that every command of a client needs: errors, output, and connecting from a client's home.
+//!
+//! It is separate from `pbft-toolkit`, so that the trusted `pbft-gateway` contains neither the daemon nor test networks. This library
+//! is internal, and its API may change in any release.
+
+#![allow(missing_docs, reason = "an internal library")]
+
+pub mod client_home;
+pub mod failure;
+pub mod output;
+pub mod signing_key;
+pub mod store_access;
+pub mod usage;
