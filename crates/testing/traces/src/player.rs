@@ -29,14 +29,15 @@ impl Player {
         };
         let start = || Stage { cluster: Cluster::new(&self.settings), requests: Vec::new(), is_shown: true };
         let stage = self.stage.get_or_insert_with(start);
+        let is_shown = stage.is_shown || matches!(act, Act::State);
         stage.act(act)?;
         let lines = stage.cluster.transcript.take();
-        Ok(if stage.is_shown { lines } else { Vec::new() })
+        Ok(if is_shown { lines } else { Vec::new() })
     }
 
     fn set(&mut self, setting: Setting) -> Result<(), String> {
         if self.stage.is_some() {
-            return Err("the cluster has already started: move this setting above all other commands".to_owned());
+            return Err("settings must come first: move this line above all other commands".to_owned());
         }
         match setting {
             Setting::Replicas(count) => self.settings.replicas = count,
@@ -103,7 +104,10 @@ impl Stage {
         let request = self.request(name)?;
         for id in self.resolve(to)? {
             let now = self.cluster.now();
-            let Some(running) = &mut self.cluster.node(id)?.running else { continue };
+            let Some(running) = &mut self.cluster.node(id)?.running else {
+                self.cluster.transcript.write(format!("replica {id} is not running, so it misses REQUEST({name})"), Vec::new());
+                continue;
+            };
             let refusal = running.core.handle_request(now, request.clone()).err();
             let mut effects = Vec::from_iter(refusal.map(|refusal| format!("refuses it: {refusal}")));
             effects.extend(self.cluster.settle(id));

@@ -103,7 +103,8 @@ impl Transcript {
         if batches.insert(replica, digest).is_some() {
             return vec![format!("executes {name} at seq {sequence} again, to rebuild its state")];
         }
-        let mut lines = vec![format!("executes {name} at seq {sequence}")];
+        let reply = if digest == NULL_DIGEST { "" } else { ", and replies" };
+        let mut lines = vec![format!("executes {name} at seq {sequence}{reply}")];
         let replies = batches.values().filter(|other| **other == digest).count();
         if digest != NULL_DIGEST && replies == members.weak_quorum() {
             lines.push(format!("the client now has {replies} equal replies, and accepts the result of {name}"));

@@ -57,7 +57,7 @@ fn a_mistake_gets_its_line_and_a_remedy() {
         ("deliver now", "line 1: expected the end of the line, but found \"now\". For example: deliver"),
         ("lose votes", "line 1: expected one of all, request, pre-prepare, prepare, commit, "),
         ("lose all to 4", "line 1: there is no replica 4: use 0 to 3, or begin the trace with a larger `replicas`"),
-        ("deliver\nreplicas 7", "line 2: the cluster has already started: move this setting above all other commands"),
+        ("deliver\nreplicas 7", "line 2: settings must come first: move this line above all other commands"),
         (
             "forge commit view 0 seq 1 A from 1 to all",
             "line 1: nobody else can sign for the correct replica 1: put `corrupt 1` above",
