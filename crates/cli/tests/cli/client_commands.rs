@@ -38,6 +38,7 @@ fn every_client_command_returns_the_expected_document_and_exit_code() {
     a_replicas_home_shows_its_view(&network);
     a_large_range_is_read_in_pages(&network);
     a_put_has_one_size_limit_with_any_options(&network);
+    a_deletion_that_an_earlier_release_sent_can_be_retried(&network);
     a_client_whose_clock_was_ahead_is_told_and_then_served(&network);
     without_a_quorum_the_outcome_is_unknown(&mut network);
 }
@@ -172,6 +173,17 @@ fn a_large_range_is_read_in_pages(network: &Network) {
     assert_eq!((outcome.code, &found["more"], outcome.stderr.as_str()), (0, &json!(false), ""));
     assert_eq!(read, keys);
     assert!(found["kvs"][0]["value"] == "\u{202e}" && !outcome.text().contains('\u{202e}'), "the JSON must escape it");
+}
+
+fn a_deletion_that_an_earlier_release_sent_can_be_retried(network: &Network) {
+    let revision = network.json(&["put", "retried", "1"]).1["revision"].as_u64().unwrap();
+    let mut timestamp = String::new();
+    with_second_client(network, async |client| {
+        timestamp = client.request(vec![Operation::delete("retried").encode()]).await.unwrap().timestamp.0.to_string();
+    });
+    let home = network.folder().join("net/client-1");
+    let retry = ["--home", path(&home), "delete", "retried", "--timestamp", &timestamp];
+    check(network, &retry, 0, json!({ "ok": true, "revision": revision + 1, "deleted": 1 }));
 }
 
 fn a_client_whose_clock_was_ahead_is_told_and_then_served(network: &Network) {

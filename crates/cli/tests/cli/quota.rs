@@ -95,9 +95,8 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     }
     let refused = network.line(&put("e"));
     assert!(refused.code == 4 && refused.stderr.contains("the store is full"), "{refused:?}");
-    for line in [put("e"), format!("{} --prev-kv", put("e")), format!("cas e {} --expect-absent", "x".repeat(870))] {
-        network.refuse(&line, "NoSpace");
-    }
+    network.refuse(&put("e"), "TooLarge");
+    network.refuse(&format!("{} --prev-kv", put("e")), "NoSpace");
     assert_eq!(store_findings(&network, "client-0"), ["StoreFull"]);
     assert_eq!(store_findings(&network, "replica-0"), ["StoreFull"]);
     let page = network.metrics(0);

@@ -10,7 +10,6 @@ use pbft_storage::DEFAULT_CACHE_BYTES;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::str::FromStr;
 use std::time::Duration;
 
 /// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.

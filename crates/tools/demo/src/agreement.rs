@@ -2,7 +2,7 @@
 
 use super::context::Context;
 use pbft_message::ReplicaReport;
-use pbft_services::kv::{Operation, RangeEnd};
+use pbft_services::kv::{KeyRange, Range};
 use pbft_toolkit::failure::Failure;
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 pub async fn act(context: &mut Context) -> Result<(), Failure> {
     context.narrator.heading("Act 6: the replicas agree, and every answer was right");
     // Read all keys, so that the model also checks the final state.
-    context.writer(0)?.send(vec![Operation::range("", RangeEnd::Last, 0)]).await?;
+    context.writer(0)?.send(vec![Range::new(KeyRange::prefix("")).into()]).await?;
     check_state_roots(context).await;
     context.narrator.step("replaying all requests on a reference model");
     let outcome = context.history.check(&context.cluster.genesis.service);

@@ -22,7 +22,7 @@ mod load;
 mod lying_primary;
 mod narrator;
 mod normal;
-mod operations;
 mod refusals;
+mod workload;
 
 pub use command::Demo;

@@ -1,10 +1,10 @@
 //! The demo's clients and the background load that they generate.
 
-use super::operations;
+use super::workload::{self, get};
 use pbft_client::{Client, ClientError};
 use pbft_localnet::{Answer, History};
 use pbft_node::ExitCode;
-use pbft_services::kv::Operation;
+use pbft_services::kv::Command;
 use pbft_toolkit::failure::Failure;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,8 +30,8 @@ impl Writer {
     }
 
     /// Sends a request, and retries until it is answered.
-    pub async fn send(&self, operations: Vec<Operation>) -> Result<Answer, Failure> {
-        self.history.send(&self.client, operations, RETRY_FOR).await.map_err(|error| match error {
+    pub async fn send(&self, commands: Vec<Command>) -> Result<Answer, Failure> {
+        self.history.send_commands(&self.client, commands, RETRY_FOR).await.map_err(|error| match error {
             ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } | ClientError::NotSent => {
                 Failure::new(ExitCode::Unknown, "Unknown", format!("a request was not answered: {error}"))
             }
@@ -42,12 +42,12 @@ impl Writer {
     /// Sends this client's next request of the demo's workload.
     pub async fn send_next(&self) -> Result<Answer, Failure> {
         let number = self.next_request.fetch_add(1, Ordering::Relaxed);
-        self.send(operations::request(self.number, number)).await
+        self.send(workload::request(self.number, number)).await
     }
 
     /// Reads the store's current revision.
     pub async fn revision(&self) -> Result<u64, Failure> {
-        let answer = self.send(vec![Operation::get("no such key")]).await?;
+        let answer = self.send(vec![Command::Action(get("no such key"))]).await?;
         answer.revision().ok_or_else(|| Failure::new(ExitCode::No, "Answer", "a read was answered without a revision"))
     }
 }

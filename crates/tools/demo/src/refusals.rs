@@ -5,7 +5,7 @@ use pbft_client::{Accepted, Client, ClientError};
 use pbft_crypto::SecretKey;
 use pbft_localnet::Keys;
 use pbft_message::{Authenticator, Blobs, ClientId, Request, Signed, Timestamp, sign_request};
-use pbft_services::kv::Operation;
+use pbft_services::kv::{Command, Put};
 use pbft_toolkit::cluster::REQUEST_TIMEOUT;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::testnet::random_key;
@@ -28,7 +28,7 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
 async fn forged_signature(context: &mut Context) -> Result<(), Failure> {
     let victim = context.client(0)?.id();
     let forger = random_key()?;
-    let request = context.signed(victim, now(), vec![Operation::put("forged", "value")], &forger);
+    let request = context.signed(victim, now(), &Put::new("forged", "value").into(), &forger);
     let description = "a request in a client's name, signed with another key";
     expect_refusal(context, "forged_signature_refused", description, "BadSignature", async |client| {
         client.resend_raw(request.clone()).await
@@ -39,7 +39,7 @@ async fn forged_signature(context: &mut Context) -> Result<(), Failure> {
 /// Sends a correctly signed request from an unauthorised key, over an authorised client's connection.
 async fn unknown_client(context: &mut Context) -> Result<(), Failure> {
     let outsider = random_key()?;
-    let request = context.signed(ClientId(outsider.public()), now(), vec![Operation::put("foreign", "value")], &outsider);
+    let request = context.signed(ClientId(outsider.public()), now(), &Put::new("foreign", "value").into(), &outsider);
     let description = "a request from an unauthorised key, over a client's connection";
     expect_refusal(context, "unknown_client_refused", description, "UnknownClient", async |client| {
         client.resend_raw(request.clone()).await
@@ -59,9 +59,9 @@ async fn old_timestamp(context: &mut Context) -> Result<(), Failure> {
     let first = timestamps().min().unwrap_or(Timestamp(u64::MAX));
     let old = Timestamp(first.0.saturating_sub(1));
     let description = "a request with an outdated timestamp";
-    let operation = Operation::put("outdated", "value").encode();
+    let command = Command::from(Put::new("outdated", "value")).encode();
     expect_refusal(context, "old_timestamp_refused", description, "TooOld", async |client| {
-        client.retry(old, vec![operation.clone()]).await
+        client.retry(old, vec![command.clone()]).await
     })
     .await
 }
@@ -114,9 +114,10 @@ async fn unpinned_key(context: &mut Context) -> Result<(), Failure> {
 
 /// Resends an answered request byte for byte. It must get the same answer and change nothing.
 async fn replay(context: &mut Context) -> Result<(), Failure> {
-    let answer = context.writer(0)?.send(vec![Operation::put("replayed", "once")]).await?;
+    let command = Command::from(Put::new("replayed", "once"));
+    let answer = context.writer(0)?.send(vec![command.clone()]).await?;
     let signing = context.cluster.client_keys(0).map_err(Failure::configuration)?.signing;
-    let request = context.signed(answer.client, answer.timestamp, answer.operations.clone(), &signing);
+    let request = context.signed(answer.client, answer.timestamp, &command, &signing);
     let before = context.writer(0)?.revision().await?;
     let honest = context.honest();
     let checkpoint_before = context.wait_for_checkpoint(&honest, TIMEOUT).await;
@@ -146,8 +147,8 @@ impl Context {
         Ok(&self.writer(number)?.client)
     }
 
-    fn signed(&self, client: ClientId, timestamp: Timestamp, operations: Vec<Operation>, key: &SecretKey) -> Signed<Request> {
-        let operations = Blobs::new(&operations.iter().map(Operation::encode).collect::<Vec<_>>());
+    fn signed(&self, client: ClientId, timestamp: Timestamp, command: &Command, key: &SecretKey) -> Signed<Request> {
+        let operations = Blobs::new(&[command.encode()]);
         let authenticator = Authenticator::new(self.cluster.genesis.clone());
         sign_request(Request { client, timestamp, operations }, authenticator.domain(), key)
     }

@@ -7,6 +7,7 @@ use super::keys::Keys;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::EntryJson;
+use pbft_message::RequestRefusal;
 use pbft_node::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KvResult, Operation, StepResult};
 use pbft_toolkit::failure::Failure;
@@ -65,8 +66,16 @@ impl Delete {
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {
         let keys = self.keys.range()?;
         let (result, position) = self.options.run(async |cluster, receipts| {
-            if self.keys.is_range() || self.prev_kv || has_commands(&cluster.client) {
-                return self.options.act(cluster, receipts, Action::Delete { keys, previous: self.prev_kv }).await;
+            let is_basic = !self.keys.is_range() && !self.prev_kv;
+            if !is_basic || has_commands(&cluster.client) {
+                match self.options.act(cluster, receipts, Action::Delete { keys: keys.clone(), previous: self.prev_kv }).await {
+                    // The first attempt was an operation, if it came from an earlier release or went to store version 1.
+                    Err(failure)
+                        if is_basic
+                            && self.options.timestamp.is_some()
+                            && failure.code == RequestRefusal::TimestampReused.name() => {}
+                    result => return result,
+                }
             }
             let deletion = Operation::delete(&*keys.start);
             let (result, position) = RequestOptions::request(cluster, receipts, &deletion, self.options.timestamp).await?;

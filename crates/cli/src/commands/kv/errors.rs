@@ -1,7 +1,7 @@
 //! The failures that the key-value commands share.
 
 use pbft_node::ExitCode;
-use pbft_services::kv::{KvError, Refusal};
+use pbft_services::kv::KvError;
 use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 
@@ -24,7 +24,6 @@ pub(super) fn error_name(error: &KvError) -> &'static str {
         KvError::DuplicateKey => "DuplicateKey",
         KvError::TooLarge { .. } if error.is_busy() => "Busy",
         KvError::TooLarge { .. } if error.denial().is_some() => "PermissionDenied",
-        KvError::TooLarge { .. } if matches!(error.refusal(), Some(Refusal::StoreFull | Refusal::AccountFull)) => "NoSpace",
         KvError::TooLarge { .. } => "TooLarge",
     }
 }

@@ -31,7 +31,7 @@ fn r28_an_account_reaches_nothing_of_another_although_a_replica_lies() {
 
     network.succeed(&format!("account quota beta 200 --leases 0 {AS_OPERATOR}"));
     network.succeed(&format!("put beta/1 1 {AS_BETA}"));
-    network.refuse(&format!("put beta/2 1 {AS_BETA}"), "NoSpace");
+    network.refuse(&format!("put beta/2 1 {AS_BETA}"), "TooLarge");
     network.refuse(&format!("lease grant 60 {AS_BETA}"), "TooLarge");
     let usage = json!({ "used_bytes": 141, "quota_bytes": 200, "leases": 0, "max_leases": 0 });
     assert_eq!(network.succeed(&format!("account show {AS_BETA}"))["account"]["usage"], usage);

@@ -18,6 +18,9 @@
 //! *when* to try a step: timers, batching, memory limits and retransmission. That code can delay a step, but cannot make an unsafe
 //! one possible, because only this folder can sign a vote, change the view, or put anything into the log.
 //!
+//! The steps trust four things outside this folder: `recovery` replays the whole journal, compaction keeps every record that still
+//! matters, the runtime reports a record as durable only when it is, and an epoch or a state transfer starts from a certified state.
+//!
 //! # Invariants
 //!
 //! Any two quorums share a correct replica, and every correct replica keeps these promises, also across restarts:

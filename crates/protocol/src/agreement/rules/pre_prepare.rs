@@ -25,7 +25,7 @@ impl Rules<'_> {
 
     /// Whether this replica is the primary of a view in which it may propose.
     pub fn is_leading(&self) -> bool {
-        self.voter.is_active && self.is_primary() && self.is_voting() && self.voter.has_opened_view()
+        self.voter.is_active && self.is_primary() && self.is_voting() && self.voter.remembers_its_proposals()
     }
 
     /// Whether the next sequence number can be used. A later view may have committed it without this primary (R6).

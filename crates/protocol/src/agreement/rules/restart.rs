@@ -4,7 +4,7 @@ use super::Rules;
 use super::log::Header;
 use super::new_view::Dropped;
 use crate::agreement::record::Checked;
-use pbft_message::{NewView, Signed, Verified};
+use pbft_message::{NewView, Signed, Verified, View};
 
 impl Rules<'_> {
     /// Repeats the change that a step made when it wrote this record. Nothing is signed.
@@ -12,7 +12,7 @@ impl Rules<'_> {
     /// Relies on *durable first*: no vote has left that the journal lacks. R16 covers a disk that loses records.
     pub fn replay(&mut self, record: Checked) {
         match record {
-            Checked::Opened(view) => self.opening_durable(view),
+            Checked::Opened(view) => self.replay_opening(view),
             Checked::PrePrepare(signed) => {
                 self.voter.next_sequence = self.voter.next_sequence.max(signed.sequence.next());
                 let accepted = self.bodies.holds(&signed.digest);
@@ -49,8 +49,14 @@ impl Rules<'_> {
     /// Enters the view of a journaled new-view again.
     pub fn replay_new_view(&mut self, new_view: &Verified<Signed<NewView>>) -> Dropped {
         if new_view.replica == self.voter.id() {
-            self.voter.opened = Some(new_view.view);
+            self.replay_opening(new_view.view);
         }
         self.enter_view(new_view)
+    }
+
+    /// Keeps *one proposal*: a pre-prepare leaves before it is durable, so a restarted primary proposes nothing more in its view.
+    fn replay_opening(&mut self, view: View) {
+        self.voter.opened = Some(view);
+        self.voter.interrupted = Some(view);
     }
 }

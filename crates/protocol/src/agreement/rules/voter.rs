@@ -9,6 +9,8 @@ pub(crate) struct Voter {
     pub(super) view: View,
     pub(super) is_active: bool,
     pub(super) opened: Option<View>,
+    /// The last view that was opened before a restart. Proposals of that view may be forgotten (R15).
+    pub(super) interrupted: Option<View>,
     pub(super) next_sequence: SequenceNumber,
     /// Whether the journal says that it may hold votes of the fast path (R31).
     pub(super) has_marked_journal: bool,
@@ -18,7 +20,15 @@ impl Voter {
     /// A voter in the first view of the chain's newest epoch.
     pub fn new(signer: Signer, chain: &Chain) -> Self {
         let next_sequence = chain.start().next();
-        Self { signer, view: chain.first_view(), is_active: true, opened: None, next_sequence, has_marked_journal: false }
+        Self {
+            signer,
+            view: chain.first_view(),
+            is_active: true,
+            opened: None,
+            interrupted: None,
+            next_sequence,
+            has_marked_journal: false,
+        }
     }
 
     /// The voter with the same key in the chain's newest epoch, or `None` if a change has removed the key (R22).
@@ -44,6 +54,11 @@ impl Voter {
     /// Whether this replica may have proposed in its view. Its intention to do so is then durable (R15).
     pub fn has_opened_view(&self) -> bool {
         self.opened == Some(self.view)
+    }
+
+    /// Whether this replica has opened its view since it last started, and so remembers all its proposals in it.
+    pub(super) fn remembers_its_proposals(&self) -> bool {
+        self.has_opened_view() && self.interrupted != Some(self.view)
     }
 
     /// The last view that this replica has opened.
