@@ -1,7 +1,7 @@
 //! The command line of `pbftd`. It is in the library so that `pbft` can generate man pages and completions from it.
 
-use crate::setup::config::LogFormat;
 use clap::{Parser, Subcommand};
+use pbft_process::LogFormat;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
