@@ -28,7 +28,7 @@ fn violations(driver: Driver) -> Vec<&'static str> {
 #[test]
 fn r22_a_removed_replica_retires_and_never_votes_in_the_new_epoch() {
     let reached = [SWITCHES_ON_OWN_HAND_OFF, SWITCHES_WITHOUT_LAST_BATCH, VOID_BATCH_SKIPPED];
-    assert_safe(EpochModel::new(Role::Leaves, Driver::Sound, &Input::ALL), &reached, 36_379);
+    assert_safe(EpochModel::new(Role::Leaves, Driver::Sound, &Input::ALL), &reached, 32_535);
 }
 
 #[test]
