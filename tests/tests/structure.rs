@@ -100,7 +100,9 @@ fn imports(path: &Path, text: &str) -> Vec<String> {
     let module = path.strip_prefix(root().join(CORE)).unwrap().with_extension("");
     let mut parent: Vec<&str> = module.iter().map(|part| part.to_str().unwrap()).filter(|part| *part != "mod").collect();
     parent.pop();
-    let code = text.split("#[cfg(test)]").next().unwrap().replace("super::", &format!("crate::agreement::{}::", parent.join("::")));
+    let lines = text.lines().take_while(|line| *line != "#[cfg(test)]");
+    let code: Vec<&str> = lines.filter(|line| !line.trim_start().starts_with("//")).collect();
+    let code = code.join("\n").replace("super::", &format!("crate::agreement::{}::", parent.join("::")));
     let paths = code.split("crate::agreement::").skip(1).map(|rest| rest.trim_start_matches(':'));
     paths.map(|rest| rest.chars().take_while(|char| char.is_alphanumeric() || "_:".contains(*char)).collect()).collect()
 }
