@@ -132,6 +132,16 @@ fn the_timers_do_not_import_the_replica_that_uses_them() {
 }
 
 #[test]
+fn every_rule_has_one_section_in_the_specification() {
+    let pages =
+        ["protocol", "store"].map(|page| std::fs::read_to_string(root().join(format!("docs/internals/{page}.md"))).unwrap());
+    let headings = pages.iter().flat_map(|page| page.lines()).filter(|line| line.starts_with('#'));
+    let mut rules: Vec<u32> = headings.filter_map(|line| line.split(' ').nth(1)?.strip_prefix('R')?.parse().ok()).collect();
+    rules.sort_unstable();
+    assert_eq!(rules, Vec::from_iter(1..=36));
+}
+
+#[test]
 fn every_rule_has_a_test_that_is_named_after_it() {
     let tests: String = sources(&["crates", "tests"]).into_values().collect();
     let untested: Vec<String> =
