@@ -71,3 +71,8 @@ securityContext:
 - { name: {{ quote $name }}, value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }} }
 {{- end }}
 {{- end }}
+
+{{/* A pod's service account. On an upgrade, Kubernetes would keep the previous account in place of an empty name. */}}
+{{- define "pbft.serviceAccount" -}}
+{{ . | default "default" | quote }}
+{{- end }}

@@ -22,7 +22,7 @@ spec:
           labels: {{ $labels }}
         spec:
           {{- include "pbft.pod" $ | nindent 10 }}
-          serviceAccountName: {{ $backup.serviceAccountName | default $.Values.serviceAccountName | quote }}
+          serviceAccountName: {{ $backup.serviceAccountName | default $.Values.serviceAccountName | include "pbft.serviceAccount" }}
           restartPolicy: Never
           # Only the replica's node can mount its volume.
           affinity:

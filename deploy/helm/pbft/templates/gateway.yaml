@@ -37,7 +37,7 @@ spec:
       labels: {{ $labels }}
     spec:
       {{- include "pbft.pod" $ | nindent 6 }}
-      serviceAccountName: {{ quote $.Values.serviceAccountName }}
+      serviceAccountName: {{ include "pbft.serviceAccount" $.Values.serviceAccountName }}
       initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
       containers:
         - name: gateway

@@ -65,7 +65,7 @@ spec:
       labels: {{ $labels }}
     spec:
       {{- include "pbft.pod" $ | nindent 6 }}
-      serviceAccountName: {{ quote $.Values.serviceAccountName }}
+      serviceAccountName: {{ include "pbft.serviceAccount" $.Values.serviceAccountName }}
       # On SIGTERM, a primary hands over to the next replica.
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
