@@ -41,7 +41,8 @@ impl FromStr for ListenUrl {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let advice = "write a URL such as https://10.0.0.1:2379, http://localhost:2379 or unix:///run/pbft/etcd.sock";
+        let advice =
+            "write a URL such as https://10.0.0.1:2379, http://localhost:2379 or unix:///run/pbft-gateway/client/etcd.sock";
         let (scheme, rest) = text.trim().split_once("://").ok_or(advice)?;
         let address = match scheme {
             "http" | "https" => {

@@ -15,6 +15,7 @@ use pbft_command::store_access::{require_data_access, require_store};
 use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
 use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -197,11 +198,20 @@ pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<pbft_ga
         BindError::InvalidUrl(_) | BindError::NoCertificate(_) | BindError::UnusedCertificate => {
             Failure::new(ExitCode::Usage, "Usage", error)
         }
+        // Another attempt would fail too, and a supervisor does not restart after this exit code.
+        BindError::UnixSocket { ref source, .. } if is_unusable_path(source) => {
+            Failure::new(ExitCode::Usage, "Port", format!("{error}; give a short path in a writable directory with {option}"))
+        }
         BindError::Listen { .. } | BindError::UnixSocket { .. } => {
             Failure::new(ExitCode::Io, "Port", format!("{error}; give another address with {option}"))
         }
         _ => Failure::configuration(error),
     })
+}
+
+fn is_unusable_path(error: &io::Error) -> bool {
+    use ErrorKind::{InvalidInput, NotADirectory, NotFound, PermissionDenied, ReadOnlyFilesystem};
+    matches!(error.kind(), InvalidInput | NotADirectory | NotFound | PermissionDenied | ReadOnlyFilesystem)
 }
 
 /// Saves hand-offs that the client could not, as soon as the cause is gone. The client has logged its own failure.

@@ -2,7 +2,7 @@
 
 use super::http::{Gateway, base64};
 use super::{CERTIFICATE, KEY};
-use crate::harness::{Network, assert_contains, eventually, path};
+use crate::harness::{Network, assert_contains, eventually, path, pbft};
 use serde_json::json;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -45,6 +45,12 @@ fn limits_compaction_and_listeners_follow_etcds_options() {
     let refused = network.line("gateway --listen 127.0.0.1:0 --max-request-bytes 10MiB");
     assert_eq!(refused.code, 3);
     assert_contains(refused.stderr, "at most 2096128 for this cluster: lower it, or have the operators raise max_request_bytes");
+
+    for unusable in ["absent/etcd.sock", "net/client-1/config.toml/etcd.sock", &"a".repeat(200)] {
+        let refused = network.line(&format!("gateway --listen-client-urls unix://{}", path(&network.folder().join(unusable))));
+        assert_eq!(refused.code, 2, "{}", refused.stderr);
+        assert_contains(refused.stderr, "give a short path in a writable directory with the --listen options");
+    }
 }
 
 #[test]
@@ -67,4 +73,13 @@ fn the_minimum_version_of_tls_is_enforced() {
         socket.read_exact(&mut kind).unwrap();
         assert_eq!(kind, [expected]);
     }
+}
+
+#[test]
+fn the_systemd_unit_allows_the_suggested_unix_socket() {
+    let unit = include_str!("../../../../../deploy/pbft-gateway@.service").replace("%i", "client");
+    let setting = |name: &str| unit.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).unwrap();
+    assert_contains(setting("RestrictAddressFamilies"), "AF_UNIX");
+    let advice = pbft(&["gateway", "--listen-client-urls", "unix://"]).stderr;
+    assert_contains(advice, &format!("unix:///run/{}/etcd.sock", setting("RuntimeDirectory")));
 }
