@@ -21,6 +21,8 @@ const PART_BYTES: usize = 16 << 20;
 const MAX_LISTED_FILES: usize = 10_000_000;
 /// The library's default of 30 s for a request is too short for a part on a slow link.
 const REQUEST_TIMEOUT: &str = "10m";
+/// The variable with which Amazon's own tools omit checksums.
+const CHECKSUM_VARIABLE: &str = "AWS_REQUEST_CHECKSUM_CALCULATION";
 
 pub struct Storage {
     store: Arc<dyn ObjectStore>,
@@ -86,23 +88,32 @@ impl Storage {
         }
     }
 
-    /// Writes a file unless it exists, and returns whether it did.
+    /// Writes a file unless it exists, and returns whether it now has these bytes.
+    ///
+    /// If the answer to a write is lost, the write fails or its retry finds the file. So the contents decide.
     pub async fn create(&self, path: &str, bytes: Vec<u8>) -> Result<bool, Failure> {
         match self.store.put_opts(&path.into(), bytes.clone().into(), PutMode::Create.into()).await {
             Ok(_) => Ok(true),
-            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+            Err(object_store::Error::AlreadyExists { .. }) => self.holds(path, &bytes).await,
             // The user has turned conditional writes off, or the file system has no hard links.
             Err(error)
                 if matches!(error, object_store::Error::NotImplemented { .. }) || as_url(self.location.as_ref()).is_none() =>
             {
                 self.write(path, &*bytes).await.map(|()| true)
             }
+            Err(_) if self.holds(path, &bytes).await.is_ok_and(|holds| holds) => Ok(true),
             Err(error) => {
                 let mut failure = self.failure("write", path, &error);
                 failure.message.push_str("; if the server has no conditional writes, set AWS_CONDITIONAL_PUT=disabled");
                 Err(failure)
             }
         }
+    }
+
+    async fn holds(&self, path: &str, bytes: &[u8]) -> Result<bool, Failure> {
+        let failed = |error: object_store::Error| self.failure("read", path, &error);
+        let file = self.store.get(&path.into()).await.map_err(failed)?;
+        Ok(file.meta.size == bytes.len() as u64 && file.bytes().await.map_err(failed)? == bytes)
     }
 
     pub async fn delete(&self, path: &str) -> Result<(), Failure> {
@@ -142,8 +153,9 @@ fn open_bucket(url: &str) -> Result<PrefixStore<AmazonS3>, String> {
     // This fails only if the provider is installed already.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let mut builder = AmazonS3Builder::from_env().with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT);
-    // A bucket with Object Lock refuses uploads without a checksum.
-    if builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none() {
+    // A bucket with Object Lock refuses uploads without a checksum, and some other servers refuse those with one.
+    let omits_checksum = std::env::var(CHECKSUM_VARIABLE).is_ok_and(|value| value.eq_ignore_ascii_case("when_required"));
+    if !omits_checksum && builder.get_config_value(&AmazonS3ConfigKey::Checksum).is_none() {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
     Ok(PrefixStore::new(builder.with_bucket_name(bucket).build().map_err(|error| error.to_string())?, prefix))
