@@ -23,6 +23,12 @@ impl Digest {
         Self(sha256::hash([&length, domain.as_bytes()].iter().chain(parts).copied()))
     }
 
+    /// Hashes data without a domain, so that users can compare it with the output of `sha256sum`. Never sign such a digest.
+    #[doc(hidden)]
+    pub fn plain_sha256(data: &[u8]) -> Self {
+        Self(sha256::hash([data].into_iter()))
+    }
+
     /// Wraps the bytes of an existing digest.
     pub const fn from_bytes(bytes: [u8; 32]) -> Self {
         Self(bytes)

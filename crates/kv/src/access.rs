@@ -5,8 +5,8 @@ use crate::store::{Store, wall_clock};
 use pbft_crypto::Digest;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
 use pbft_services::kv::{
-    AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport, Response, ResponseBody, Rights,
-    StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
+    AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport, RegisterEntry, RegisterPage,
+    RegisterQuery, Response, ResponseBody, Rights, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
 };
 
 impl Store {
@@ -73,6 +73,22 @@ impl Store {
         }
         let response = self.execute(&Command::TimedHistory { key: key.as_ref().into(), through }).await?;
         if let ResponseBody::TimedHistory(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
+    }
+
+    /// The entries of the register that match a query and that this client may see, oldest first (R37). It needs store version 5.
+    pub async fn register(&self, mut query: RegisterQuery) -> Result<Vec<RegisterEntry>, Error> {
+        let mut all = self.register_page(query.clone()).await?;
+        while let Some(next) = all.next {
+            query.from = next;
+            all.extend(self.register_page(query.clone()).await?);
+        }
+        Ok(all.entries)
+    }
+
+    /// One page of the register.
+    pub async fn register_page(&self, query: RegisterQuery) -> Result<RegisterPage, Error> {
+        let response = self.execute(&Command::Register(query)).await?;
+        if let ResponseBody::Register(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
     }
 
     /// Proposes a transaction on guarded keys, which expires after `ttl` seconds. If this client may approve it, it does so too.

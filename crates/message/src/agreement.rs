@@ -126,7 +126,7 @@ pub struct Status {
     pub committed: Vec<u8>,
     /// A nonce, set while the sender recovers from a restart. Peers echo it in a [`RecoveryResponse`](crate::RecoveryResponse).
     pub asks: Option<u64>,
-    /// Whether the sender votes: it is not a learner, has not stopped voting, and has finished recovery.
+    /// Whether the sender votes: it is not a learner, has not stopped voting, has finished recovery, and is fetching no state.
     pub votes: bool,
 }
 

@@ -5,6 +5,7 @@
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
+mod access_event;
 mod agreement;
 mod assemble;
 mod authenticator;
@@ -43,6 +44,8 @@ mod transfer;
 mod versions;
 mod wire;
 
+#[doc(hidden)]
+pub use access_event::AccessEvent;
 pub use agreement::{Checkpoint, Commit, NewView, PrePrepare, Prepare, Status, ViewChange};
 pub use authenticator::Authenticator;
 pub use batch::{Batch, InvalidBatch, NULL_DIGEST, batch_digest};

@@ -1,4 +1,4 @@
-//! The text format of receipts, which docs/use/receipts.md specifies.
+//! The text format of receipts, which docs/reference/receipt-format.md specifies.
 
 use super::{InvalidReceipt, Receipt};
 use crate::codec;

@@ -12,7 +12,6 @@ use super::client_table::{ClientTable, Decision};
 use super::cluster_state::{ClusterState, configure};
 use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part};
-use super::membership;
 use super::merkle::MerkleTree;
 use super::server::Server;
 use super::window::RequestWindow;
@@ -265,10 +264,7 @@ impl<S: Service> BatchExecutor<S> {
                 // Programs match on this released type, so it cannot gain a variant.
                 MembershipResult::Refused(MembershipError::Malformed).encode()
             } else if is_operator && !self.is_for_service(operation) {
-                let revocation = self.revocation_by_one_operator();
-                let result = membership::run(&mut self.clients, &self.cluster, operation, revocation, budget);
-                self.clients_changed |= result == MembershipResult::Done;
-                result.encode()
+                self.manage_clients(request.client, operation, budget).encode()
             } else {
                 let context = Context { client: request.client, time: self.time, sequence, max_result_bytes: budget };
                 self.service.execute(&context, operation)

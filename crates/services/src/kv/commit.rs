@@ -79,7 +79,7 @@ impl State {
     }
 
     /// Changes the count of the entries' bytes, for the store and for an account.
-    fn count_bytes(&mut self, account: AccountId, change: impl Fn(&mut u64)) {
+    pub(super) fn count_bytes(&mut self, account: AccountId, change: impl Fn(&mut u64)) {
         change(&mut self.entry_bytes);
         if account != DEFAULT_ID {
             change(self.account_bytes.entry(account).or_default());

@@ -17,6 +17,7 @@ pub(super) struct WholeHeader {
     pub version_2: Version2,
     pub version_3: Version3,
     pub version_4: Option<Version4>,
+    pub version_5: Version5,
 }
 
 /// The part that every version has.
@@ -43,11 +44,15 @@ pub(super) struct Version3 {
     pub entry_bytes: u64,
 }
 
-/// Only this part tells version 4 from version 3, because the number of chunks does not.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Version4 {
     pub history: Catalogue,
     pub paused_until: u64,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Version5 {
+    pub register_entries: u64,
 }
 
 impl WholeHeader {
@@ -64,6 +69,7 @@ impl WholeHeader {
             },
             version_4: (state.version >= StoreVersion::V4)
                 .then(|| Version4 { history: state.history.catalogue(), paused_until: state.paused_until }),
+            version_5: Version5 { register_entries: state.register_entries },
         }
     }
 
@@ -73,7 +79,14 @@ impl WholeHeader {
             StoreVersion::V2 => codec::encode(&(&self.base, &self.version_2)),
             StoreVersion::V3 => codec::encode(&(&self.base, &self.version_2, &self.version_3)),
             StoreVersion::V4 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4)),
+            StoreVersion::V5 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4, &self.version_5)),
         }
+    }
+
+    /// The version of a snapshot that has the chunks of version 3. Only the header's further parts tell the later ones apart.
+    pub fn version_from_3_on(bytes: &[u8]) -> StoreVersion {
+        let is_of = |version: &StoreVersion| Self::decode(bytes, *version).is_ok_and(|header| header.version_4.is_some());
+        [StoreVersion::V4, StoreVersion::V5].into_iter().find(is_of).unwrap_or(StoreVersion::V3)
     }
 
     pub fn decode(bytes: &[u8], version: StoreVersion) -> Result<Self, DecodeError> {
@@ -83,6 +96,9 @@ impl WholeHeader {
             StoreVersion::V2 => (header.base, header.version_2) = codec::decode(bytes)?,
             StoreVersion::V3 => (header.base, header.version_2, header.version_3) = codec::decode(bytes)?,
             StoreVersion::V4 => (header.base, header.version_2, header.version_3, header.version_4) = codec::decode(bytes)?,
+            StoreVersion::V5 => {
+                (header.base, header.version_2, header.version_3, header.version_4, header.version_5) = codec::decode(bytes)?;
+            }
         }
         Ok(header)
     }

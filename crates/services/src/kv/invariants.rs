@@ -2,6 +2,7 @@
 
 use super::access::{AccountId, DEFAULT_ID};
 use super::bounds::Bounds;
+use super::register::row_bytes;
 use super::state::{State, quota_bytes};
 use super::table::{EntryRef, LeaseSize};
 use super::work::Work;
@@ -20,7 +21,7 @@ impl State {
             let revisions = [metadata.create_revision, metadata.mod_revision, self.revision];
             ensure(revisions.is_sorted(), "an entry was last changed between its creation and the current revision")?;
         }
-        self.check_byte_counts(&entries)?;
+        self.check_byte_counts(&entries, &work)?;
         self.check_lease_index(&entries, &work)?;
         for (id, proposal) in self.access.proposals() {
             let owner = self.leases.get(*id).map(|lease| lease.account);
@@ -34,13 +35,20 @@ impl State {
         self.history.check_invariants(self.revision)
     }
 
-    fn check_byte_counts(&self, entries: &[EntryRef<'_>]) -> Checked {
-        ensure_equal("the bytes that count towards the quota", self.entry_bytes, entries.iter().map(quota_bytes).sum())?;
+    fn check_byte_counts(&self, entries: &[EntryRef<'_>], work: &Work) -> Checked {
+        let of_entries = entries.iter().map(|entry| (entry.account(), quota_bytes(entry)));
+        let rows = self.entries.map.iter().flat_map(|map| map.register_rows(&[], None, work));
+        let of_rows = rows.map(|row| (row.account(), row_bytes(row.key().len(), row.value_len())));
+        let mut counted: BTreeMap<AccountId, u64> = BTreeMap::new();
+        for (account, bytes) in of_entries.chain(of_rows) {
+            let sum = counted.entry(account).or_default();
+            *sum = sum.saturating_add(bytes);
+        }
+        ensure_equal("the bytes that count towards the quota", self.entry_bytes, counted.values().sum())?;
         let accounts = (0..=AccountId::MAX).take(self.access.policy().accounts.len());
         for account in accounts.filter(|account| *account != DEFAULT_ID) {
-            let written = entries.iter().filter(|entry| entry.account() == account);
             let kept = self.account_bytes.get(&account).copied().unwrap_or(0);
-            ensure_equal("the bytes of an account", kept, written.map(quota_bytes).sum())?;
+            ensure_equal("the bytes of an account", kept, counted.get(&account).copied().unwrap_or(0))?;
         }
         Ok(())
     }

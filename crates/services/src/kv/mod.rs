@@ -15,6 +15,7 @@
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
 //! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
 //! In version 4, logins, guards and leases follow a change of that policy, and the `history` is kept by zone.
+//! Version 5 keeps a permanent `register` of what was approved.
 //!
 //! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, and
 //! the evaluation of operations.
@@ -41,6 +42,7 @@ mod model;
 mod operation;
 mod quotas;
 mod refusal;
+mod register;
 mod result;
 mod retry;
 mod snapshot;
@@ -59,10 +61,12 @@ pub use access::{
     Policy, PolicyEdit, PolicyError, Right, Transition,
 };
 pub use command::{
-    AccountStatus, AccountUsage, Action, ActionResult, AuthCommand, AuthError, AuthResult, Author, Command, Condition, Cursor,
-    Denial, Event, EventPage, ImportPage, JointError, JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo,
-    Login, MAX_IMPORTED_REVISION, Operand, Permission, PolicyReport, Put, Query, ROOT, Range, RangeResult, Response, ResponseBody,
-    Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError, TimedHistory, Transaction, UserCommand,
+    AccountStatus, AccountUsage, Action, ActionResult, ApprovedAction, AuthCommand, AuthError, AuthResult, Author, ChangedKey,
+    Command, Condition, ConfigurationRecord, Cursor, Denial, Event, EventPage, ImportPage, JointError, JointRecord, JointState,
+    JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login, MAX_IMPORTED_REVISION, Operand, Permission,
+    PolicyRecord, PolicyReport, Put, Query, ROOT, Range, RangeResult, RecordedVersion, RegisterCursor, RegisterEntry, RegisterPage,
+    RegisterQuery, RegisterScope, Response, ResponseBody, Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError,
+    TimedHistory, Transaction, UserCommand,
 };
 #[doc(hidden)]
 #[allow(deprecated)]
@@ -84,6 +88,8 @@ pub use result::{Entry, KvError, KvResult, StepResult};
 #[doc(hidden)]
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
-pub use version::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION};
+pub use version::{
+    ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, REGISTER_STORE_VERSION, STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION,
+};
 #[doc(hidden)]
 pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};

@@ -34,6 +34,21 @@ impl State {
         self.check_quota(self.growth(changes))
     }
 
+    /// Like [`check_space`](Self::check_space), for changes that also add `register_bytes` to the register.
+    pub(super) fn check_registered_space(&self, id: AccountId, changes: &[Change], register_bytes: u64) -> Result<(), StoreError> {
+        let written: u64 = changes.iter().filter_map(|change| change.entry.as_ref()).map(stored_quota_bytes).sum();
+        let mut store_growth = written.saturating_add(register_bytes);
+        let mut account_growth = store_growth;
+        for old in changes.iter().filter_map(|change| self.entries.get(&change.key)) {
+            store_growth = store_growth.saturating_sub(quota_bytes(&old));
+            if old.account() == id {
+                account_growth = account_growth.saturating_sub(quota_bytes(&old));
+            }
+        }
+        self.check_account_quota(id, account_growth)?;
+        self.check_quota(store_growth)
+    }
+
     pub(super) fn check_account_space(&self, id: AccountId, changes: &[Change]) -> Result<(), StoreError> {
         let added: u64 = changes.iter().filter_map(|change| change.entry.as_ref()).map(stored_quota_bytes).sum();
         // The lookups are needed only near the quota.

@@ -3,7 +3,8 @@
 //! Chunk 0 is a header, and one chunk follows for each bucket. Version 2 extends the header, and appends the chunks of the leases
 //! and then those of the history. Version 3 extends the header again, and appends the chunks of access control and then
 //! those of its map. Its buckets are empty once their entries have moved there. Version 4 extends the header once more, and
-//! lets the history add chunks, which moves those after it.
+//! lets the history add chunks, which moves those after it. Version 5 adds the length of the register to the header, and its rows
+//! to the map.
 
 use super::access::{ACCESS_CHUNKS, Access, AccessChunks};
 use super::header::{Version3, WholeHeader};
@@ -144,10 +145,9 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
         return Err(refuse(0, format!("there are {} chunks; this store has a header and {count} buckets", chunks.len())));
     };
     let header = read_chunk(0, chunks.first().cloned().ok_or_else(|| refuse(0, "it is missing".to_owned()))?)?;
-    let is_version_4 = WholeHeader::decode(&header, StoreVersion::V4).is_ok_and(|header| header.version_4.is_some());
-    let version = if version == StoreVersion::V3 && is_version_4 { StoreVersion::V4 } else { version };
+    let version = if version == StoreVersion::V3 { WholeHeader::version_from_3_on(&header) } else { version };
     let decoded = WholeHeader::decode(&header, version);
-    let WholeHeader { base: header, version_2, version_3, version_4 } =
+    let WholeHeader { base: header, version_2, version_3, version_4, version_5 } =
         decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
     let layout = Layout::new(count, version_4.as_ref().map_or(RING_SLOTS, |added| added.history.slots));
     if version_4.is_some() && chunks.len() <= layout.access as usize {
@@ -170,6 +170,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
     };
     let mut state = State::new(header.revision, entries);
     state.version = version;
+    state.register_entries = version_5.register_entries;
     if version >= StoreVersion::V2 {
         let leases = Leases::restore(chunks.collect::<Result<_, _>>()?);
         state.leases = leases.map_err(|reason| refuse(layout.leases, reason))?;

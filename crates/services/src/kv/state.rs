@@ -44,9 +44,11 @@ pub(super) struct State {
     pub access: Access,
     /// The epoch's quota, which the chunks do not hold.
     pub quota: u64,
-    /// The bytes that the entries count towards the quota.
+    /// The number of entries in the register.
+    pub register_entries: u64,
+    /// The bytes that the entries and the register count towards the quota.
     pub entry_bytes: u64,
-    /// The bytes that the entries of each account count towards its quota. The rest are the default account's.
+    /// The part of those bytes that counts against each account. The rest are the default account's.
     pub account_bytes: BTreeMap<AccountId, u64>,
     /// Whether an unfinished import has written all entries.
     pub is_importing: bool,
@@ -80,6 +82,7 @@ impl State {
             debts: Debts::default(),
             access: Access::default(),
             quota: DEFAULT_QUOTA_BYTES,
+            register_entries: 0,
             account_bytes: BTreeMap::new(),
             is_importing: false,
             is_revised: false,
@@ -147,11 +150,12 @@ impl State {
         added.saturating_sub(changes.iter().filter_map(|change| self.entries.get(&change.key)).map(|old| quota_bytes(&old)).sum())
     }
 
-    /// Refuses changes without approvals if they replace a key in an append-only range (R29). This follows the evaluation, so that
-    /// a transaction can create a key if it is absent.
+    /// Refuses changes without approvals if they replace a key in an append-only range, or bring one back (R29). This follows the
+    /// evaluation, so that a transaction can create a key if it is absent.
     pub fn check_appends(&self, changes: &[Change]) -> Result<(), Denial> {
-        let is_replaced = |change: &Change| self.access.is_append_only(&change.key) && self.entries.get(&change.key).is_some();
-        if changes.iter().any(is_replaced) { Err(Denial::Guarded) } else { Ok(()) }
+        let is_taken = |key: &[u8]| self.entries.get(key).is_some() || self.was_jointly_deleted(key);
+        let needs_approval = |change: &Change| self.access.is_append_only(&change.key) && is_taken(&change.key);
+        if changes.iter().any(needs_approval) { Err(Denial::Guarded) } else { Ok(()) }
     }
 
     /// Raises the revision to at least `revision`, and discards the history.

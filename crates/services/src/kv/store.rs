@@ -1,5 +1,6 @@
 //! [`KeyValueStore`] and its implementation of the [`Service`] trait.
 
+mod access_events;
 mod accounts;
 mod authorise;
 mod call;
@@ -28,7 +29,7 @@ use super::work::{BatchBudget, Work};
 use super::{Command, KvResult, Login, Operation, Policy, Query, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
 use pbft_invariant::Checked;
-use pbft_message::{Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
+use pbft_message::{AccessEvent, Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
     ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
 };
@@ -99,6 +100,14 @@ impl KeyValueStore {
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
         self.state.time = None;
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
+    }
+
+    /// Whether a copy of the keys and values would lose a joint write of the register, or the authors in an append-only range.
+    /// Earlier versions promise no such record.
+    #[doc(hidden)]
+    pub fn has_permanent_records(&self) -> bool {
+        let has_trail = self.state.rules().has_register && !self.state.access.policy().append_only.intervals().is_empty();
+        has_trail || self.state.has_registered_keys()
     }
 
     /// Checks the store's own bookkeeping, for tests and the simulator. It reads every key.
@@ -237,7 +246,7 @@ impl Service for KeyValueStore {
     fn is_status_query(&self, question: &[u8]) -> bool {
         matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime | Query::UnrestrictedAccounts))
             || question == Command::Policy.encode()
-            || (self.state.rules().has_audit_trail && question == Command::AppendOnly.encode())
+            || matches!(self.command(question), Some((None, command)) if command.reads_only_policy())
     }
 
     fn is_open_to_operators(&self, question: &[u8]) -> bool {
@@ -262,7 +271,10 @@ impl Service for KeyValueStore {
     }
 
     fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
-        self.edit_policy(context, edits, update)
+        match AccessEvent::decode(edits).filter(|_| self.state.rules().has_register) {
+            Some(event) => self.handle_access_event(context, event, update),
+            None => self.edit_policy(context, edits, update),
+        }
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

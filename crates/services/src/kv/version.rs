@@ -4,13 +4,15 @@
 //! version, which the operators switch on with an ordered change (R22).
 
 /// The store's newest version, which new clusters get.
-pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V4 as u32;
+pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V5 as u32;
 /// The version that adds accounts, users, authors and joint writes.
 pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
 /// The version from which logins, guards and leases follow a change of the policy.
 pub const STRICT_POLICY_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 /// The version that keeps the history by zone, and adds append-only ranges and the times of changes.
 pub const ZONES_STORE_VERSION: u32 = StoreVersion::V4 as u32;
+/// The version that adds the register, and from which a suspended key's joint writes and approvals end.
+pub const REGISTER_STORE_VERSION: u32 = StoreVersion::V5 as u32;
 
 /// A version of the store. It decides the layout of snapshots and the [`Rules`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,6 +21,7 @@ pub(super) enum StoreVersion {
     V2,
     V3,
     V4,
+    V5,
 }
 
 /// The behaviour that depends on the version.
@@ -52,6 +55,9 @@ pub(super) struct Rules {
     /// A backlog of expiring leases causes no grace, checking a lease's keys does not read each of them, and ending a lease writes its
     /// size once.
     pub has_prompt_leases: bool,
+    /// Approved actions are recorded for ever, and a key that was jointly deleted from an append-only range returns only by a joint
+    /// write. The executor also reports revoked clients, whose pending joint writes and approvals then end.
+    pub has_register: bool,
 }
 
 impl StoreVersion {
@@ -61,7 +67,8 @@ impl StoreVersion {
             ..=1 => Self::V1,
             2 => Self::V2,
             3 => Self::V3,
-            4.. => Self::V4,
+            4 => Self::V4,
+            5.. => Self::V5,
         }
     }
 
@@ -80,6 +87,7 @@ impl StoreVersion {
             has_large_deletions: self >= Self::V4,
             charges_long_keys: self >= Self::V4,
             has_prompt_leases: self >= Self::V4,
+            has_register: self >= Self::V5,
         }
     }
 }

@@ -5,8 +5,8 @@ use crate::execution::membership::{self, Revocation};
 use crate::service::{Context, FetchProgress, FetchStep, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Approval, ClientId, ClientStatus, ClusterOperation, Founders, Genesis, MembershipError, MembershipOperation, PolicyChange,
-    PolicyRefusal, SequenceNumber,
+    AccessEvent, Approval, ClientId, ClientStatus, ClusterOperation, Founders, Genesis, MembershipError, MembershipOperation,
+    MembershipResult, PolicyChange, PolicyRefusal, SequenceNumber,
 };
 
 const READMITTING_STORE_VERSION: u32 = 4;
@@ -85,8 +85,45 @@ impl<S: Service> BatchExecutor<S> {
         self.service.starts_at_genesis_version() && self.configuration().service_version() >= READMITTING_STORE_VERSION
     }
 
+    /// Whether the service is the key-value store, or a wrapper of it, at a version that takes an [`AccessEvent`].
+    fn has_register(&self) -> bool {
+        self.service.starts_at_genesis_version() && self.configuration().service_version() >= AccessEvent::STORE_VERSION
+    }
+
+    /// Tells the store of an event that it cannot refuse, and that `client` has caused.
+    pub(super) fn report(&mut self, client: ClientId, event: &AccessEvent) {
+        if self.has_register() {
+            let context = Context { client, time: self.time, sequence: self.executed.next(), max_result_bytes: 0 };
+            let _ = self.service.change_policy(&context, &event.encode(), &mut |_| Ok(()));
+        }
+    }
+
+    /// Reports all clients that the policy lists although they are shut out. An earlier version of the store was not told of them.
+    pub(super) fn report_earlier_revocations(&mut self) {
+        let listed = self.service.policy().unwrap_or_default().accounts;
+        let is_shut_out = |client: &ClientId| !matches!(self.clients.status(*client), Some(ClientStatus::Client { .. }));
+        let clients: Vec<ClientId> = listed.keys().copied().filter(is_shut_out).collect();
+        if let Some(first) = clients.first() {
+            self.report(*first, &AccessEvent::Revocation(clients));
+        }
+    }
+
+    /// Runs an operator's operation on the clients.
+    pub(super) fn manage_clients(&mut self, operator: ClientId, operation: &[u8], budget: usize) -> MembershipResult {
+        let revocation = self.revocation_by_one_operator();
+        let result = membership::run(&mut self.clients, &self.cluster, operation, revocation, budget);
+        if result != MembershipResult::Done {
+            return result;
+        }
+        self.clients_changed = true;
+        if let Ok(MembershipOperation::Revoke { client }) = MembershipOperation::decode(operation) {
+            self.report(operator, &AccessEvent::Revocation(vec![client]));
+        }
+        result
+    }
+
     /// One operator's word is final only where it suffices for every change.
-    pub(super) fn revocation_by_one_operator(&self) -> Revocation {
+    fn revocation_by_one_operator(&self) -> Revocation {
         if self.has_strict_policy() && self.configuration().threshold() > 1 {
             Revocation::Reversible
         } else {
@@ -102,6 +139,11 @@ impl<S: Service> BatchExecutor<S> {
     ) -> Result<(), PolicyRefusal> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
+        let edits = if self.has_register() {
+            AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) }.encode()
+        } else {
+            change.edits.clone()
+        };
         let has_strict_policy = self.has_strict_policy();
         let listed = self.service.policy().filter(|_| has_strict_policy).map(|policy| policy.accounts).unwrap_or_default();
         let mut update = |mut operations: Vec<MembershipOperation>| match *operations {
@@ -117,7 +159,7 @@ impl<S: Service> BatchExecutor<S> {
                 membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated)
             }
         };
-        self.service.change_policy(context, &change.edits, &mut update)?;
+        self.service.change_policy(context, &edits, &mut update)?;
         self.clients.follow_policy(self.service.policy());
         self.clients_changed = true;
         Ok(())
@@ -138,6 +180,7 @@ impl<S: Service> BatchExecutor<S> {
             return false;
         }
         self.clients.suspend(client);
+        self.report(signed.operator, &AccessEvent::Revocation(vec![client]));
         self.clients_changed = true;
         true
     }

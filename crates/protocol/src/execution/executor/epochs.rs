@@ -4,8 +4,8 @@ use super::BatchExecutor;
 use crate::execution::cluster_state::{check_versions, configure};
 use crate::service::{Context, Service};
 use pbft_message::{
-    Amendment, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff, Ready, Request,
-    SequenceNumber, SignatureList, codec,
+    AccessEvent, Amendment, ChangeError, ClientId, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff,
+    Ready, Request, SequenceNumber, SignatureList, codec,
 };
 use std::sync::Arc;
 
@@ -65,7 +65,7 @@ impl<S: Service> BatchExecutor<S> {
         let operation = request.operations.each().next().filter(|_| request.operations.len() == 1)?;
         match ClusterOperation::decode(operation)? {
             ClusterOperation::Apply { action, ready } if is_operator || matches!(action, ClusterAction::Change(_)) => {
-                self.apply(action, &ready, sequence).ok().map(|()| ClusterOperation::DONE.to_vec())
+                self.apply(request.client, action, &ready, sequence).ok().map(|()| ClusterOperation::DONE.to_vec())
             }
             ClusterOperation::Names(clients) if is_operator && self.cluster.has_names() => {
                 let names: Vec<_> = clients.into_iter().take(MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
@@ -84,10 +84,20 @@ impl<S: Service> BatchExecutor<S> {
     }
 
     /// The result must not depend on the build, so versions are checked only before READY is signed.
-    fn apply(&mut self, action: ClusterAction, ready: &SignatureList, sequence: SequenceNumber) -> Result<(), ChangeError> {
+    fn apply(
+        &mut self,
+        submitter: ClientId,
+        action: ClusterAction,
+        ready: &SignatureList,
+        sequence: SequenceNumber,
+    ) -> Result<(), ChangeError> {
         Ready::check_quorum(&action, ready, self.configuration())?;
         match (self.cluster.check(&action, &self.clients)?, action) {
-            (Some(next), ClusterAction::Change(signed)) => self.cluster.begin_change(*signed, &next, ready, sequence),
+            (Some(next), ClusterAction::Change(signed)) => {
+                let approvers = AccessEvent::approvers(&signed.approvals);
+                self.report(submitter, &AccessEvent::ConfigurationChange { change: signed.change.clone(), approvers });
+                self.cluster.begin_change(*signed, &next, ready, sequence);
+            }
             (_, ClusterAction::NameClient { client, name }) => self.cluster.set_name(client, name),
             _ => {}
         }
@@ -103,6 +113,7 @@ impl<S: Service> BatchExecutor<S> {
             }
         }
         self.adopt_configuration();
+        self.report_earlier_revocations();
     }
 
     /// Applies the configuration's parameters and service version.

@@ -55,6 +55,11 @@ impl Proposal {
         Writer { approvers: self.approvals.iter().filter(is_member).map(|(id, _)| *id).collect(), ..self.proposer.clone() }
     }
 
+    /// The keys that gave these accounts' approvals.
+    pub fn keys_of(&self, approvers: &[AccountId]) -> Vec<ClientId> {
+        approvers.iter().filter_map(|account| self.approvals.get(account)).copied().collect()
+    }
+
     pub fn is_approved(&self, policy: &Policy) -> bool {
         let approvers = self.writer(policy).author(policy).approvers;
         let approvals = |guard: &Guard| guard.accounts.iter().filter(|name| approvers.contains(name)).count();

@@ -144,6 +144,15 @@ impl KeySet {
         self.0.splice(positions, below.into_iter().chain(above).filter(|rest| !rest.is_empty()));
     }
 
+    /// The keys of this set that are not in the other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without(&self, other: &Self) -> Self {
+        let mut rest = self.clone();
+        other.0.iter().for_each(|keys| rest.remove(keys));
+        rest
+    }
+
     pub(super) fn intersection(&self, other: &Self) -> Self {
         let common = |one: &Interval, other: &Interval| Interval {
             start: (&one.start).max(&other.start).clone(),

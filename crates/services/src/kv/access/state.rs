@@ -7,6 +7,7 @@ use super::policy::{AccountId, DEFAULT_ID, MAX_ACCOUNTS, Policy};
 use super::transition::Move;
 use super::users::Users;
 use crate::kv::{Denial, LeaseId, RightsVersion};
+use pbft_crypto::Digest;
 use pbft_message::{ClientId, codec};
 use pbft_protocol::service::PolicySummary;
 use serde::{Deserialize, Serialize};
@@ -51,6 +52,10 @@ impl AccessChunks {
             POLICY_CHUNK => codec::encode(&(&*self.policy, &self.policy.append_only)),
             id => self.accounts.get(id as usize).map(|data| codec::encode(&**data)).unwrap_or_default(),
         }
+    }
+
+    pub fn policy_digest(&self) -> Digest {
+        Digest::of("pbft policy", &[&self.chunk(POLICY_CHUNK)])
     }
 }
 

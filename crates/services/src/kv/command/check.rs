@@ -1,6 +1,8 @@
 //! The checks of a command that do not depend on the store's contents.
 
-use super::{Action, Command, ImportPage, KeyRange, MAX_IMPORTED_REVISION, Operand, StoreError, Transaction};
+use super::{
+    Action, Command, ImportPage, KeyRange, MAX_IMPORTED_REVISION, Operand, RegisterQuery, RegisterScope, StoreError, Transaction,
+};
 use crate::kv::limits::Limits;
 use crate::kv::refusal::Refusal;
 use crate::kv::{Entry, RangeEnd};
@@ -15,6 +17,7 @@ impl Command {
             Self::Action(action) => check_action(action, limits),
             Self::Transaction(all) | Self::Propose { transaction: all, .. } => check_transactions(all, limits),
             Self::History { key, .. } | Self::TimedHistory { key, .. } => check_key(key, limits),
+            Self::Register(RegisterQuery { scope: RegisterScope::Key(key), .. }) => check_key(key, limits),
             Self::Import(page) => check_import(page, limits),
             _ => Ok(()),
         }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum StoreError {
     /// The cluster runs a version of the store that lacks the command.
     #[error(
-        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 4`"
+        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 5`"
     )]
     Unsupported,
     /// The nested transactions do not form a tree.
@@ -94,7 +94,9 @@ pub enum StoreError {
 #[non_exhaustive]
 #[allow(missing_docs, reason = "each message describes its variant")]
 pub enum JointError {
-    #[error("there is no such joint write: it has run, expired or been withdrawn; `pbft history KEY` shows whether it ran")]
+    #[error(
+        "there is no such joint write: it has run, expired, been withdrawn or lost its proposer; `pbft register` or `pbft history KEY` shows whether it ran"
+    )]
     NotFound,
     #[error("the joint write has another digest: read it again with `pbft joint show`")]
     OtherDigest,

@@ -7,6 +7,7 @@ mod denial;
 mod error;
 mod import;
 mod query;
+mod register;
 mod reports;
 mod request;
 mod response;
@@ -16,6 +17,10 @@ pub use denial::Denial;
 pub use error::{JointError, StoreError};
 pub use import::{ImportPage, MAX_IMPORTED_REVISION};
 pub use query::{Cursor, Event, EventPage, Query, RightsVersion};
+pub use register::{
+    ApprovedAction, ChangedKey, ConfigurationRecord, JointRecord, PolicyRecord, RecordedVersion, RegisterCursor, RegisterEntry,
+    RegisterPage, RegisterQuery, RegisterScope,
+};
 pub use reports::{
     AccountStatus, AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights, TimedHistory,
 };

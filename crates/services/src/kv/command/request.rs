@@ -1,6 +1,6 @@
 //! The commands that clients send to a store of version 2.
 
-use super::{AuthCommand, ImportPage, Login};
+use super::{AuthCommand, ImportPage, Login, RegisterQuery, RegisterScope};
 use crate::kv::version::StoreVersion;
 use crate::kv::{RangeEnd, Relation};
 use pbft_crypto::Digest;
@@ -60,7 +60,7 @@ pub enum Command {
     Leases,
     /// Reports the store's revisions and size. Under a policy, the leases and the usage are those of the sender's account.
     Status,
-    /// Lists a page of the kept versions of a key, with their authors. This and all later commands need store version 3.
+    /// Lists a page of the kept versions of a key, with their authors. This and all later commands need at least store version 3.
     History {
         /// The key.
         key: Blob,
@@ -100,7 +100,7 @@ pub enum Command {
     LeasesByExpiry,
     /// Writes entries of another store with their own revisions and versions (R30).
     Import(ImportPage),
-    /// Like [`History`](Self::History), with the agreed time of each version. This and all later commands need store version 4.
+    /// Like [`History`](Self::History), with the agreed time of each version. This and the next two need store version 4.
     TimedHistory {
         /// The key.
         key: Blob,
@@ -112,6 +112,8 @@ pub enum Command {
     /// Reports how far back the history of each zone reaches (R35).
     #[doc(hidden)]
     Zones,
+    /// Lists a page of the register (R37). It needs store version 5.
+    Register(RegisterQuery),
 }
 
 /// A read or write, alone or in a transaction.
@@ -277,7 +279,13 @@ impl Command {
             }
             Self::Propose { .. } | Self::Approve { .. } | Self::JointWrite { .. } | Self::JointWrites => StoreVersion::V3,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => StoreVersion::V4,
+            Self::Register(_) => StoreVersion::V5,
         }
+    }
+
+    /// Whether the command reveals only the policy or the configuration, which every client and operator may read.
+    pub(in crate::kv) const fn reads_only_policy(&self) -> bool {
+        matches!(self, Self::Policy | Self::AppendOnly | Self::Register(RegisterQuery { scope: RegisterScope::Cluster, .. }))
     }
 
     /// Whether the command is read-only in every state of the store.
@@ -288,7 +296,7 @@ impl Command {
             Self::Transaction(all) => all.iter().flat_map(Transaction::actions).all(is_read),
             Self::TimeToLive { .. } | Self::Leases | Self::LeasesByExpiry | Self::Status => true,
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
-            Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => true,
+            Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones | Self::Register(_) => true,
             Self::Auth(command) => command.is_read(),
             Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,

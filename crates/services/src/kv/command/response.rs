@@ -1,6 +1,6 @@
 //! The results of commands.
 
-use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, Rights, StoreError, TimedHistory};
+use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, RegisterPage, Rights, StoreError, TimedHistory};
 use crate::kv::{Entry, KeySet, Zones};
 use pbft_message::{Blob, codec};
 use pbft_protocol::service::Usage;
@@ -58,6 +58,8 @@ pub enum ResponseBody {
     /// The zones of the history.
     #[doc(hidden)]
     Zones(Zones),
+    /// A page of the register.
+    Register(RegisterPage),
 }
 
 /// The result of an action. `revision` is the store's revision after that action.

@@ -3,7 +3,7 @@
 use crate::kv::access::{Caller, Right};
 use crate::kv::state::State;
 use crate::kv::work::{Task, Work};
-use crate::kv::{Action, AuthCommand, Command, Denial, LeaseId, Login, Put, StoreError, Transaction};
+use crate::kv::{Action, AuthCommand, Command, Denial, LeaseId, Login, Put, RegisterQuery, RegisterScope, StoreError, Transaction};
 use pbft_message::ClientId;
 use std::collections::BTreeSet;
 
@@ -18,7 +18,8 @@ impl State {
         let member = self.access.member(client)?;
         match command {
             _ if self.access.is_open() => Ok(member),
-            Command::Status | Command::Policy | Command::Rights | Command::AppendOnly | Command::Zones => Ok(member),
+            _ if command.reads_only_policy() => Ok(member),
+            Command::Status | Command::Rights | Command::Zones => Ok(member),
             Command::Auth(AuthCommand::Credentials(_)) => member.user.map_or(Ok(member), |_| Err(Denial::User.into())),
             _ => {
                 let caller = member.log_in(login)?;
@@ -66,6 +67,9 @@ impl State {
                 self.leases.of(caller.id).try_for_each(|id| self.check_leased_keys(caller, Right::Read, id, work))
             }
             Command::History { key, .. } | Command::TimedHistory { key, .. } => caller.check_key(Right::Read, key, work),
+            Command::Register(RegisterQuery { scope: RegisterScope::Key(key), .. }) => caller.check_key(Right::Read, key, work),
+            // The register checks each of its keys.
+            Command::Register(_) => Ok(()),
             Command::Auth(command) => caller.check_auth(command),
             // `joint` checks these against the proposal.
             Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),

@@ -24,11 +24,7 @@ impl KeyValueStore {
         command.check(&self.limits)?;
         let remaining = context.max_result_bytes.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
         let time = self.batch_time(context.time);
-        let debtor = if matches!(command, Command::Policy | Command::AppendOnly) {
-            self.policy_debtor(context.client)
-        } else {
-            self.debtor(context.client)
-        };
+        let debtor = if command.reads_only_policy() { self.policy_debtor(context.client) } else { self.debtor(context.client) };
         let work = self.admit(context, debtor);
         let caller = self.state.authorise((context.client, login), command, &work);
         let large_deletions = Work::new(MAX_DELETION_WORK);
@@ -124,6 +120,10 @@ impl KeyValueStore {
             Command::Approve { id, digest } => state.approve(call, id, digest).map(joint),
             Command::JointWrite { id } => state.joint_write(call, id).map(joint),
             Command::JointWrites => call.deliver(state.joint_writes(call)?).map(ResponseBody::JointWrites),
+            Command::Register(ref query) => {
+                let caller = state.authorise((writer.client, call.login), command, work)?;
+                state.register_page(caller, query, work, remaining).map(ResponseBody::Register)
+            }
             Command::Import(ref page) => state.import(call, page).map(|()| ResponseBody::Done),
         }
     }

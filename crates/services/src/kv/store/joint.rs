@@ -8,9 +8,12 @@ use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::refusal::Refusal;
 use crate::kv::state::State;
 use crate::kv::work::{Task, Work};
-use crate::kv::{ActionResult, Denial, JointError, JointState, JointWrite, KeySet, LeaseId, Login, StoreError, Transaction};
+use crate::kv::{
+    ActionResult, Denial, JointError, JointRecord, JointState, JointWrite, KeySet, LeaseId, Login, StoreError, Transaction,
+};
 use pbft_crypto::Digest;
-use pbft_message::codec;
+use pbft_message::{ClientId, codec};
+use std::collections::BTreeSet;
 
 /// The limits on the pending joint writes of one account.
 const MAX_PROPOSALS: usize = 64;
@@ -126,10 +129,47 @@ impl State {
 
     fn run_joint(&mut self, proposal: &Proposal, report: JointWrite, work: &Work) -> Result<JointWrite, StoreError> {
         let (outcomes, changes) = Evaluation::new(self, work, usize::MAX).transaction(&report.transaction)?;
-        self.check_space(proposal.proposer.account, &changes)?;
-        self.commit(changes, Some(&proposal.writer(self.access.policy())));
         let first = outcomes.into_iter().next().map(Outcome::into_result);
         let succeeded = matches!(first, Some(ActionResult::Transaction { succeeded: true, .. }));
+        let writer = proposal.writer(self.access.policy());
+        if self.rules().has_register {
+            let record = JointRecord {
+                digest: proposal.digest,
+                author: report.author.clone(),
+                approving_keys: proposal.keys_of(&writer.approvers),
+                succeeded,
+                keys: Vec::new(),
+            };
+            self.register_joint_write(writer.account, record, &changes, work)?;
+        } else {
+            self.check_space(writer.account, &changes)?;
+        }
+        self.commit(changes, Some(&writer));
         Ok(JointWrite { state: JointState::Ran { succeeded }, ..report })
+    }
+
+    /// Removes the pending joint writes that these clients have proposed, and their approvals of others. A key may have been
+    /// revoked because it was stolen, so a readmission restores neither.
+    pub(super) fn cancel_joint_writes_of(&mut self, clients: &BTreeSet<ClientId>) {
+        let mut proposed = Vec::new();
+        let mut approved = Vec::new();
+        for (id, proposal) in self.access.proposals() {
+            if clients.contains(&proposal.proposer.client) {
+                proposed.push(*id);
+            } else if proposal.approvals.values().any(|approver| clients.contains(approver)) {
+                approved.push((proposal.proposer.account, *id));
+            }
+        }
+        for id in proposed {
+            // Every pending joint write has its lease.
+            let _ = self.revoke(id, None);
+        }
+        for (owner, id) in approved {
+            self.access.change(owner, |data| {
+                if let Some(proposal) = data.proposals.get_mut(&id) {
+                    proposal.approvals.retain(|_, approver| !clients.contains(approver));
+                }
+            });
+        }
     }
 }

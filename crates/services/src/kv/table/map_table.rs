@@ -5,6 +5,7 @@
 //! | 0, a key | the entry's revisions, version and lease, the writer's account, and the stamp's length | the entry's value and its stamp |
 //! | 1, a lease | the number of the lease's keys, and their total length | |
 //! | 1, a lease, a key | | |
+//! | 2, the key of a row of the register | an account | the row's value |
 //!
 //! A failed read is recorded in the table, and the caller continues as if nothing was found. The store must therefore check
 //! [`MapTable::failure`] before it gives out a result.
@@ -24,6 +25,7 @@ use std::sync::{Arc, OnceLock};
 
 const ENTRY_PREFIX: u8 = 0;
 const LEASE_PREFIX: u8 = 1;
+const REGISTER_PREFIX: u8 = 2;
 /// Enough space for most keys.
 const USUAL_KEY_BYTES: usize = 128;
 
@@ -37,7 +39,7 @@ pub(in crate::kv) struct Storage {
 #[derive(Debug)]
 pub(in crate::kv) struct MapTable {
     map: ChunkMap,
-    /// The number of entries. The map has further keys for the leases.
+    /// The number of entries. The map has further keys for the leases and the register.
     entries: u64,
     /// A lease that is losing its keys, and its size. That is written once at the end, instead of for each key.
     ending: Option<(LeaseId, LeaseSize)>,
@@ -49,6 +51,31 @@ pub(in crate::kv) struct MapTable {
 pub(in crate::kv) struct MapEntry<'a> {
     table: &'a MapTable,
     entry: Entry<'a>,
+}
+
+/// A row of the register whose value has not been read.
+pub(in crate::kv) struct RegisterRow<'a> {
+    table: &'a MapTable,
+    entry: Entry<'a>,
+}
+
+impl RegisterRow<'_> {
+    pub fn key(&self) -> &[u8] {
+        self.entry.key().get(1..).unwrap_or_default()
+    }
+
+    /// The account whose quota it counts against.
+    pub fn account(&self) -> AccountId {
+        self.entry.metadata().first().copied().unwrap_or(DEFAULT_ID)
+    }
+
+    pub fn value_len(&self) -> usize {
+        self.entry.value_len()
+    }
+
+    pub fn value(&self) -> Bytes {
+        self.table.checked(self.entry.value()).unwrap_or_default()
+    }
 }
 
 /// A chunk that holds only one entry, and the places of the entry's parts in it.
@@ -192,6 +219,26 @@ impl MapTable {
         deduct(&mut self.entries, old_lease.is_some().into());
     }
 
+    pub fn register_row(&self, key: &[u8]) -> Option<RegisterRow<'_>> {
+        let entry = self.checked(self.map.get(&register_key(key)))??;
+        Some(RegisterRow { table: self, entry })
+    }
+
+    /// The rows of the register from `start` to before `end`.
+    pub fn register_rows<'a>(
+        &'a self,
+        start: &[u8],
+        end: Option<&[u8]>,
+        work: &'a Work,
+    ) -> impl Iterator<Item = RegisterRow<'a>> + use<'a> {
+        self.scan(&register_key(start), end.map(register_key), work).map(|entry| RegisterRow { table: self, entry })
+    }
+
+    pub fn put_register_row(&mut self, key: &[u8], account: AccountId, value: &[u8]) {
+        let written = self.map.put(&register_key(key), &[account], value);
+        self.checked(written);
+    }
+
     /// Defers the changes to a lease's size until [`finish_ending`](Self::finish_ending).
     pub fn begin_ending(&mut self, lease: LeaseId) {
         self.ending = Some((lease, self.lease_size(lease))).filter(|(_, size)| size.keys > 1);
@@ -288,6 +335,10 @@ impl MapTable {
 
 fn entry_key(key: &[u8]) -> Vec<u8> {
     [&[ENTRY_PREFIX], key].concat()
+}
+
+fn register_key(key: &[u8]) -> Vec<u8> {
+    [&[REGISTER_PREFIX], key].concat()
 }
 
 fn lease_key(lease: LeaseId, key: &[u8]) -> Vec<u8> {

@@ -1,5 +1,6 @@
 //! Tests the limits and formats of access control. The simulator compares its decisions with a model.
 
+mod register;
 mod trail;
 mod transitions;
 mod zones;

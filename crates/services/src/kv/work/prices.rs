@@ -74,6 +74,8 @@ pub(in crate::kv) enum Task {
     ChangeAccount(usize),
     /// Checking a change of the policy that does not apply.
     CheckPolicy,
+    /// Writing a row of the register that has this length.
+    Register(usize),
 }
 
 /// The price of a task. Any lease can be ended and any history compacted, so those prices stop at the limit of a command.
@@ -102,6 +104,7 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
         Task::CheckGuards(count) => (count as u64).saturating_add(1).saturating_mul(16),
         Task::ChangeAccount(bytes) => units(256, bytes, 2),
         Task::CheckPolicy => MAX_WORK / 4,
+        Task::Register(bytes) => units(128, bytes, 8),
         Task::List(count) => (count as u64).saturating_mul(8),
         Task::Compact(records) => records.saturating_mul(16).min(MAX_WORK),
     }
