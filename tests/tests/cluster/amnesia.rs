@@ -106,6 +106,9 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
     network.wait_for_report(&observer, id, "is a learner", is_learner).await;
     load.wait_for_answers(40).await;
     assert_healthy_among(&network, &observer, load.finish().await, &network.ids()).await;
+    network.wait_for_readiness(id, 200, "ready").await;
+    let probe = network.page(id, "/readyz?voting").await.unwrap();
+    assert_eq!((probe.status, probe.body.as_str()), (503, "not ready: a learner never votes\n"));
     // A learner does not count towards the quorum: three replicas run, but only two vote.
     network.kill(replica(2));
     network.wait_for_readiness(replica(0), 503, "no quorum: 2 of 3 required").await;

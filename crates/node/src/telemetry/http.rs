@@ -7,7 +7,7 @@ use hyper::body::{Bytes, Incoming};
 use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -104,17 +104,20 @@ async fn handle_request(request: Request<Incoming>, inspector: Arc<Inspector>) -
         refused.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
         return Ok(refused);
     }
-    let path = request.uri().path().to_owned();
+    let uri = request.uri().clone();
     // Render the page on a blocking thread, to keep the network threads free.
-    let page = tokio::task::spawn_blocking(move || page(&path, &inspector)).await;
+    let page = tokio::task::spawn_blocking(move || page(&uri, &inspector)).await;
     Ok(page.unwrap_or_else(|_| text(StatusCode::INTERNAL_SERVER_ERROR, "internal error: this is a bug\n".to_owned())))
 }
 
-fn page(path: &str, inspector: &Arc<Inspector>) -> Response<Full<Bytes>> {
-    match path {
+fn page(uri: &Uri, inspector: &Arc<Inspector>) -> Response<Full<Bytes>> {
+    match uri.path() {
         "/metrics" => response(StatusCode::OK, metrics::CONTENT_TYPE, metrics::page(inspector)),
         "/healthz" => text(StatusCode::OK, "the process lives\n".to_owned()),
         "/readyz" => match inspector.unready() {
+            None if uri.query() == Some("voting") && inspector.is_learner() => {
+                text(StatusCode::SERVICE_UNAVAILABLE, "not ready: a learner never votes\n".to_owned())
+            }
             None => text(StatusCode::OK, "ready\n".to_owned()),
             Some(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
         },

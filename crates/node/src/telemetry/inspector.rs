@@ -116,6 +116,10 @@ impl Inspector {
         self.shared.journal_full.load(Ordering::Relaxed)
     }
 
+    pub(super) fn is_learner(&self) -> bool {
+        self.shared.status().non_voting == Some(NonVotingReason::Learner)
+    }
+
     /// Returns the reason why the replica is not ready, or `None` if it is ready.
     pub(super) fn unready(&self) -> Option<Unready> {
         let status = self.shared.status().clone();

@@ -3,7 +3,9 @@
 use crate::telemetry::healthcheck::get;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
-use pbft_message::{FastPathReport, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport, View};
+use pbft_message::{
+    Epoch, FastPathReport, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport, View,
+};
 use pbft_protocol::agreement::PeerProgress;
 use pbft_protocol::service::Usage;
 use serde::de::DeserializeOwned;
@@ -41,6 +43,9 @@ struct Document<T> {
     timeout: TimeoutReport,
     #[serde(default)]
     pending_proposals: Vec<Digest>,
+    /// The replicas that are proven to have lied in earlier epochs. Absent before release 0.1.4.
+    #[serde(default)]
+    past_liars: Vec<(Epoch, ReplicaId)>,
 }
 
 /// The last status that a peer sent.
@@ -83,6 +88,12 @@ pub fn local_pending_proposals(address: SocketAddr) -> io::Result<Vec<Digest>> {
     fetch(address).map(|document: Document<()>| document.pending_proposals)
 }
 
+/// Fetches the replicas that this one holds evidence against from earlier epochs, with their ids in those.
+#[doc(hidden)]
+pub fn local_past_liars(address: SocketAddr) -> io::Result<Vec<(Epoch, ReplicaId)>> {
+    fetch(address).map(|document: Document<()>| document.past_liars)
+}
+
 fn fetch<T: DeserializeOwned>(address: SocketAddr) -> io::Result<T> {
     match get(address, "/report")? {
         (true, body) => Ok(serde_json::from_str(&body)?),
@@ -108,6 +119,7 @@ pub(super) fn page(inspector: &Inspector) -> String {
         fast_path: inspector.fast_path_report(),
         timeout: inspector.timeout_report(),
         pending_proposals: inspector.shared.pending_proposals(inspector.clock),
+        past_liars: inspector.shared.past_evidence().iter().map(|(epoch, evidence)| (*epoch, evidence.accused().0)).collect(),
     };
     // Serialization cannot fail: all keys are strings.
     serde_json::to_string(&document).unwrap_or_default() + "\n"

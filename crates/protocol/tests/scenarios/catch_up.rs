@@ -213,6 +213,17 @@ fn r14_batches_ordered_during_a_transfer_are_kept_and_the_target_stays() {
 }
 
 #[test]
+fn r23_a_replica_that_fetches_the_state_does_not_count_itself_as_voting() {
+    let mut cluster = fetching();
+    assert_eq!([2, 3].map(|replica| cluster.replica(replica).status().votes), [true, false]);
+    let target = cluster.transfers[0].1.clone();
+    cluster.nodes[3].executor.stalled = false;
+    cluster.transfer(3, &target);
+    cluster.run(100);
+    assert!(cluster.replica(3).status().votes);
+}
+
+#[test]
 fn r14_a_stalled_transfer_switches_to_a_newer_state() {
     let mut cluster = fetching();
     let stalled = |cluster: &mut Cluster| cluster.with_replica(3, |replica, now| replica.handle_transfer_stalled(now));

@@ -19,5 +19,6 @@ pub mod service_options;
 pub mod signals;
 pub mod submit_change;
 pub mod testnet;
+pub mod voters;
 
 pub use pbft_command::{client_home, failure, output, signing_key, store_access, usage};

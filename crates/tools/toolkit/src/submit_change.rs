@@ -1,13 +1,13 @@
 //! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
 
 use crate::client_home::client_failure;
-use crate::doctor::observation::{is_cut_off, is_voting, name_replicas};
+use crate::doctor::observation::name_replicas;
 use crate::failure::Failure;
+use crate::voters::able_voters;
 use pbft_client::Client;
 use pbft_crypto::Signature;
 use pbft_message::{
-    Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, ReplicaReport, SignatureList,
-    SignedChange,
+    Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
 };
 use pbft_node::ExitCode;
 use std::collections::BTreeMap;
@@ -153,10 +153,8 @@ async fn check_running(
     next: &Configuration,
     time: Duration,
 ) -> Result<(), Failure> {
-    let reports = client.prompt_reports(time).await.into_iter().filter_map(|(_, report)| report);
-    // A replica that is cut off from its peers adds nothing to their quorum.
-    let is_running = |report: &ReplicaReport| is_voting(report) && !is_cut_off(report);
-    check_quorum_stays(reports.filter(is_running).map(|report| report.replica).collect(), answers, current, next)
+    let reports = client.prompt_reports(time).await.into_iter().filter_map(|(id, report)| Some((id, report?))).collect();
+    check_quorum_stays(able_voters(&reports, &client.chain()).into_iter().collect(), answers, current, next)
 }
 
 fn check_quorum_stays(
@@ -175,7 +173,7 @@ fn check_quorum_stays(
     let absent = name_replicas(current.amended().replica_ids().filter(|replica| stays(replica) && !running.contains(replica)));
     let message = format!(
         "this change would stop the cluster: only {staying} running replicas would be left to vote, and a quorum would be {quorum}. \
-         First start or replace {absent}. Nothing was changed"
+         First start or replace {absent}, and wait until pbft doctor finds nothing. Nothing was changed"
     );
     Err(Failure::new(ExitCode::Refused, "WouldLoseQuorum", message))
 }

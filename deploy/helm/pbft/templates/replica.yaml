@@ -92,8 +92,9 @@ spec:
             httpGet: { path: /healthz, port: 7180 }
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget counts ready pods, so a learner must not be one.
           readinessProbe:
-            httpGet: { path: /readyz, port: 7180 }
+            httpGet: { path: "/readyz?voting", port: 7180 }
             timeoutSeconds: 5
           volumeMounts:
             {{- include "pbft.homeMounts" $ | nindent 12 }}

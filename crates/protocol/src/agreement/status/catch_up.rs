@@ -38,7 +38,8 @@ impl Replica {
             prepared,
             committed,
             asks: self.context.voting.recovery.as_ref().filter(|_| self.context.is_recovering()).map(|recovery| recovery.asked),
-            votes: self.context.is_voting(),
+            // Without a state it signs no checkpoint, so a quorum that needs it soon stops.
+            votes: self.context.is_voting() && self.ordering.transferring.is_none(),
         }
     }
 

@@ -8,7 +8,7 @@ use pbft_byzantine::Strategy;
 use pbft_message::{Chain, ReplicaReport};
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::doctor::Finding;
-use pbft_toolkit::doctor::observation::{is_voting, non_voting_reason};
+use pbft_toolkit::doctor::observation::{is_fetching_state, is_voting, non_voting_reason};
 use pbft_toolkit::observer::Reports;
 use serde_json::{Value, json};
 
@@ -40,7 +40,8 @@ pub fn line(
         let is_faulty = match local {
             Some(local) => local.is_faulty(id, members.replica_count(), quorum) || report.is_some_and(never_votes),
             None => {
-                report.is_none_or(|report| !is_voting(report) && non_voting_reason(report) != "recovering") || proofs.accuses(key)
+                let is_away = |report: &ReplicaReport| !is_voting(report) && non_voting_reason(report) != "recovering";
+                report.is_none_or(|report| is_away(report) || is_fetching_state(report)) || proofs.accuses(key)
             }
         };
         faults = faults.saturating_add(is_faulty.into());

@@ -24,7 +24,7 @@ impl Names {
 
     pub fn of_file(file: &ClusterFile) -> Self {
         let on_cards = file.cards.iter().flat_map(|card| card.keys.values().map(|member| (member.signing_key, card.name.clone())));
-        Self(on_cards.collect()).following(&file.chain)
+        Self::from_iter(on_cards).following(&file.chain)
     }
 
     /// Passes a replica's name on to its new keys if its own organisation has signed the replacement, unless a card has those keys.
@@ -57,6 +57,10 @@ impl Names {
         self.0.get(&signing_key).cloned()
     }
 
+    pub fn has_organisation(&self, name: &str) -> bool {
+        self.0.values().any(|known| known == name)
+    }
+
     pub fn of_replica(&self, members: &Genesis, replica: ReplicaId) -> Option<String> {
         self.of_key(members.replica(replica)?.signing_key)
     }
@@ -68,6 +72,12 @@ impl Names {
             with_name(digits, digits.parse().ok().and_then(|key| self.of_key(key)).as_deref()) + punctuation
         };
         line.split(' ').map(annotate).collect::<Vec<_>>().join(" ")
+    }
+}
+
+impl FromIterator<(PublicKey, String)> for Names {
+    fn from_iter<T: IntoIterator<Item = (PublicKey, String)>>(names: T) -> Self {
+        Self(names.into_iter().collect())
     }
 }
 

@@ -1,7 +1,8 @@
 //! Finds unreachable replicas, loss of quorum, and more faults than the cluster tolerates.
 
+use super::epochs::EXPORT_ADVICE;
 use super::finding::Finding;
-use super::observation::{Observation, is_cut_off, name_replicas};
+use super::observation::{FORK_ADVICE, Observation, is_cut_off, is_fetching_state, name_replicas};
 use pbft_message::ReplicaId;
 use pbft_network::DialProblem;
 use std::collections::BTreeSet;
@@ -19,7 +20,10 @@ fn cut_off(observed: &Observation, id: ReplicaId) -> Finding {
         "replica {id} hears from too few peers to tell whether the cluster works: nothing from {}",
         name_replicas(observed.missing())
     );
-    let action = "Check this replica's network, then run pbft doctor with a client's home to ask the other replicas";
+    let action = format!(
+        "Check this replica's network, then run pbft doctor with a client's home to ask the other replicas. If it was away while all \
+         others changed their keys, {EXPORT_ADVICE}"
+    );
     Finding::warning("CannotJudge", Some(id.0), message, action)
 }
 
@@ -31,7 +35,8 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
             "WrongKey",
             format!("the server at {address} does not have the transport key that the genesis lists for replica {id}"),
             "Check the `replicas` list in this client's config.toml, that its genesis.toml is for this cluster, and that the \
-             replica runs with the right home (pbftd check)",
+             replica runs with the right home (pbftd check). If all replicas have changed their keys since this home was last used, \
+             give it the file from pbft member export",
         ),
         Some(DialProblem::Hello) => warning(
             "OtherCluster",
@@ -101,13 +106,16 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     let (voters, quorum, undetermined) = (observed.voters(), observed.genesis.quorum(), observed.undetermined());
     let present: BTreeSet<ReplicaId> = voters.union(&observed.recovering()).copied().collect();
     if present.len() >= quorum {
-        return partition(observed, &present);
+        return stateless_quorum(observed).or_else(|| partition(observed, &present));
     }
     if !observed.has_lost_quorum() {
         let observer = observed.seen_by.map_or_else(|| "this client".to_owned(), |id| format!("replica {id}"));
         let message = format!("{observer} cannot tell whether the cluster works: no report from {}", name_replicas(undetermined));
         let action = format!("Fix {observer}'s connections to those replicas first, or run pbft doctor with another home");
         return Some(Finding::warning("CannotJudge", None, message, action));
+    }
+    if observed.reports.len() <= observed.genesis.max_faulty() {
+        return Some(too_few_answers(observed));
     }
     let lacking = quorum.saturating_sub(present.len());
     let away = |id: &ReplicaId| !present.contains(id);
@@ -119,7 +127,9 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         voters.len(),
         observed.genesis.replica_count()
     );
-    let action = if candidates.len() < lacking {
+    let action = if observed.suspects_fork() {
+        FORK_ADVICE.to_owned()
+    } else if candidates.len() < lacking {
         let gone = observed.genesis.replica_ids().filter(|id| observed.never_votes_again(*id));
         format!(
             "The quorum is short by {lacking}, and {} will never vote again: see \"Permanent loss of quorum\" in \
@@ -133,6 +143,29 @@ fn quorum(observed: &Observation) -> Option<Finding> {
         )
     };
     Some(Finding::critical("NoQuorum", None, message, action))
+}
+
+/// With no answer from a correct replica, a client cannot tell a stopped cluster from a healthy one that it cannot reach.
+fn too_few_answers(observed: &Observation) -> Finding {
+    let message = format!(
+        "no quorum: {} of {} replicas answer; either the others have stopped, or this client cannot reach them",
+        observed.reports.len(),
+        observed.genesis.replica_count()
+    );
+    let action = "Check this client's addresses, and that its network lets UDP pass to them. Then run pbft doctor with a replica's \
+                  home, on its machine, and start the replicas that have stopped";
+    Finding::critical("NoQuorum", None, message, action)
+}
+
+/// Reports a quorum that needs replicas which have no state yet. They sign no checkpoint, so the log fills.
+fn stateless_quorum(observed: &Observation) -> Option<Finding> {
+    let fetching: BTreeSet<ReplicaId> =
+        observed.reports.values().filter(|report| is_fetching_state(report)).map(|report| report.replica).collect();
+    let has = if fetching.len() == 1 { "has" } else { "have" };
+    let message =
+        format!("no quorum until {} {has} fetched the state: writes pause once the log is full", name_replicas(fetching.clone()));
+    let action = "Wait for the state transfer, or bring back a replica that is down";
+    (!fetching.is_empty() && observed.needs_any_of(&fetching)).then(|| Finding::critical("NoQuorum", None, message, action))
 }
 
 /// Reports replicas that would be a quorum if they reached each other.

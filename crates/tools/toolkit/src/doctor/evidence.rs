@@ -1,8 +1,9 @@
 //! Reports replicas against which there is verified evidence of misbehaviour (R17).
 
-use super::finding::Finding;
+use super::finding::{Finding, Severity};
 use super::observation::Observation;
 use crate::evidence::describe_kind;
+use crate::observer::EarlierLiar;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let finding = |id: pbft_message::ReplicaId| {
@@ -18,5 +19,13 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
                       pbft evidence list, and evict it with pbft member replace";
         Finding::critical("Evidence", Some(id.0), message, observed.advise_change(action))
     };
-    observed.proven_faulty().into_iter().map(finding).collect()
+    observed.proven_faulty().into_iter().map(finding).chain(observed.earlier_liars.iter().map(earlier_liar)).collect()
+}
+
+/// New keys end the evidence's effect, but not what it says about their owner.
+fn earlier_liar(EarlierLiar { key, epoch, seat }: &EarlierLiar) -> Finding {
+    let fate = seat.map_or_else(|| "it has been removed".to_owned(), |id| format!("replica {id} has taken its seat"));
+    let message = format!("the key {key} is proven to have lied in epoch {}; {fate}", epoch.0);
+    let action = "If its owner still runs a replica, decide whether to trust it. pbft evidence list saves the proof";
+    Finding { severity: Severity::Ok, ..Finding::warning("EarlierLiar", None, message, action) }
 }

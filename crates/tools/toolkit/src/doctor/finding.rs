@@ -39,9 +39,12 @@ impl Finding {
         Self { severity: Severity::Critical, ..Self::warning(code, replica, message, action) }
     }
 
-    /// Names the organisation that runs the affected replica.
+    /// Names the organisation that runs the affected replica, or that owns a key in the message.
     #[must_use]
     pub fn named(self, names: &Names, members: &Genesis) -> Self {
+        if self.replica.is_none() {
+            return Self { message: names.annotate(&self.message), ..self };
+        }
         let Some((id, name)) = self.replica.and_then(|id| Some((id, names.of_replica(members, ReplicaId(id))?))) else {
             return self;
         };

@@ -44,6 +44,8 @@ pub fn healthy() -> Observation {
         agreed_times: BTreeMap::new(),
         problems: BTreeMap::new(),
         lies: BTreeSet::new(),
+        earlier_liars: Vec::new(),
+        outdated: BTreeSet::new(),
         seen_by: None,
     }
 }

@@ -8,7 +8,7 @@ use pbft_network::DialProblem;
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let mut found = Vec::new();
     for (id, report) in &observed.reports {
-        for peer in report.condition.peers.iter().filter(|peer| !peer.up && !is_unresolved_because_down(observed, peer)) {
+        for peer in report.condition.peers.iter().filter(|peer| is_unexplained(observed, peer)) {
             found.extend(misconfigured(*id, peer).or_else(|| broken_link(observed, *id, peer.replica)));
         }
     }
@@ -16,6 +16,11 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
         observed.reports.values().filter(|report| is_isolated(observed, report.replica)).map(|report| isolated(report.replica)),
     );
     found
+}
+
+/// Whether a connection is down, and no other finding gives the cause.
+fn is_unexplained(observed: &Observation, peer: &PeerReport) -> bool {
+    !peer.up && !is_unresolved_because_down(observed, peer) && !observed.outdated.contains(&peer.replica)
 }
 
 /// A stopped container's name no longer resolves. The replica is already reported as unreachable, so this is not reported.
@@ -46,13 +51,15 @@ fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
         (
             "WrongAddress",
             format!("the server at the address that replica {id} has for replica {other} presents a different transport key"),
-            format!("Correct the `replicas` list in config.toml of replica {id}"),
+            format!(
+                "Correct the `replicas` list in config.toml of replica {id}. If it has missed a change of keys, it may need the file from pbft member export"
+            ),
         )
     } else if problem == DialProblem::Refused.name() || problem == DialProblem::Hello.name() {
         (
             "DifferentGenesis",
-            format!("replica {other} refuses replica {id}: their genesis files differ, or the address is its client port"),
-            "Compare their cluster ids (pbft genesis show), then check the ports".to_owned(),
+            format!("replica {other} refuses replica {id}: their genesis files differ, one has missed a change of keys, or the address is its client port"),
+            "Compare their cluster ids (pbft genesis show), then check the ports. A replica that has missed a change may need the file from pbft member export".to_owned(),
         )
     } else if problem == DialProblem::Unresolved.name() {
         (

@@ -3,6 +3,7 @@
 mod access;
 mod availability;
 mod clocks;
+mod epochs;
 mod evidence;
 mod execution;
 mod fast_path;
@@ -26,7 +27,7 @@ use crate::observer::Observer;
 use crate::postings::wall_clock;
 use crate::service_options::enforced_quota;
 use observation::Observation;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The findings of one observation.
@@ -47,8 +48,12 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
             None => (BTreeMap::new(), BTreeMap::new()),
         }
     };
-    let ((used_bytes, agreed_times), unrestricted_accounts, accounts) =
-        tokio::join!(sizes_and_times, observer.unrestricted_accounts(link_timeout), observer.accounts(link_timeout));
+    let ((used_bytes, agreed_times), unrestricted_accounts, accounts, earlier_liars) = tokio::join!(
+        sizes_and_times,
+        observer.unrestricted_accounts(link_timeout),
+        observer.accounts(link_timeout),
+        observer.earlier_liars(link_timeout)
+    );
     let reports = match reports {
         Ok(reports) => reports,
         Err(failure) => {
@@ -56,11 +61,13 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
             return vec![Finding::warning("Unreachable", observer.seen_by().map(|id| id.0), failure.message, action)];
         }
     };
-    findings(&Observation {
+    let mut observed = Observation {
         genesis: observer.members(),
         addresses: observer.addresses(),
         problems: observer.dial_problems(),
         lies: observer.lies(&reports).await,
+        earlier_liars,
+        outdated: BTreeSet::new(),
         seen_by: observer.seen_by(),
         reports,
         links,
@@ -75,12 +82,15 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         own_clock,
         epoch: observer.chain().epoch(),
         store_version: observer.chain().head().service_version(),
-    })
+    };
+    observed.set_aside_earlier_epochs(observer.chain().start());
+    findings(&observed)
 }
 
 fn findings(observed: &Observation) -> Vec<Finding> {
     let groups = [
         availability::find,
+        epochs::find,
         progress::find,
         evidence::find,
         voting::find,
@@ -101,9 +111,11 @@ fn findings(observed: &Observation) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use fixture::{codes, without};
-    use pbft_message::{EvidenceKind, ReplicaId, View};
+    use crate::observer::EarlierLiar;
+    use fixture::{codes, healthy, without};
+    use pbft_message::{Epoch, EvidenceKind, ReplicaId, SequenceNumber, View};
     use pbft_network::DialProblem;
+    use pbft_protocol::agreement::Alarm;
 
     #[test]
     fn a_replica_that_is_cut_off_does_not_blame_its_peers() {
@@ -129,7 +141,6 @@ mod tests {
         assert_eq!(advised_changes(&without(&[3])), ["restore"]);
         assert_eq!(advised_changes(&without(&[2, 3])), [""; 0]);
         assert_eq!(advised_changes(&without(&[0, 1, 2, 3])), [""; 0]);
-        assert!(findings(&without(&[0, 1, 2, 3])).iter().any(|finding| finding.action.ends_with("run pbft recover")));
         let mut undetermined = without(&[2, 3]);
         undetermined.problems.insert(ReplicaId(2), DialProblem::Refused);
         assert_eq!(advised_changes(&undetermined), ["restore"]);
@@ -145,5 +156,70 @@ mod tests {
         let found = findings(&Observation { seen_by: Some(ReplicaId(3)), ..without(&[1]) });
         assert_eq!(codes(&found), [("Unreachable", Some(1))]);
         assert_eq!(found[0].message, "replica 3 does not hear from replica 1 at 127.0.0.1:7101");
+    }
+
+    fn advice(observed: &Observation) -> String {
+        findings(observed).iter().map(|finding| format!("{}. {}. ", finding.message, finding.action)).collect()
+    }
+
+    #[test]
+    fn a_client_that_reaches_at_most_f_replicas_never_advises_a_recovery() {
+        for missing in [&[0, 1, 2, 3][..], &[0, 1, 2]] {
+            let advice = advice(&without(missing));
+            assert!(!advice.contains("pbft recover") && !advice.contains("ordering has stopped"), "{advice}");
+            assert!(advice.contains("either the others have stopped, or this client cannot reach them"), "{advice}");
+        }
+        assert!(advice(&without(&[2, 3])).contains("run pbft recover"));
+    }
+
+    #[test]
+    fn conflicting_certificates_lead_to_an_audit_and_not_to_a_repair_or_a_recovery() {
+        let mut observed = healthy();
+        let alarms = [Alarm::Diverged(SequenceNumber(64)), Alarm::TooManyFaults(SequenceNumber(64))];
+        for (report, alarm) in observed.reports.values_mut().zip(alarms) {
+            report.condition.silence = Some("halted".to_owned());
+            report.alarm = Some(alarm.to_string());
+        }
+        let advice = advice(&observed);
+        assert!(advice.contains("pbft audit"), "{advice}");
+        assert!(["pbftd repair", "pbft recover", "Permanent loss"].iter().all(|wrong| !advice.contains(wrong)), "{advice}");
+    }
+
+    #[test]
+    fn a_replica_in_an_earlier_epoch_is_named_with_its_remedy_and_blames_nobody() {
+        let mut observed = healthy();
+        for report in observed.reports.values_mut() {
+            let is_away = report.replica == ReplicaId(1);
+            for peer in report.condition.peers.iter_mut().filter(|peer| is_away || peer.replica == ReplicaId(1)) {
+                (peer.up, peer.problem) = (false, Some(DialProblem::Refused.name().to_owned()));
+            }
+        }
+        let away = observed.reports.get_mut(&ReplicaId(1)).unwrap();
+        (away.stable_checkpoint, away.executed) = (SequenceNumber(0), SequenceNumber(3));
+        observed.set_aside_earlier_epochs(SequenceNumber(64));
+        let found = findings(&observed);
+        assert_eq!(codes(&found), [("OldEpoch", Some(1))]);
+        assert!(found[0].action.contains("pbft member export HOME/hand-offs"), "{found:?}");
+    }
+
+    #[test]
+    fn a_quorum_that_needs_a_fetching_replica_blames_neither_the_network_nor_the_disks() {
+        let mut observed = without(&[0]);
+        for report in observed.reports.values_mut() {
+            report.condition.unready = Some(("no_quorum".to_owned(), String::new()));
+        }
+        observed.reports.get_mut(&ReplicaId(3)).unwrap().condition.transferring = Some(SequenceNumber(64));
+        let found = findings(&observed);
+        assert_eq!(codes(&found), [("Unreachable", Some(0)), ("NoQuorum", None)]);
+        assert!(found[1].message.starts_with("no quorum until replica 3 has fetched the state"), "{found:?}");
+    }
+
+    #[test]
+    fn an_earlier_key_that_lied_stays_a_note() {
+        let key = healthy().genesis.operators[0].transport_key;
+        let liar = EarlierLiar { key, epoch: Epoch(2), seat: Some(ReplicaId(1)) };
+        let found = findings(&Observation { earlier_liars: vec![liar], ..healthy() });
+        assert_eq!((codes(&found), found[0].severity), (vec![("EarlierLiar", None)], Severity::Ok));
+        assert_eq!(found[0].message, format!("the key {key} is proven to have lied in epoch 2; replica 1 has taken its seat"));
     }
 }

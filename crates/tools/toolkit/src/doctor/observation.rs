@@ -1,12 +1,16 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
-use crate::observer::{MAX_SILENCE_MS, RaisedTimeouts, accused};
+use crate::observer::{EarlierLiar, MAX_SILENCE_MS, RaisedTimeouts, accused};
 use pbft_crypto::Digest;
-use pbft_message::{Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport};
+use pbft_message::{Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber};
 use pbft_network::DialProblem;
 use pbft_services::kv::AccountStatus;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+
+/// The advice if more than f replicas may be faulty.
+pub(super) const FORK_ADVICE: &str = "Change no replica's data yet. Keep a copy of every data/ directory, and compare them with \
+    pbft audit, which names the replicas that signed both versions";
 
 /// One observation of a cluster: the replicas' unverified reports and this client's connection errors.
 #[derive(Clone, Debug)]
@@ -41,11 +45,29 @@ pub struct Observation {
     pub problems: BTreeMap<ReplicaId, DialProblem>,
     /// The faults that verified evidence proves.
     pub lies: BTreeSet<Lie>,
+    /// The keys that have lied and left.
+    pub earlier_liars: Vec<EarlierLiar>,
+    /// The replicas that answered from an earlier epoch.
+    pub outdated: BTreeSet<ReplicaId>,
     /// The replica whose view this is, if it is not a client's.
     pub seen_by: Option<ReplicaId>,
 }
 
 impl Observation {
+    /// Sets aside what the replicas that have not entered the epoch, which began at `start`, say about the others. Their ids and
+    /// keys are out of date.
+    pub(super) fn set_aside_earlier_epochs(&mut self, start: SequenceNumber) {
+        let is_outdated = |report: &ReplicaReport| report.stable_checkpoint < start && unready_reason(report) != "starting";
+        for report in self.reports.values_mut().filter(|report| is_outdated(report)) {
+            self.outdated.insert(report.replica);
+            self.links.remove(&report.replica);
+            report.condition.peers.clear();
+            report.condition.owed = 0;
+            report.condition.suspicion = None;
+            report.condition.awaited = None;
+        }
+    }
+
     pub fn address(&self, replica: ReplicaId) -> &str {
         self.addresses.get(replica.0 as usize).map_or("", String::as_str)
     }
@@ -65,12 +87,14 @@ impl Observation {
 
     /// The replicas that report that they vote.
     pub fn voters(&self) -> BTreeSet<ReplicaId> {
-        self.reports.iter().filter(|(_, report)| is_voting(report)).map(|(id, _)| *id).collect()
+        let current = self.reports.iter().filter(|(id, _)| !self.outdated.contains(id));
+        current.filter(|(_, report)| is_voting(report)).map(|(id, _)| *id).collect()
     }
 
     /// The replicas that will vote once a quorum has reported their earlier votes.
     pub fn recovering(&self) -> BTreeSet<ReplicaId> {
-        self.reports.iter().filter(|(_, report)| non_voting_reason(report) == "recovering").map(|(id, _)| *id).collect()
+        let current = self.reports.iter().filter(|(id, _)| !self.outdated.contains(id));
+        current.filter(|(_, report)| non_voting_reason(report) == "recovering").map(|(id, _)| *id).collect()
     }
 
     /// The replicas that gave no report but may still be voting: other replicas hear from them, or the connection problem may be
@@ -85,8 +109,33 @@ impl Observation {
 
     /// Whether too few replicas vote even if the recovering and undetermined ones are counted.
     pub(super) fn has_lost_quorum(&self) -> bool {
+        self.needs_any_of(&BTreeSet::new())
+    }
+
+    /// Whether the other replicas would be no quorum without these.
+    pub(super) fn needs_any_of(&self, replicas: &BTreeSet<ReplicaId>) -> bool {
         let possible: BTreeSet<ReplicaId> = [self.voters(), self.recovering(), self.undetermined()].into_iter().flatten().collect();
-        possible.len() < self.genesis.quorum()
+        possible.difference(replicas).count() < self.genesis.quorum()
+    }
+
+    /// Whether anything suggests that more than f replicas are faulty. A certified state may then be a false one.
+    pub(super) fn suspects_fork(&self) -> bool {
+        self.reports.values().any(has_conflicting_certificates)
+            || self.proven_faulty().len() > self.genesis.max_faulty()
+            || self.differing_states().is_some_and(|states| states.smaller.len() > self.genesis.max_faulty())
+    }
+
+    /// Two groups of replicas that report different states at one stable checkpoint.
+    pub(super) fn differing_states(&self) -> Option<DifferingStates> {
+        let mut checkpoints: BTreeMap<SequenceNumber, BTreeMap<Digest, Vec<ReplicaId>>> = BTreeMap::new();
+        for report in self.reports.values() {
+            checkpoints.entry(report.stable_checkpoint).or_default().entry(report.state_root).or_default().push(report.replica);
+        }
+        let (sequence, roots) = checkpoints.into_iter().find(|(_, roots)| roots.len() > 1)?;
+        let mut groups: Vec<Vec<ReplicaId>> = roots.into_values().collect();
+        groups.sort_by_key(Vec::len);
+        let larger = groups.pop()?;
+        Some(DifferingStates { sequence, smaller: groups.pop()?, larger })
     }
 
     /// Completes advice that ends in a membership change, which only a quorum can order.
@@ -135,7 +184,8 @@ impl Observation {
         match self.reports.get(&replica) {
             None => " (does not answer)",
             Some(report) if non_voting_reason(report) == "learner" => " (a learner)",
-            Some(report) if is_repairable(report) => " (stopped voting, and needs pbftd repair)",
+            Some(_) if self.outdated.contains(&replica) => " (in an earlier epoch)",
+            Some(report) if is_repairable(report) && !self.suspects_fork() => " (stopped voting, and needs pbftd repair)",
             Some(report) if non_voting_reason(report) == "halted" => " (stopped voting)",
             Some(report) if unready_reason(report) == "disk_full" => " (its disk is full)",
             Some(report) if unready_reason(report) == "still" => " (stalled)",
@@ -144,6 +194,13 @@ impl Observation {
             Some(_) => "",
         }
     }
+}
+
+/// The two largest groups of replicas that disagree on the state at a stable checkpoint.
+pub(super) struct DifferingStates {
+    pub sequence: SequenceNumber,
+    pub smaller: Vec<ReplicaId>,
+    pub larger: Vec<ReplicaId>,
 }
 
 /// Whether a connection problem may be caused by this client's configuration or keys.
@@ -169,7 +226,7 @@ pub fn unready_message(report: &ReplicaReport) -> String {
     report.condition.unready.as_ref().map(|(_, words)| words.escape_debug().to_string()).unwrap_or_default()
 }
 
-/// Whether a replica reports that it votes.
+/// Whether a replica reports that it signs votes. Before taking a vote away, use [`able_voters`](crate::voters::able_voters) instead.
 pub fn is_voting(report: &ReplicaReport) -> bool {
     report.condition.silence.is_none() && !["starting", "disk_full", "still"].contains(&unready_reason(report))
 }
@@ -177,6 +234,16 @@ pub fn is_voting(report: &ReplicaReport) -> bool {
 /// Whether a replica reports that it reaches no quorum of voting peers.
 pub fn is_cut_off(report: &ReplicaReport) -> bool {
     unready_reason(report) == "no_quorum"
+}
+
+/// Whether a replica is fetching a state. Its reason for being unready may be another.
+pub fn is_fetching_state(report: &ReplicaReport) -> bool {
+    report.condition.transferring.is_some() || matches!(unready_reason(report), "transferring" | "damaged")
+}
+
+/// Whether a replica has halted because two valid certificates contradict each other.
+fn has_conflicting_certificates(report: &ReplicaReport) -> bool {
+    report.alarm.as_ref().is_some_and(|alarm| alarm.contains("certificates contradict each other"))
 }
 
 /// Whether a repair ends a replica's halt. The released report has only the alarm's text.

@@ -68,7 +68,10 @@ fn overdue_request(observed: &Observation) -> Option<Finding> {
             "Wait for the primary to be replaced. If this persists, check the network and the replicas' load (pbft_queue_length)"
         }
     };
-    Some(Finding::critical("RequestOwed", None, message, action))
+    // One replica may only be slow, or lying.
+    let waiting = observed.reports.values().filter(late).map(|report| report.replica).collect();
+    let finding = if observed.needs_any_of(&waiting) { Finding::critical } else { Finding::warning };
+    Some(finding("RequestOwed", None, message, action))
 }
 
 /// Reports each primary that a replica suspects.
@@ -159,6 +162,10 @@ mod tests {
         condition.awaited = Some(Awaited::Commits(pbft_message::SequenceNumber(17), 2));
         let found = find(&observed);
         assert_eq!(codes(&found), [("RequestOwed", None)]);
+        assert_eq!(found[0].severity, super::super::finding::Severity::Critical);
+        let mut alone = healthy();
+        alone.reports.get_mut(&ReplicaId(1)).unwrap().condition.owed = 12_340;
+        assert_eq!(find(&alone)[0].severity, super::super::finding::Severity::Warning, "the others order requests");
         assert!(found[0].message.contains("12.3 s") && found[0].message.contains("number 17 has 2 of 3 COMMITs"), "{found:?}");
         observed.reports.get_mut(&ReplicaId(1)).unwrap().condition.owed = 900;
         assert_eq!(find(&observed), []);

@@ -1,12 +1,13 @@
 //! Finds replicas that are running but stalled or not voting.
 
 use super::finding::Finding;
-use super::observation::{Observation, non_voting_reason, unready_message, unready_reason};
+use super::observation::{FORK_ADVICE, Observation, non_voting_reason, unready_message, unready_reason};
 use crate::observer::NOT_VOTING;
 use pbft_message::ReplicaReport;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    observed.reports.values().flat_map(|report| stalled(report).into_iter().chain(finding(observed, report))).collect()
+    let current = observed.reports.values().filter(|report| !observed.outdated.contains(&report.replica) || report.alarm.is_some());
+    current.flat_map(|report| stalled(report).into_iter().chain(finding(observed, report))).collect()
 }
 
 fn stalled(report: &ReplicaReport) -> Option<Finding> {
@@ -36,6 +37,11 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
             "has restarted or entered a new epoch, and has not heard from a quorum about its earlier votes",
             "Wait for a quorum of replicas to reach it; if this persists, check their connections",
         ),
+        // The alarm's own advice assumes that the certified state is the true one.
+        "halted" if observed.suspects_fork() => {
+            let message = format!("replica {id} stopped voting, and the cluster's certificates may contradict each other");
+            Some(Finding::critical("Halted", Some(id.0), message, FORK_ADVICE))
+        }
         "halted" => {
             let alarm = report.alarm.as_deref().unwrap_or_default().escape_debug();
             let action = "Copy its data/ directory first, then find the cause and follow the advice in the alarm";

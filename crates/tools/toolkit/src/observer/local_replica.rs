@@ -5,8 +5,8 @@ use crate::failure::Failure;
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport, TimeoutReport};
 use pbft_node::{
-    ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_pending_proposals, local_report,
-    local_timeout_report,
+    ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_past_liars, local_pending_proposals,
+    local_report, local_timeout_report,
 };
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -75,6 +75,12 @@ impl LocalReplica {
     pub async fn fetch_pending_proposals(&self) -> Option<Vec<Digest>> {
         let address = self.config.http_address();
         tokio::task::spawn_blocking(move || local_pending_proposals(address)).await.ok()?.ok()
+    }
+
+    /// Fetches the replicas that are proven to have lied in earlier epochs.
+    pub async fn fetch_past_liars(&self) -> Option<Vec<(Epoch, ReplicaId)>> {
+        let address = self.config.http_address();
+        tokio::task::spawn_blocking(move || local_past_liars(address)).await.ok()?.ok()
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.

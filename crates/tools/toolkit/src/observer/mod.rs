@@ -11,8 +11,8 @@ use crate::evidence::Proof;
 use crate::failure::Failure;
 use crate::postings::Postings;
 use pbft_client::{Client, ClientHome, HomeError};
-use pbft_crypto::Digest;
-use pbft_message::{Address, Chain, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, codec};
+use pbft_crypto::{Digest, PublicKey};
+use pbft_message::{Address, Chain, Epoch, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
 use pbft_network::DialProblem;
 use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
@@ -192,7 +192,11 @@ impl Observer {
             Source::Client(client) => {
                 client.refresh_chain(QUERY_TIMEOUT).await;
                 let reports = client.prompt_reports(self.timeout.max(QUERY_TIMEOUT)).await;
-                Ok(reports.into_iter().filter_map(|(id, report)| Some((id, report?))).collect())
+                // A replica that has missed a change states its old id, and a liar any id.
+                Ok(reports
+                    .into_iter()
+                    .filter_map(|(replica, report)| Some((replica, ReplicaReport { replica, ..report? })))
+                    .collect())
             }
             Source::Replica(replica) => replica.reports().await,
         }
@@ -339,6 +343,44 @@ impl Observer {
         }
         lies
     }
+
+    /// Fetches the evidence from earlier epochs, and returns the keys that it accuses and that have left the cluster.
+    pub async fn earlier_liars(&self, time: Duration) -> Vec<EarlierLiar> {
+        let chain = self.chain();
+        let mut accused = BTreeSet::new();
+        match &self.source {
+            Source::Replica(replica) => accused.extend(replica.fetch_past_liars().await.unwrap_or_default()),
+            Source::Client(client) => {
+                for (epoch, piece) in client.past_evidence(time).await.into_iter().flat_map(|(_, pieces)| pieces) {
+                    let liar = (epoch, piece.accused().0);
+                    if !accused.contains(&liar) && Proof::verify(&chain, epoch, piece).is_ok() {
+                        accused.insert(liar);
+                    }
+                }
+            }
+        }
+        let mut liars: Vec<EarlierLiar> = Vec::new();
+        for (epoch, replica) in accused {
+            let Some(key) = chain.up_to(epoch).and_then(|then| Some(then.head().amended().replica(replica)?.signing_key)) else {
+                continue;
+            };
+            if chain.head().replica_with(key).is_none() && liars.iter().all(|known| known.key != key) {
+                let seat = chain.lineage(key).last().and_then(|newest| chain.head().replica_with(*newest));
+                liars.push(EarlierLiar { key, epoch, seat });
+            }
+        }
+        liars
+    }
+}
+
+/// A signing key that is proven to have lied, and is no longer a member's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EarlierLiar {
+    pub key: PublicKey,
+    /// The epoch in which it lied.
+    pub epoch: Epoch,
+    /// The replica whose keys have replaced it, unless it was removed.
+    pub seat: Option<ReplicaId>,
 }
 
 /// The replicas that are proven to have lied.
