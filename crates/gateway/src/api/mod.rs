@@ -16,7 +16,7 @@ pub use auth::permission;
 pub use requests::key_range;
 pub use responses::{key_value, signed};
 
-use crate::errors::{EtcdError, to_status, unexpected_result};
+use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
 use crate::limits::{
     MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, MAX_GROUPED_RENEWALS, SPOOL_MEMORY_BYTES,
 };
@@ -124,6 +124,16 @@ impl Api {
     /// The permit for a unary call.
     pub fn admit(&self) -> Result<SemaphorePermit<'_>, EtcdError> {
         self.common.calls.try_acquire().map_err(|_| EtcdError::TooManyRequests)
+    }
+
+    /// Replaces "no leader" if the cluster has a leader, but refuses this gateway. The code stays, so that clients try another one.
+    pub fn explain(&self, status: Status) -> Status {
+        let is_no_leader = status.message() == Status::from(EtcdError::NoLeader).message();
+        if !is_no_leader || !self.store.client().is_locked_out() {
+            return status;
+        }
+        let message = "the replicas refuse this gateway: its key may be suspended or revoked; run pbft doctor with its home";
+        gateway_error(Code::Unavailable, message)
     }
 
     pub const fn store(&self) -> &Store {

@@ -3,7 +3,7 @@
 use super::config::GatewayConfig;
 use crate::api::Api;
 use crate::errors::EtcdError;
-use crate::limits::SMALL_MESSAGE_BYTES;
+use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
 use crate::methods::{KV, Kind, LEASE, Method};
 use crate::metrics::{CallRecord, GaugeGuard, Metrics};
 use crate::transport::{
@@ -115,7 +115,8 @@ impl Call {
             Ok(Encoded::Spooled(spool)) => {
                 self.record.finish(Code::Ok);
                 self.shared.metrics.sent_bytes.inc_by(spool.length() as u64);
-                spooled_response(self.encoding, spool, self.shared.response_budget.clone(), self.connection.close.clone())
+                let (budget, close) = (self.shared.response_budget.clone(), self.connection.close.clone());
+                spooled_response(self.encoding, spool, DOWNLOAD_STALL_TIMEOUT, move |piece| budget.charge(piece, &close))
             }
             Ok(Encoded::Whole(bytes)) => {
                 self.record.finish(Code::Ok);
@@ -124,7 +125,10 @@ impl Call {
                 let budget = if bytes.len() > SMALL_MESSAGE_BYTES { response_budget } else { small_response_budget };
                 unary_response(self.encoding, budget.charge(bytes, &self.connection.close))
             }
-            Err(status) => self.fail(&status).await,
+            Err(status) => {
+                let status = self.shared.api.explain(status);
+                self.fail(&status).await
+            }
         }
     }
 
@@ -159,6 +163,7 @@ impl Call {
                 () = shared.stopping.cancelled() => Err(EtcdError::Stopped.into()),
                 () = quorum_lost(&shared.api), if requires_leader => Err(EtcdError::NoLeader.into()),
             };
+            let result = result.map_err(|status| shared.api.explain(status));
             record.finish(result.as_ref().map_or_else(Status::code, |()| Code::Ok));
             outbound.finish(result).await;
         });

@@ -3,7 +3,8 @@
 use super::encoding::{Encoding, ResponseMessage, http_status, json_error, json_stream_error};
 use super::range_spool::RangeSpool;
 use super::send_budget::SendBudget;
-use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
+use crate::errors::gateway_error;
+use crate::limits::SMALL_MESSAGE_BYTES;
 use bytes::Bytes;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full, StreamBody};
@@ -12,8 +13,8 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use std::convert::Infallible;
-use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::StreamExt;
@@ -49,12 +50,12 @@ pub fn unary_response(encoding: Encoding, message: Bytes) -> Response<Body> {
     response(encoding.content_type(), body)
 }
 
-/// The response that carries a spool. A client that stops reading loses its connection, so that others get the spool's turn.
+/// The response that carries a spool. The call fails if the client reads nothing for `patience`, so that others get the spool's turn.
 pub fn spooled_response(
     encoding: Encoding,
     spool: RangeSpool,
-    budget: Arc<SendBudget>,
-    close: CancellationToken,
+    patience: Duration,
+    charge: impl Fn(Vec<u8>) -> Bytes + Send + 'static,
 ) -> Response<Body> {
     let (sender, items) = mpsc::channel(1);
     let mut response = StreamResponse { items, encoding }.starting_with(Some(Ok(spool.start())));
@@ -62,20 +63,28 @@ pub fn spooled_response(
         response.headers_mut().insert(CONTENT_LENGTH, spool.length().into());
     }
     tokio::spawn(async move {
-        if let Err(error) = send_pieces(spool, &sender, |piece| budget.charge(piece, &close)).await {
-            tracing::warn!(event = "range_not_sent", %error, "closing a connection on which a large range cannot be sent");
-            close.cancel();
+        let status = send_pieces(spool, &sender, patience, charge).await.err().unwrap_or_else(|| Status::ok(""));
+        if status.code() != Code::Ok {
+            tracing::warn!(event = "range_not_sent", error = status.message(), "a large range cannot be sent, and its call fails");
+        }
+        // JSON has no place for a late error. The client sees that the body is shorter than announced.
+        if encoding == Encoding::Grpc {
+            let _ = sender.send(Err(status)).await;
         }
     });
     response
 }
 
-async fn send_pieces(mut spool: RangeSpool, sender: &mpsc::Sender<Item>, charge: impl Fn(Vec<u8>) -> Bytes) -> io::Result<()> {
-    while let Ok(slot) = timeout(DOWNLOAD_STALL_TIMEOUT, sender.reserve()).await? {
-        let Some(piece) = spool.pop().await? else {
-            slot.send(Err(Status::ok("")));
-            break;
-        };
+async fn send_pieces(
+    mut spool: RangeSpool,
+    sender: &mpsc::Sender<Item>,
+    patience: Duration,
+    charge: impl Fn(Vec<u8>) -> Bytes,
+) -> Result<(), Status> {
+    let stalled = |_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the range");
+    let unreadable = |error| gateway_error(Code::Unavailable, format!("cannot read the temporary file of a large range: {error}"));
+    while let Ok(slot) = timeout(patience, sender.reserve()).await.map_err(stalled)? {
+        let Some(piece) = spool.pop().await.map_err(unreadable)? else { break };
         slot.send(Ok(charge(piece)));
     }
     Ok(())
@@ -207,4 +216,27 @@ impl Outbound {
 
 fn client_gone() -> Status {
     Status::cancelled("the client has closed the stream")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::proto::{KeyValue, RangeResponse};
+    use tokio::sync::Semaphore;
+
+    #[tokio::test]
+    async fn a_range_that_is_not_read_gives_up_its_turn_and_fails_only_its_own_call() {
+        let turns = Arc::new(Semaphore::new(1));
+        let mut spool = RangeSpool::new(Encoding::Grpc, Arc::new(Semaphore::new(999)), turns.clone().try_acquire_owned().unwrap());
+        for key in ["a", "b", "c"] {
+            let kvs = vec![KeyValue { key: key.into(), ..KeyValue::default() }];
+            spool.push(RangeResponse { kvs, ..RangeResponse::default() }).await.unwrap();
+        }
+        let response = spooled_response(Encoding::Grpc, spool, Duration::from_millis(1), Bytes::from);
+        let _free = turns.acquire().await.unwrap();
+
+        let body = response.into_body().collect().await.unwrap();
+        let status = Status::from_header_map(body.trailers().unwrap()).unwrap();
+        assert_eq!((status.code(), status.message()), (Code::DeadlineExceeded, "pbft: the client has stopped reading the range"));
+    }
 }
