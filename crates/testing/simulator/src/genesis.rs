@@ -2,7 +2,7 @@
 
 use crate::plan::{APPROVERS, Plan};
 use pbft_crypto::SecretKey;
-use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
+use pbft_message::{ClientEntry, ClientId, Founders, Genesis, ReplicaEntry, ServiceParameters};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,12 +10,16 @@ use std::sync::Arc;
 /// The first ID and the number of the clients that operators add and revoke.
 pub const FIRST_DYNAMIC_CLIENT: u32 = 1000;
 pub const DYNAMIC_CLIENTS: u64 = 8;
+/// The accounts that the operators create, or that the founders have.
+pub const ACCOUNTS: [&str; 3] = ["a", "b", "c"];
 /// The client in whose name the oracle reads events and compacts. Every policy lets it do so.
 pub const AUDITOR: u32 = 999;
+/// The key that a thief uses, and that its account suspends.
+pub const STOLEN_KEY: u32 = 998;
 
-/// The clients that are not in the genesis, and that operators add and revoke during a run.
+/// The clients that are not in the genesis, and that are added and revoked during a run.
 pub fn dynamic_clients() -> impl Iterator<Item = ClientId> {
-    (FIRST_DYNAMIC_CLIENT..).take(DYNAMIC_CLIENTS as usize).map(|id| ClientId(client_key(id).public()))
+    (FIRST_DYNAMIC_CLIENT..).take(DYNAMIC_CLIENTS as usize).chain([STOLEN_KEY]).map(|id| ClientId(client_key(id).public()))
 }
 
 /// The signing key of a replica. All keys are derived from their owner's role and ID.
@@ -59,5 +63,8 @@ pub fn genesis(plan: &Plan) -> Arc<Genesis> {
     };
     genesis.set_service_settings(plan.activities.store);
     genesis.set_protocol_version(plan.activities.protocol);
+    if plan.activities.has_founders {
+        Founders::add_to(&mut genesis, &ACCOUNTS);
+    }
     Arc::new(genesis)
 }

@@ -129,6 +129,8 @@ invariants! {
         "a replica reports the sender of each invalid vote that it must verify, and nobody else, and lets no more of its votes wait";
     StateIsConsistent, "state-is-consistent", "the counters and indexes of the core and the store agree with their contents";
     DelayIsBounded, "delay-is-bounded", "f liars delay no request and no read beyond the bound, even if they never stop lying";
+    RegisterIsExact, "register-is-exact", "the register holds each approved action for ever, and shows a client exactly what it may read";
+    PostingsAreTrue, "postings-are-true", "a list of proposals has no invented approval, and follows each posting that a quorum has saved";
 }
 
 /// A violation of an invariant.

@@ -82,6 +82,13 @@ situations! {
     LearnerSkipsEpoch, "a learner skips an epoch";
     LaterPageFetched, "a fetched read goes on to a further page";
     WatchOutlivesCompaction, "a watch of selected keys passes compacted revisions";
+    RegisterListed, "a client lists entries of the register";
+    KeySuspended, "an account suspends one of its keys";
+    ApproverSuspended, "a key is suspended while it has proposed or approved a pending joint write";
+    PostedChangeSubmitted, "a change gets its approvals through postings";
+    FalsePostings, "a liar repeats or alters postings";
+    FoundersPolicyChanged, "the operators change a policy that began with founders' accounts";
+    ChangeOfMembersWithLearner, "the replicas change while one that stays is a learner";
 }
 
 /// The situations that a run has reached. All clones share them.

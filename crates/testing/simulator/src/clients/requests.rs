@@ -11,7 +11,7 @@ use pbft_protocol::session::{Completed, RETRY_MAX, RequestError, may_resend_alon
 
 impl World {
     /// The clients' wall clock, in microseconds since 1970. It is exact.
-    pub(super) fn client_clock(&self) -> u64 {
+    pub fn client_clock(&self) -> u64 {
         WALL_AT_START + self.now.as_micros() as u64
     }
 

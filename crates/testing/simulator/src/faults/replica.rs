@@ -13,7 +13,8 @@ impl World {
     pub fn schedule_replica_faults(&mut self) {
         let max = self.plan.safety.as_micros() as u64;
         for (process, fault) in self.plan.replica_faults.clone() {
-            let at = self.rng.micros(max / 4, max);
+            let is_early = self.plan.activities.learner == Some(process);
+            let at = if is_early { self.rng.micros(50_000, 300_000) } else { self.rng.micros(max / 4, max) };
             if let ReplicaFault::Rollback { .. } = fault {
                 let copied = self.rng.micros(0, at.as_micros() as u64);
                 self.schedule(copied, Event::CopyDisk { process });
@@ -40,6 +41,21 @@ impl World {
         node.obeys_recovery = self.plan.replica_faults.get(&process).is_none_or(|fault| fault.obeys_recovery());
         let what = if node.is_new { "empty" } else { "an old copy" };
         self.trace.event(self.now, [14, u64::from(process), 0], &[], || format!("the disk of {process} is {what}"));
+        if self.plan.activities.learner == Some(process) {
+            self.rejoin_as_learner(process);
+            self.schedule(Duration::from_millis(20), Event::Start { process });
+        }
+    }
+
+    /// Acts as `pbftd start --rejoin` does on an empty disk.
+    fn rejoin_as_learner(&mut self, process: u32) {
+        let node = &mut self.processes[process as usize];
+        node.disk.replace(MemoryDisk::default());
+        create_learner(node.disk.clone(), &node.identity, &[process as u8; 32], self.plan.segment_bytes)
+            .expect("an empty disk accepts a journal");
+        node.is_new = false;
+        node.is_learner = true;
+        node.is_repaired = true;
     }
 
     /// Schedules one visit by an operator if a replica with a planned fault has halted.
@@ -58,19 +74,17 @@ impl World {
     pub fn on_operator(&mut self, process: u32) {
         self.crash(process);
         let rejoins = self.rng.percent(50);
-        let node = &mut self.processes[process as usize];
-        let (disk, identity, secret) = (node.disk.clone(), node.identity, [process as u8; 32]);
-        let outcome = match repair(disk.clone(), &identity) {
+        let node = &self.processes[process as usize];
+        let outcome = match repair(node.disk.clone(), &node.identity) {
             Ok(alarm) => format!("repairs it: {alarm}"),
             Err(_) if rejoins => {
-                disk.replace(MemoryDisk::default());
-                create_learner(disk, &identity, &secret, self.plan.segment_bytes).expect("an empty disk accepts a journal");
-                node.is_learner = true;
+                self.rejoin_as_learner(process);
                 "lets it rejoin as a learner".to_owned()
             }
             Err(error) => format!("leaves it halted: {error}"),
         };
         if !outcome.starts_with("leaves") {
+            let node = &mut self.processes[process as usize];
             (node.diverges_at, node.is_repaired) = (None, true);
         }
         self.trace.event(self.now, [15, u64::from(process), 0], &[], || format!("the operator of {process} {outcome}"));

@@ -1,5 +1,6 @@
 //! The operators' state, and the signatures that they collect for a change.
 
+use super::postings::Postings;
 use crate::genesis::{client_key, replica_key};
 use crate::plan::{APPROVERS, Plan};
 use pbft_crypto::{PublicKey, SecretKey};
@@ -14,14 +15,21 @@ pub struct Operators {
     pub changes_left: u64,
     /// The number of submissions without an answer.
     pub in_flight: u64,
+    pub(super) postings: Postings,
     /// The number of replicas in the genesis.
     founders: u32,
     next_key: u32,
 }
 
 impl Operators {
-    pub const fn new(plan: &Plan) -> Self {
-        Self { changes_left: plan.activities.changes, in_flight: 0, founders: plan.replicas, next_key: FIRST_NEW_KEY }
+    pub fn new(plan: &Plan) -> Self {
+        Self {
+            changes_left: plan.activities.changes,
+            in_flight: 0,
+            postings: Postings::default(),
+            founders: plan.replicas,
+            next_key: FIRST_NEW_KEY,
+        }
     }
 
     /// The ID of keys that nobody has used.
@@ -46,8 +54,13 @@ impl Operators {
 
     /// The keys of exactly k operators.
     pub fn enough_keys(&self, current: &Configuration) -> Vec<SecretKey> {
+        self.all_keys(current).into_iter().take(current.threshold() as usize).collect()
+    }
+
+    /// The keys of all operators that approve changes.
+    pub fn all_keys(&self, current: &Configuration) -> Vec<SecretKey> {
         let keys = APPROVERS.chain(FIRST_NEW_KEY..self.next_key).map(client_key);
-        keys.filter(|key| current.is_operator(ClientId(key.public()))).take(current.threshold() as usize).collect()
+        keys.filter(|key| current.is_operator(ClientId(key.public()))).collect()
     }
 
     /// The READY signatures of all members, whatever they think of the action.

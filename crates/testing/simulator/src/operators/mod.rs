@@ -4,6 +4,7 @@ mod forgeries;
 mod invalid;
 mod keys;
 mod policy;
+mod postings;
 
 pub use keys::Operators;
 pub use policy::draw_policy_edits;
@@ -39,6 +40,9 @@ impl World {
     /// Sometimes upgrades a replica, or submits a change, two at once, or an invalid one.
     pub fn tend_operators(&mut self) {
         if self.operators.changes_left == 0 || !self.is_between_changes() || !self.rng.percent(20) {
+            return;
+        }
+        if self.plan.activities.learner.is_some_and(|learner| !self.processes[learner as usize].is_learner) {
             return;
         }
         // A build that speaks only wire version 1 knows no changes.

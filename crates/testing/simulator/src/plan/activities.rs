@@ -44,6 +44,10 @@ pub struct Activities {
     pub salvages: bool,
     /// Whether the operators keep changing the policy, while the clients try to exceed their rights (R28, R29).
     pub has_accounts: bool,
+    /// Whether the genesis gives the first clients their accounts.
+    pub has_founders: bool,
+    /// The replica that loses its disk and rejoins as a learner, before the operators make their changes.
+    pub learner: Option<u32>,
 }
 
 impl Activities {
@@ -59,6 +63,8 @@ impl Activities {
         calm_gateway_time: Duration::ZERO,
         salvages: false,
         has_accounts: false,
+        has_founders: false,
+        learner: None,
     };
 
     /// Whether clients or operators have anything to do at regular intervals.

@@ -1,7 +1,7 @@
 //! Draws a whole plan: a local or wide-area cluster, and then its activities.
 
 use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
-use super::{NetworkConditions, Plan, TimeLie, wide_area};
+use super::{NetworkConditions, Plan, ReplicaFault, TimeLie, wide_area};
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
 use pbft_message::{DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ServiceSettings};
@@ -25,7 +25,9 @@ impl Plan {
         let has_room = !plan.is_wide_area && plan.activities.gateways == 0 && plan.activities.store == Activities::NONE.store;
         if workload == Workload::Accounts || (workload == Workload::Any && has_room && rng.percent(16)) {
             add_accounts(&mut plan);
+            plan.activities.has_founders = rng.percent(30);
         }
+        add_learner(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000F), options);
         plan.rotten_chunks = draw_rotten_chunks(&plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000D), options);
         plan
     }
@@ -39,6 +41,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
         0 => 1,
         1 | 2 => 2,
         3 => 3,
+        4 => 4,
         _ => NEWEST_STORE_VERSION,
     };
     // Every watch gets every value from every replica, which the links of a wide-area run could not carry.
@@ -62,7 +65,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
         gateway_time: rng.micros(2_000_000, 8_000_000),
         calm_gateway_time: calm_time,
         salvages: rng.percent(if changes > 0 { 50 } else { 20 }),
-        has_accounts: false,
+        ..Activities::NONE
     };
     plan.parameters.max_clients += if changes > 0 { APPROVERS.len() } else { 0 };
     favour_wrong_replier(plan, rng, options);
@@ -83,6 +86,18 @@ fn add_accounts(plan: &mut Plan) {
     (plan.clients, plan.keys) = (plan.lying_clients + 5, 8);
     // With about one batch a second, tiny batches could not carry the clock reports.
     (plan.parameters.max_clients, plan.limits.batch_requests) = (64, 64);
+}
+
+/// In half of the runs with changes that can bear another fault, lets a replica become a learner first.
+fn add_learner(plan: &mut Plan, rng: &mut Rng, options: &Options) {
+    let is_reliable = |id: &u32| !plan.faulty().contains(id) && !plan.lost.contains_key(id);
+    let candidates: Vec<u32> = (0..plan.replicas).filter(is_reliable).collect();
+    let has_room = plan.replicas - (candidates.len() as u32) < (plan.replicas - 1) / 3;
+    let is_wanted = plan.activities.changes > 0 && options.faults.contains(&Fault::Amnesiac) && !plan.is_wide_area;
+    if has_room && is_wanted && rng.percent(50) {
+        plan.activities.learner = rng.choose(&candidates).copied();
+        plan.replica_faults.extend(plan.activities.learner.map(|id| (id, ReplicaFault::Amnesiac { lies: false })));
+    }
 }
 
 /// In some runs with faults, chooses a correct replica whose chunk files rot.

@@ -7,10 +7,11 @@ use crate::checks::store::{Oracle, SECOND};
 use crate::clients::{Latest, Operations, draw_gateway_command, draw_hostile_commands, draw_login};
 use crate::genesis::{client_entry, replica_entry};
 use crate::operators::draw_policy_edits;
-use crate::plan::{Activities, Plan};
+use crate::plan::{APPROVERS, Activities, Plan};
 use crate::service::CLOCK_OPERATION;
 use crate::world::World;
-use pbft_message::{ClientId, Epoch, SequenceNumber, ServiceSettings, codec};
+use pbft_crypto::Digest;
+use pbft_message::{ClientId, Epoch, PolicyChange, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context};
 use pbft_random::Rng;
 use pbft_services::kv::{Action, Command, ImportPage, KeyRange, NEWEST_STORE_VERSION, Put};
@@ -109,8 +110,10 @@ impl Exercise<'_> {
             }
             self.begin_batch();
             if !self.has_policy() || self.rng.percent(40) {
-                let edits = draw_policy_edits(&mut self.rng, &self.oracle.model.access, CLIENTS);
-                let _ = self.oracle.change_policy(&self.context, &codec::encode(&edits));
+                self.change_policy();
+            }
+            if self.rng.percent(10) {
+                self.oracle.revoke_client(&self.context, client_entry(self.rng.below(CLIENTS.into()) as u32).signing_key);
             }
             for _ in 0..12 {
                 self.try_rights();
@@ -121,6 +124,21 @@ impl Exercise<'_> {
                 self.report_clocks();
             }
         }
+    }
+
+    fn change_policy(&mut self) {
+        let access = &self.oracle.model.access;
+        let edits = codec::encode(&draw_policy_edits(&mut self.rng, access, CLIENTS));
+        // Only the executor checks the target and the signatures.
+        let change = PolicyChange {
+            cluster: Digest::ZERO,
+            epoch: self.epoch,
+            configuration: Digest::ZERO,
+            revision: access.revision,
+            edits,
+        };
+        let approvers = APPROVERS.map(|id| client_entry(id).signing_key).collect();
+        let _ = self.oracle.change_policy(&self.context, &change, approvers);
     }
 
     /// Lets the last client try to push the others out of the history.

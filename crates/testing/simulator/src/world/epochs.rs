@@ -61,7 +61,10 @@ impl World {
 
     fn note_change(&self, chain: &Chain) {
         let (next, previous) = (chain.head(), chain.head().previous().expect("a change precedes this epoch"));
-        self.situations.reach_if(next.amended().replicas != previous.amended().replicas, Situation::ChangeOfMembers);
+        let changes_members = next.amended().replicas != previous.amended().replicas;
+        let keeps_learner = self.processes.iter().any(|process| process.is_learner && next.replica_with(process.key).is_some());
+        self.situations.reach_if(changes_members, Situation::ChangeOfMembers);
+        self.situations.reach_if(changes_members && keeps_learner, Situation::ChangeOfMembersWithLearner);
         for process in self.processes.iter().filter(|process| !process.correct && previous.replica_with(process.key).is_some()) {
             self.situations.reach(Situation::ChangeWithFaultyReplica);
             self.situations.reach_if(next.replica_with(process.key).is_none(), Situation::FaultyReplicaEvicted);

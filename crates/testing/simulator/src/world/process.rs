@@ -9,7 +9,9 @@ use crate::world::frame::Frame;
 use crate::world::seat::Seat;
 use pbft_byzantine::{Context, Lie};
 use pbft_crypto::{PublicKey, SecretKey};
-use pbft_message::{Authenticator, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate, WIRE_VERSIONS};
+use pbft_message::{
+    Authenticator, Board, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate, WIRE_VERSIONS,
+};
 use pbft_protocol::agreement::{Config, NonVotingReason, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::{Now, Outbound};
@@ -90,6 +92,8 @@ pub struct Process {
     /// The operator has repaired the replica or made it a learner, so it follows the cluster again.
     pub is_repaired: bool,
     pub is_learner: bool,
+    /// The postings that it has saved (R36).
+    pub postings: Board,
 }
 
 /// A running replica: the daemon's real components and the work that its threads have in progress.
@@ -200,6 +204,7 @@ impl Process {
             operator_called: false,
             is_repaired: false,
             is_learner: false,
+            postings: Board::default(),
         }
     }
 

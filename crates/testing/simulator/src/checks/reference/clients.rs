@@ -4,7 +4,7 @@ use pbft_crypto::PublicKey;
 use pbft_message::{
     ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult, ReplicaEntry,
 };
-use pbft_services::kv::{Operation, Step};
+use pbft_services::kv::{AccountEdit, Operation, PolicyEdit, Step};
 use std::collections::BTreeMap;
 
 /// The status of every client and operator.
@@ -44,6 +44,20 @@ impl Clients {
         self.statuses.extend(remove.iter().map(|operator| (*operator, ClientStatus::Revoked)));
         self.statuses
             .extend(add.iter().map(|entry| (entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key })));
+    }
+
+    /// Admits or readmits the clients that a change of the policy adds.
+    pub fn follow_edits(&mut self, edits: &[PolicyEdit]) {
+        for edit in edits {
+            if let PolicyEdit::Account(_, AccountEdit::AddKey { keys, .. }) = edit {
+                let status = ClientStatus::Client { transport_key: keys.transport_key, role: ClientRole::Write };
+                self.statuses.insert(keys.signing_key, status);
+            }
+        }
+    }
+
+    pub fn suspend(&mut self, client: ClientId) {
+        self.statuses.insert(client, ClientStatus::Revoked);
     }
 
     /// Applies an operator's operation. `List` is not modelled, because simulated operators never send it.

@@ -15,10 +15,11 @@ use clients::Clients;
 use clock::Reports;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Amendment, Batch, Blob, Change, ClientId, ClusterOperation, Configuration, Domain, Epoch, MembershipError, MembershipResult,
-    Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
+    Amendment, Batch, Blob, Change, ClientId, ClusterAction, ClusterOperation, Configuration, Domain, Epoch, MembershipError,
+    MembershipResult, Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
 };
 use pbft_protocol::service::Context;
+use policy::sorted_signers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -166,8 +167,9 @@ impl ReferenceModel {
             refuse(RequestRefusal::ReadOnly);
         }
         window.insert(id.1);
-        if let Some(forgotten) = (window.len() > size).then(|| window.pop_first()).flatten() {
-            self.cached.remove(&self.executed[&(id.0, forgotten)].position);
+        let forgotten = (window.len() > size).then(|| window.pop_first()).flatten();
+        if let Some(forgotten) = forgotten.and_then(|timestamp| self.executed.get(&(id.0, timestamp))) {
+            self.cached.remove(&forgotten.position);
         }
         let results = if is_permitted { self.run(position.0, time, request) } else { Vec::new() };
         // A revoked client's results are dropped.
@@ -188,11 +190,11 @@ impl ReferenceModel {
                 format!("client {} signed call {call} twice, and it runs again at {sequence}", request.client)
             });
         }
-        if self.begin_change(sequence, request) {
-            return vec![ClusterOperation::DONE.into()];
-        }
         let max_result_bytes = self.configuration.amended().service.max_result_bytes;
         let context = Context { client: request.client, time, sequence, max_result_bytes };
+        if self.begin_change(&context, request) || self.suspend(&context, request) {
+            return vec![ClusterOperation::DONE.into()];
+        }
         if let Some(result) = self.change_policy(&context, request) {
             return vec![result];
         }
@@ -209,7 +211,7 @@ impl ReferenceModel {
     }
 
     /// Starts to end the epoch, if the request is a valid change of this epoch and no other came first.
-    fn begin_change(&mut self, sequence: SequenceNumber, request: &Request) -> bool {
+    fn begin_change(&mut self, context: &Context, request: &Request) -> bool {
         let operations = request.operations.parts();
         let [operation] = operations.as_slice() else { return false };
         let change = self.valid_changes.get(operation).filter(|change| change.epoch == self.epoch() && self.pending.is_none());
@@ -217,9 +219,12 @@ impl ReferenceModel {
             self.situations.reach_if(ClusterOperation::decode(operation).is_some(), Situation::InvalidChange);
             return false;
         };
-        let end = sequence.0.next_multiple_of(self.configuration.amended().parameters.checkpoint_interval);
+        let end = context.sequence.0.next_multiple_of(self.configuration.amended().parameters.checkpoint_interval);
         self.ends.push((SequenceNumber(end), change.digest()));
         self.pending = Some(change.clone());
+        if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(operation) {
+            self.store.record_change(context, &signed.change, sorted_signers(&signed.approvals));
+        }
         true
     }
 

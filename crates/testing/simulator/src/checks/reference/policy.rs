@@ -3,8 +3,12 @@
 use super::ReferenceModel;
 use crate::checks::situation::Situation;
 use crate::checks::store::access::Access;
-use pbft_message::{Blob, ChangeError, ClusterOperation, PolicyRefusal, Request, SequenceNumber, codec};
+use pbft_message::{
+    Approval, Blob, ChangeError, ClientId, ClusterOperation, Founders, PolicyRefusal, Request, SequenceNumber, Timestamp, codec,
+};
 use pbft_protocol::service::Context;
+use pbft_services::kv::PolicyEdit;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 impl ReferenceModel {
@@ -29,10 +33,44 @@ impl ReferenceModel {
         } else if found < required {
             Err(ChangeError::TooFewSignatures { found, required }.into())
         } else {
-            self.store.change_policy(context, &change.edits)
+            self.store.change_policy(context, &change, sorted_signers(&approvals))
         };
+        if result.is_ok() {
+            self.situations.reach_if(Founders::of(self.configuration.genesis()).is_some(), Situation::FoundersPolicyChanged);
+            self.clients.follow_edits(&codec::decode::<Vec<PolicyEdit>>(&change.edits).unwrap());
+        }
         self.situations.reach_if(result.is_err(), Situation::PolicyRefused);
         Some(codec::encode(&result).into())
+    }
+
+    /// Shuts out a client, if the request is a valid suspension. Simulated clients forge no signature on one.
+    pub(super) fn suspend(&mut self, context: &Context, request: &Request) -> bool {
+        let operations = request.operations.parts();
+        let [operation] = operations.as_slice() else { return false };
+        let Some(ClusterOperation::Suspend { client, signed }) = ClusterOperation::decode(operation) else { return false };
+        let access = &self.store.model.access;
+        let is_current = signed.is_for(&ClusterOperation::suspension_digest(self.domain.cluster, access.revision, client));
+        if !is_current || !access.may_suspend(signed.operator, client) {
+            return false;
+        }
+        if self.clients.is_authorised(client) {
+            self.situations.reach(Situation::KeySuspended);
+            self.drop_results_of(client, context.sequence);
+        }
+        self.clients.suspend(client);
+        self.store.revoke_client(context, client);
+        true
+    }
+
+    /// A suspended client keeps its window of timestamps, which must not be empty, but loses its results.
+    fn drop_results_of(&mut self, client: ClientId, sequence: SequenceNumber) {
+        let window = self.windows.entry(client).or_default();
+        for timestamp in window.iter() {
+            self.evicted.entry((client, *timestamp)).or_insert(sequence);
+        }
+        if window.is_empty() {
+            window.insert(Timestamp(0));
+        }
     }
 
     /// The oldest cached result of the account that has the most bytes cached.
@@ -42,4 +80,9 @@ impl ReferenceModel {
         let largest = (0..access.accounts.len()).max_by_key(|account| of(*account).map(|(_, (_, bytes))| bytes).sum::<usize>())?;
         of(largest).next().map(|(position, _)| *position)
     }
+}
+
+pub(super) fn sorted_signers(approvals: &[Approval]) -> Vec<ClientId> {
+    let signers: BTreeSet<ClientId> = approvals.iter().map(|approval| approval.operator).collect();
+    signers.into_iter().collect()
 }

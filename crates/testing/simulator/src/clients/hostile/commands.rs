@@ -1,13 +1,13 @@
 //! Random commands and logins of a client that knows the whole state, as a lying replica could tell it.
 
 use crate::checks::store::Model;
-use crate::checks::store::access::Access;
+use crate::checks::store::access::{Access, FOUNDERS_KEYS};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, ClientId};
 use pbft_random::Rng;
 use pbft_services::kv::{
-    Action, AuthCommand, Command, Condition, KeyRange, LeaseId, Login, Operand, Permission, Put, Range, RangeEnd, Relation,
-    RoleCommand, Transaction, UserCommand,
+    Action, AuthCommand, Command, Condition, KeyRange, LeaseId, Login, Operand, Permission, Put, Range, RangeEnd, RegisterCursor,
+    RegisterQuery, RegisterScope, Relation, RoleCommand, Transaction, UserCommand,
 };
 
 const USERS: [&str; 2] = ["root", "user"];
@@ -23,10 +23,9 @@ pub fn draw_login(rng: &mut Rng, access: &Access, client: ClientId) -> Option<Lo
 
 /// Draws one command, or several that belong together.
 pub fn draw(rng: &mut Rng, model: &Model, client: ClientId, clock: u64) -> Vec<Command> {
-    let pending: Vec<(LeaseId, Digest)> = model.proposals.iter().map(|(id, proposal)| (*id, proposal.digest)).collect();
-    let (proposal, digest) = rng.choose(&pending).copied().unwrap_or((1, Digest::ZERO));
+    let (proposal, digest) = draw_pending(rng, model);
     let (account, id) = (model.access.member(client).0, if rng.percent(12) { proposal } else { rng.between(1, 4) });
-    vec![match rng.below(40) {
+    vec![match rng.below(43) {
         0..10 => Command::Action(action(rng, id)),
         10..14 => Command::Transaction(transaction(rng, |rng| action(rng, id))),
         14 => Command::Compact { revision: (model.floor().compacted + rng.between(1, 5)).min(model.revision()) },
@@ -42,8 +41,34 @@ pub fn draw(rng: &mut Rng, model: &Model, client: ClientId, clock: u64) -> Vec<C
         34 if rng.percent(30) => Command::JointWrites,
         34 => Command::JointWrite { id: proposal },
         35 if account > 0 && !model.access.accounts[account].needs_login => return enable_users(rng),
+        36..39 if model.version() >= 5 => Command::Register(register_query(rng, model)),
         _ => Command::Auth(auth(rng)),
     }]
+}
+
+/// Draws a proposal or an approval.
+pub fn draw_joint_command(rng: &mut Rng, model: &Model, clock: u64) -> Command {
+    let (id, digest) = draw_pending(rng, model);
+    if rng.percent(50) {
+        return Command::Approve { id, digest };
+    }
+    Command::Propose { transaction: transaction(rng, joint_action), ttl: 3, sent: clock }
+}
+
+/// The id and digest of a pending joint write, if there is one.
+fn draw_pending(rng: &mut Rng, model: &Model) -> (LeaseId, Digest) {
+    let pending: Vec<(LeaseId, Digest)> = model.proposals.iter().map(|(id, proposal)| (*id, proposal.digest)).collect();
+    rng.choose(&pending).copied().unwrap_or((1, Digest::ZERO))
+}
+
+fn register_query(rng: &mut Rng, model: &Model) -> RegisterQuery {
+    let scope = match rng.below(4) {
+        0 => RegisterScope::Cluster,
+        1 => RegisterScope::Key(numbered(rng.between(3, 5))),
+        _ => RegisterScope::All,
+    };
+    let number = rng.below(model.register_len() + 2);
+    RegisterQuery { scope, from: RegisterCursor { number, position: 0 }, through: number + rng.below(12) }
 }
 
 fn numbered(number: u64) -> Blob {
@@ -51,7 +76,7 @@ fn numbered(number: u64) -> Blob {
 }
 
 fn key(rng: &mut Rng) -> Blob {
-    numbered(rng.below(8))
+    if rng.percent(5) { rng.pick(&FOUNDERS_KEYS).as_bytes().into() } else { numbered(rng.below(8)) }
 }
 
 pub fn keys(rng: &mut Rng) -> KeyRange {
@@ -76,7 +101,11 @@ fn action(rng: &mut Rng, lease: LeaseId) -> Action {
 
 fn joint_action(rng: &mut Rng) -> Action {
     let put = Put::new(numbered(rng.between(3, 5)), "j".repeat(rng.index(200)));
-    if rng.percent(10) { Action::Delete { keys: keys(rng), previous: false } } else { Action::Put(put) }
+    match rng.below(10) {
+        0 => Action::Delete { keys: keys(rng), previous: false },
+        1 => Action::Delete { keys: KeyRange::key(&put.key), previous: false },
+        _ => Action::Put(put),
+    }
 }
 
 /// A transaction with a nested one, in which only one action runs.

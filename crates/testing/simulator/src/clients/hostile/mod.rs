@@ -2,6 +2,7 @@
 
 mod commands;
 mod probes;
+mod thief;
 
 pub use commands::{draw as draw_hostile_commands, draw_login};
 
@@ -32,6 +33,10 @@ impl World {
             for command in commands::draw(&mut self.rng, model, name, clock) {
                 self.call(id, command.encode_as(login.as_ref()).into(), Purpose::Workload);
             }
+        }
+        self.use_stolen_key(id);
+        if self.rng.percent(15) {
+            self.suspend_stolen_key(id);
         }
         self.probe_a_replica(id);
     }

@@ -2,19 +2,26 @@
 //!
 //! It has no intervals. Simulated clients use only a few bounds, so a set of keys is one bit for each stretch between two of them.
 
-use pbft_message::{Blob, ClientId};
+use crate::genesis::ACCOUNTS;
+use pbft_message::{Blob, ClientEntry, ClientId};
 use pbft_services::kv::{
     AccountEdit, Action, AuthCommand, Author, Guard, Interval, KeyRange, Login, Operation, Permission, PolicyEdit, Right,
     RoleCommand, Step, Transaction, UserCommand,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The keys whose bits stand for all: the lowest, `k0` to `k9`, and the key that follows each of those.
+/// The first key of each range that founders get.
+pub const FOUNDERS_KEYS: [&str; 4] = ["a/", "b/", "c/", "shared/"];
+
+/// The keys whose bits stand for all: the lowest, `k0` to `k9`, the key that follows each of those, and the founders' keys.
 fn bits(contains: impl Fn(&[u8]) -> bool) -> u32 {
     let mut bits = 0;
     for digit in b'0'..=b'9' {
         bits = bits << 1 | u32::from(contains(&[b'k', digit]));
         bits = bits << 1 | u32::from(contains(&[b'k', digit, 0]));
+    }
+    for key in FOUNDERS_KEYS {
+        bits = bits << 1 | u32::from(contains(key.as_bytes()));
     }
     bits << 1 | u32::from(contains(&[0]))
 }
@@ -123,6 +130,8 @@ pub struct Account {
     pub may_compact: bool,
     pub quota: u64,
     pub leases: u64,
+    /// The part of the register that counts against its quota.
+    pub register_bytes: u64,
     pub needs_login: bool,
     /// The number of changes to its users and roles.
     pub changes: u64,
@@ -149,6 +158,26 @@ impl Access {
     pub fn new() -> Self {
         let default = Account { name: "default".to_owned(), keys: Keys::ALL, may_compact: true, ..Account::default() };
         Self { revision: 0, accounts: vec![default], members: BTreeMap::new(), guards: Vec::new(), append_only: 0 }
+    }
+
+    /// The first policy of a cluster whose first clients found it. Each gets one of four shares.
+    pub fn of_founders(clients: &[ClientEntry], quota: u64) -> Self {
+        let default = Account { name: "default".to_owned(), ..Account::default() };
+        // The founders are a change of the closed policy, which is revision 1.
+        let mut access = Self { revision: 2, accounts: vec![default], ..Self::new() };
+        for (name, client) in ACCOUNTS.into_iter().zip(clients) {
+            let own = key_bit(format!("{name}/").as_bytes()) | key_bit(b"shared/");
+            let keys = Keys { read: own, write: own, beyond_appends: 0 };
+            access.members.insert(client.signing_key, (access.accounts.len(), None));
+            access.accounts.push(Account { name: name.to_owned(), keys, quota: quota / 4, leases: 62_500, ..Account::default() });
+        }
+        access
+    }
+
+    /// Whether the policy lets `signer` suspend `client`.
+    pub fn may_suspend(&self, signer: ClientId, client: ClientId) -> bool {
+        let (account, user) = self.member(signer);
+        signer == client || (account > 0 && user.is_none() && account == self.member(client).0)
     }
 
     /// A client's account, and the user to which it is bound.

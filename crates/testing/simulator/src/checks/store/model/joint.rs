@@ -2,6 +2,7 @@
 
 use super::Model;
 use super::access::{Keys, Sender, interval_bits};
+use super::register::Approvals;
 use pbft_crypto::Digest;
 use pbft_message::ClientId;
 use pbft_services::kv::{ActionResult, Command, Guard, JointState, LeaseId, Login, ResponseBody, Transaction};
@@ -59,16 +60,31 @@ impl Model {
             return Some((PENDING, approvers));
         }
         self.may_propose(&proposal).then_some(())?;
+        let is_current = |(account, client): &(&usize, &ClientId)| self.access.member(**client).0 == **account;
+        let keys = proposal.approvals.iter().filter(is_current).map(|(_, client)| *client).collect();
         self.sender.insert(proposal.proposer).author.approvers.clone_from(&approvers);
-        self.is_approved = true;
+        self.approvals = Some(Approvals { digest: proposal.digest, keys });
         let response = self.apply(&Command::Transaction(proposal.transaction));
-        self.is_approved = false;
+        self.approvals = None;
         let ResponseBody::Actions(results) = response.ok()?.body else {
             return None;
         };
         self.proposals.remove(&id);
         self.leases.remove(&id);
         Some((JointState::Ran { succeeded: matches!(results[0], ActionResult::Transaction { succeeded: true, .. }) }, approvers))
+    }
+
+    pub fn has_pending_approval_of(&self, client: ClientId) -> bool {
+        self.proposals.values().any(|proposal| proposal.approvals.values().any(|approver| *approver == client))
+    }
+
+    /// Removes a client's approvals and its pending joint writes. Returns the leases of those.
+    pub fn cancel_joint_writes_of(&mut self, client: ClientId) -> Vec<LeaseId> {
+        let own = self.proposals.extract_if(.., |_, proposal| proposal.proposer.author.client == client);
+        let ids: Vec<LeaseId> = own.map(|(id, _)| id).collect();
+        self.leases.retain(|id, _| !ids.contains(id));
+        self.proposals.values_mut().for_each(|proposal| proposal.approvals.retain(|_, approver| *approver != client));
+        ids
     }
 
     /// The joint writes that the sender may see, by account and id.

@@ -8,6 +8,9 @@ mod floors;
 mod joint;
 mod operations;
 mod permissions;
+mod register;
+
+pub use register::Registered;
 
 use access::{Access, Sender, key_bit};
 use floors::Zone;
@@ -17,6 +20,7 @@ use pbft_services::kv::{
     Action, ActionResult, Author, Command, Condition, Denial, Entry, Event, Floor, KeyRange, LeaseId, LeaseInfo, Operand, Put,
     Range, RangeEnd, RangeResult, Relation, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
 };
+use register::Approvals;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -51,8 +55,11 @@ pub struct Model {
     pub sender: Option<Sender>,
     /// The agreed time of the changes that are being made.
     pub time: u64,
-    /// Whether the command that is being applied is an approved joint write.
-    is_approved: bool,
+    /// Set while the command that is being applied is an approved joint write.
+    approvals: Option<Approvals>,
+    register: Vec<Registered>,
+    /// The keys that a joint write has deleted from an append-only range, from version 5 on.
+    jointly_deleted: u32,
     zones: Vec<Zone>,
     settings: ServiceSettings,
 }
@@ -67,7 +74,9 @@ impl Model {
             access: Rc::new(Access::new()),
             sender: None,
             time: 0,
-            is_approved: false,
+            approvals: None,
+            register: Vec::new(),
+            jointly_deleted: 0,
             zones: vec![Zone::of_all_keys()],
             settings: ServiceSettings::default(),
         }
@@ -143,28 +152,41 @@ impl Model {
             Command::TimedHistory { ref key, .. } => ResponseBody::TimedHistory(self.timed_history(key)),
             _ => unreachable!("no gateway sends {command:?}"),
         };
-        self.commit(draft)?;
+        let succeeded =
+            matches!(&body, ResponseBody::Actions(all) if matches!(all[0], ActionResult::Transaction { succeeded: true, .. }));
+        self.check_draft(&draft)?;
+        self.register_draft(&draft, succeeded);
+        self.push(draft);
         Ok(Response { revision: self.revision(), body })
     }
 
     /// Makes a draft with events the next revision, if the guards and the quota allow it.
-    fn commit(&mut self, mut draft: Version) -> Result<(), StoreError> {
-        let replaces_appended = |event: &Event| event.previous.is_some() && key_bit(&event.key) & self.access.append_only != 0;
-        if !self.is_approved && draft.events.iter().any(replaces_appended) {
+    fn commit(&mut self, draft: Version) -> Result<(), StoreError> {
+        self.check_draft(&draft)?;
+        self.push(draft);
+        Ok(())
+    }
+
+    fn check_draft(&self, draft: &Version) -> Result<(), StoreError> {
+        let is_taken = |event: &Event| event.previous.is_some() || key_bit(&event.key) & self.jointly_deleted != 0;
+        let needs_approval = |event: &Event| is_taken(event) && key_bit(&event.key) & self.access.append_only != 0;
+        if self.approvals.is_none() && draft.events.iter().any(needs_approval) {
             return Err(Denial::Guarded.into());
         }
-        self.check_account(&draft, 0)?;
-        self.check_quota(self.usage(&draft.keys))?;
+        self.check_account(draft, 0)?;
+        self.check_quota(self.usage(&draft.keys) + self.register_growth(draft))
+    }
+
+    fn push(&mut self, mut draft: Version) {
         if let Some(last) = draft.events.last_mut() {
             last.ends_revision = true;
             self.versions.push(draft);
         }
-        Ok(())
     }
 
     fn usage(&self, keys: &Keys) -> u64 {
         let bytes: usize = keys.values().map(|entry| entry.key.len() * 2 + entry.value.len()).sum();
-        bytes as u64 + (keys.len() + self.leases.len()) as u64 * OVERHEAD_BYTES
+        bytes as u64 + (keys.len() + self.leases.len()) as u64 * OVERHEAD_BYTES + self.register_bytes()
     }
 
     /// Refuses growth to a usage above the quota.

@@ -4,8 +4,8 @@ use super::access::{Keys, Sender, actions, key_bit};
 use super::{Model, OVERHEAD_BYTES, Version};
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, AuthCommand, Author, Command, Floor, KeyHistory, KeyRange, KeyVersion, LeaseId, Put, StoreError, TimedHistory,
-    UserCommand,
+    Action, AuthCommand, Author, Command, Floor, KeyHistory, KeyRange, KeyVersion, LeaseId, Put, RegisterQuery, RegisterScope,
+    StoreError, TimedHistory, UserCommand,
 };
 
 impl Model {
@@ -40,6 +40,7 @@ impl Model {
                 sender.is_root || self.leases_of(sender.account).all(|id| has_keys(id, sender.keys.read))
             }
             Command::History { key, .. } | Command::TimedHistory { key, .. } => key_bit(key) & sender.keys.read != 0,
+            Command::Register(RegisterQuery { scope: RegisterScope::Key(key), .. }) => key_bit(key) & sender.keys.read != 0,
             Command::Auth(AuthCommand::User(name, UserCommand::Get)) if sender.author.user.as_ref() == Some(name) => true,
             Command::Auth(_) | Command::Approve { .. } => sender.is_root,
             _ => true,
@@ -65,8 +66,10 @@ impl Model {
             let own = version.keys.values().filter(|entry| author(entry.mod_revision).is_some_and(is_own));
             own.map(|entry| (entry.key.len() * 2 + entry.value.len()) as u64 + OVERHEAD_BYTES).sum::<u64>()
                 + leases * OVERHEAD_BYTES
+                + account.register_bytes
         };
-        let (before, after) = (usage(&self.versions[self.revision() as usize]), usage(draft) + new_leases * OVERHEAD_BYTES);
+        let before = usage(&self.versions[self.revision() as usize]);
+        let after = usage(draft) + new_leases * OVERHEAD_BYTES + self.register_growth(draft);
         if after <= before.max(account.quota) { Ok(()) } else { Err(StoreError::NoSpace { quota: account.quota }) }
     }
 

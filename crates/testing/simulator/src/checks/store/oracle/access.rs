@@ -3,30 +3,52 @@
 use super::Oracle;
 use crate::checks::invariant::Invariant;
 use crate::checks::situation::Situation;
-use crate::checks::store::model::access::{Keys, Sender};
+use crate::checks::store::model::access::{Access, Keys, Sender};
 use pbft_crypto::Digest;
-use pbft_message::{ClientId, PolicyRefusal, codec};
+use pbft_message::{AccessEvent, ClientId, Founders, Genesis, PolicyChange, PolicyRefusal, codec};
 use pbft_protocol::service::{Context, Service};
 use pbft_services::kv::{
-    AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, Response, ResponseBody, StoreError,
+    AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, RegisterScope, Response, ResponseBody,
+    StoreError,
 };
 use std::rc::Rc;
 
 impl Oracle {
-    /// Applies edits that the operators have drawn for this revision of the policy.
-    pub fn change_policy(&mut self, context: &Context, edits: &[u8]) -> Result<(), PolicyRefusal> {
-        let result = self.stores.call(|store| store.change_policy(context, edits, &mut |_| Ok(())));
+    pub(super) fn admit_founders(&mut self, genesis: &Genesis) {
+        let Some(founders) = Founders::of(genesis) else { return };
+        let context = self.observer_context(0);
+        self.stores.call(|store| store.close_policy());
+        let result = self.stores.call(|store| store.change_policy(&context, &founders.encode(), &mut |_| Ok(())));
+        self.verdict.expect(result.is_ok(), Invariant::RightsHold, || format!("the store answers {result:?} to {founders:?}"));
+        self.model.access = Rc::new(Access::of_founders(&genesis.clients, genesis.service_settings().quota_bytes));
+    }
+
+    /// Applies a change whose edits the operators have drawn for this revision of the policy.
+    pub fn change_policy(
+        &mut self,
+        context: &Context,
+        change: &PolicyChange,
+        approvers: Vec<ClientId>,
+    ) -> Result<(), PolicyRefusal> {
+        let has_register = self.model.version() >= 5;
+        let event = AccessEvent::PolicyChange { change: change.clone(), approvers: approvers.clone() };
+        let given = if has_register { event.encode() } else { change.edits.clone() };
+        let result = self.stores.call(|store| store.change_policy(context, &given, &mut |_| Ok(())));
         if self.may_be_busy && result == Err(PolicyRefusal::Busy) {
             return result;
         }
         self.may_be_busy |= result.is_err();
-        let edits: Vec<PolicyEdit> = codec::decode(edits).unwrap();
+        let edits: Vec<PolicyEdit> = codec::decode(&change.edits).unwrap();
         let expected = self.model.access.edited(&edits, self.model.version());
         self.verdict.expect(result.is_ok() == expected.is_some(), Invariant::RightsHold, || {
             format!("the store answers {result:?} to {edits:?}")
         });
         if let Some(access) = expected {
             self.model.access = Rc::new(access);
+        }
+        if has_register && result.is_ok() {
+            self.model.time = context.time;
+            self.model.register_policy_change(change, &approvers, context.client);
         }
         self.follow_floors();
         self.verdict.expect(self.model.version() < 4 || self.model.zones_follow_policy(), Invariant::RightsHold, || {
@@ -63,6 +85,9 @@ impl Oracle {
         };
         match (command, self.model.sender.clone()) {
             (Command::Auth(AuthCommand::Credentials(_)), _) => expect_denial(self.model.access.member(client).1.is_some()),
+            (Command::Register(query), sender) if sender.is_some() || query.scope == RegisterScope::Cluster => {
+                self.follow_register(query, &found);
+            }
             (_, None) => expect_denial(true),
             // The comparison with etcd checks which of these commands are valid.
             (Command::Auth(command), Some(sender)) => {

@@ -5,6 +5,7 @@
 
 mod access;
 mod floors;
+mod register;
 
 use super::deadlines::{Deadlines, SECOND};
 use super::model::Model;
@@ -58,6 +59,7 @@ impl Oracle {
             situations,
         };
         oracle.configure(configuration.service_settings());
+        oracle.admit_founders(configuration.genesis());
         oracle
     }
 
