@@ -50,6 +50,7 @@ Maintain and recover:
   recover      Build a successor for a cluster that has lost its quorum
 
 Prove what happened:
+  register     List who approved each joint write and each change
   receipt      Verify proofs that a request was executed
   evidence     List, export and verify proofs that a replica lied
   audit        Compare journals to find conflicting messages

@@ -1,11 +1,12 @@
 //! Says in plain words what a proposal does.
 
+use super::amendment_text::place;
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
 use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
-use pbft_message::{Address, Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use pbft_message::{Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
 use pbft_services::kv::ACCESS_STORE_VERSION;
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::failure::Failure;
@@ -154,7 +155,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
         return (is_changed && next.amended().service.name == "kv")
-            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 4".to_owned());
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 5".to_owned());
     };
     let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
     old.is_none_or(|old| new < old).then_some(warning)
@@ -251,16 +252,6 @@ fn changed_parameters(before: &Parameters, after: &Parameters) -> Vec<String> {
 fn key_lines(owner: &str, keys: &ReplicaEntry) -> Vec<String> {
     let line = |(kind, key): (&str, PublicKey)| format!("  {owner} {kind} {key}");
     [("signing key:  ", keys.signing_key), ("transport key:", keys.transport_key)].map(line).into()
-}
-
-fn place(address: &Address) -> String {
-    match address {
-        Address::Configured(replica) => format!("at the address that each config.toml lists for replica {replica}"),
-        Address::Announced { replicas, clients } if replicas == clients => format!("at {}", replicas.escape_debug()),
-        Address::Announced { replicas, clients } => {
-            format!("at {} (for clients, {})", replicas.escape_debug(), clients.escape_debug())
-        }
-    }
 }
 
 pub fn size(members: &Genesis) -> String {

@@ -1,13 +1,19 @@
 //! Says how a change of the policy widens access, or protects less than it seems to.
 
+use super::policy_effects::effects_between;
+use super::signers::Signers;
 use pbft_message::Configuration;
 use pbft_services::kv::{
-    Account, AccountEdit, DEFAULT_ACCOUNT, Guard, Interval, Policy, PolicyEdit, Right, STRICT_POLICY_STORE_VERSION, Transition,
+    Account, AccountEdit, DEFAULT_ACCOUNT, Guard, Interval, Policy, PolicyEdit, REGISTER_STORE_VERSION, Right,
+    STRICT_POLICY_STORE_VERSION, Transition,
 };
 
 /// The warning for those who cannot ask the replicas which accounts have enabled authentication.
 pub const UNKNOWN_LOGINS: &str = "in store version 3, a gateway that changes its account leaves its users behind, and asks for no \
-     password unless the new account has enabled authentication: first run pbft change version --service-version 4";
+     password unless the new account has enabled authentication: first run pbft change version --service-version 5";
+
+const UNKNOWN_POLICY: &str = "without the current policy, it is unknown whose keys this affects: compare it with pbft account list, or \
+     have it posted and read pbft proposal list";
 
 /// Whether logins, guards and leases follow a change of the policy.
 pub fn is_strict(configuration: &Configuration) -> bool {
@@ -24,9 +30,9 @@ pub fn for_signer(edits: &[PolicyEdit], revision: u64, configuration: &Configura
     let before = first_policy(configuration);
     let mut warnings = match before.edited(edits, u64::MAX, usize::MAX) {
         Ok(after) if revision == before.revision => {
-            of_transition(&Transition { before: &before, after: &after, edits }, configuration)
+            assess(&Transition { before: &before, after: &after, edits }, configuration, &Signers::default()).warnings
         }
-        _ => edits.iter().filter_map(of_edit).collect(),
+        _ => edits.iter().filter_map(of_edit).chain([UNKNOWN_POLICY.to_owned()]).collect(),
     };
     let adds_gateway = |edit: &PolicyEdit| matches!(edit, PolicyEdit::Account(_, AccountEdit::AddKey { user: None, .. }));
     if !is_strict(configuration) && edits.iter().any(adds_gateway) {
@@ -35,21 +41,37 @@ pub fn for_signer(edits: &[PolicyEdit], revision: u64, configuration: &Configura
     warnings
 }
 
-/// All warnings, apart from those about logins.
-pub fn of_transition(transition: &Transition<'_>, configuration: &Configuration) -> Vec<String> {
-    let Transition { before, after, edits } = *transition;
+/// The effects of a change on other accounts than those that gain from it.
+pub struct Assessment {
+    /// The effects to which everyone affected has agreed.
+    pub agreed: Vec<String>,
+    /// All warnings, apart from those about logins.
+    pub warnings: Vec<String>,
+}
+
+pub fn assess(transition: &Transition<'_>, configuration: &Configuration, signers: &Signers) -> Assessment {
+    let Transition { before, after, .. } = *transition;
+    let mut agreed = Vec::new();
     let mut warnings: Vec<String> = after.accounts.iter().filter_map(|account| of_account(after, account)).collect();
-    warnings.extend(edits.iter().filter_map(of_edit));
-    warnings.extend(edits.iter().filter_map(|edit| of_replacement(before, edit)));
+    for effect in effects_between(before, after, signers) {
+        let list = if effect.is_agreed(signers) { &mut agreed } else { &mut warnings };
+        list.push(effect.describe(signers));
+    }
     for (guard, kept) in after.guards.iter().zip(transition.guards_without_expelled()) {
         warnings.extend(of_expulsion(guard, &kept, configuration));
     }
     if !is_strict(configuration) && transition.narrowed_writers().next().is_some() {
         let warning = "in store version 3, an account that loses the right to write still renews its leases, and so keeps its locks: \
-                       revoke its keys too, or run pbft change version --service-version 4";
+                       revoke its keys too, or run pbft change version --service-version 5";
         warnings.push(warning.to_owned());
     }
-    warnings
+    let appends = |edit: &PolicyEdit| matches!(edit, PolicyEdit::AppendOnly(_));
+    if configuration.service_version() < REGISTER_STORE_VERSION && transition.edits.iter().any(appends) {
+        let warning = "before store version 5, any writer of an append-only range can push a joint deletion out of the history, and \
+                       create the key again: run pbft change version --service-version 5";
+        warnings.push(warning.to_owned());
+    }
+    Assessment { agreed, warnings }
 }
 
 fn of_account(policy: &Policy, account: &Account) -> Option<String> {
@@ -57,6 +79,7 @@ fn of_account(policy: &Policy, account: &Account) -> Option<String> {
     Some(format!("the account {name} {}; to end that, run pbft account revoke {name} --all", policy.exposure_of(account)?))
 }
 
+/// The warning for an edit that is dangerous under any policy.
 fn of_edit(edit: &PolicyEdit) -> Option<String> {
     Some(match edit {
         PolicyEdit::Account(name, AccountEdit::Grant(right, keys)) if name == DEFAULT_ACCOUNT => {
@@ -78,27 +101,6 @@ fn of_edit(edit: &PolicyEdit) -> Option<String> {
         PolicyEdit::Unguard(keys) => format!("without a guard, any account that may write {keys} can do so alone"),
         _ => return None,
     })
-}
-
-/// The warning for an edit that replaces a stricter guard, or a key's binding to a user.
-fn of_replacement(before: &Policy, edit: &PolicyEdit) -> Option<String> {
-    match edit {
-        PolicyEdit::Guard(new) | PolicyEdit::AppendOnly(new) => {
-            let old @ Guard { keys, accounts, threshold } = before.guards.iter().find(|old| old.keys == new.keys)?;
-            let admits_more = matches!(edit, PolicyEdit::AppendOnly(_)) && !before.is_append_only(old);
-            let is_weaker = admits_more || new.threshold < *threshold || new.accounts.iter().any(|name| !accounts.contains(name));
-            is_weaker.then(|| format!("this weakens the guard on {keys}, which at present needs {threshold} of {accounts:?}"))
-        }
-        PolicyEdit::Account(_, AccountEdit::AddKey { keys, user: None }) => {
-            let old = before.accounts.iter().flat_map(|account| &account.keys).find(|old| old.client == keys.signing_key)?;
-            Some(format!(
-                "client {} is bound to the user {:?} at present, and can then act as any user",
-                old.client,
-                old.user.as_ref()?
-            ))
-        }
-        _ => None,
-    }
 }
 
 fn of_expulsion(guard: &Guard, kept: &Guard, configuration: &Configuration) -> Option<String> {

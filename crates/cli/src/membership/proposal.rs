@@ -7,10 +7,11 @@ pub use format::{Proposal, Subject};
 use super::policy_text::{edit_text, edits_of};
 use format::as_comment;
 use pbft_files::{Kind, Limit, read_text, undo_mail};
-use pbft_message::{Approval, Chain, ChangeError, Configuration, Genesis, PostedChange};
+use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PostedChange};
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
+use pbft_toolkit::output::print_warning;
 use pbft_toolkit::submit_change::{newest_change, refusal};
 use std::path::Path;
 
@@ -96,6 +97,12 @@ impl Proposal {
             let message = format!("already done: this proposal took effect, and started epoch {}", epoch.0.saturating_add(1));
             return Err(Failure::new(ExitCode::Refused, "StaleProposal", message));
         }
+        if let Subject::Succession(succession) = &self.subject
+            && let Some(then) =
+                chain.up_to(epoch).filter(|then| then.epoch() < chain.epoch() && then.head().digest() == configuration)
+        {
+            return check_missed_changes(&succession.successor, then.head(), chain.head()).map(|()| then);
+        }
         if (epoch, configuration) != (chain.epoch(), chain.head().digest()) {
             return Err(refusal(&ChangeError::Stale { proposed: epoch, current: chain.epoch() }));
         }
@@ -120,6 +127,33 @@ impl Proposal {
             Err(error) => Err(refusal(&error)),
         }
     }
+}
+
+/// Checks a successor whose builder knew only the configuration `then`. A lost cluster cannot tell it of the later changes, and its
+/// backup may lack them. The same operators can still sign, as long as the successor reuses no key.
+fn check_missed_changes(successor: &Genesis, then: &Configuration, newest: &Configuration) -> Result<(), Failure> {
+    if let Some(key) =
+        successor.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]).find(|key| newest.has_listed(*key))
+    {
+        return Err(refusal(&ChangeError::KeyInUse(key)));
+    }
+    let (built_in, reached) = (then.epoch().0, newest.epoch().0);
+    if then.amended().operators != newest.amended().operators || then.threshold() != newest.threshold() {
+        let message = format!(
+            "the successor was built from epoch {built_in}, but the operators had changed by epoch {reached}. Run pbft member export \
+             hand-offs with this home, put that file into the builder's home, and have pbft recover run again"
+        );
+        return Err(Failure::new(ExitCode::Refused, "StaleProposal", message));
+    }
+    print_warning(&format!(
+        "the successor was built from epoch {built_in}, but the lost cluster reached epoch {reached}. It lacks the writes and the \
+         settings since then: look for a newer backup, or repeat those changes afterwards"
+    ));
+    Ok(())
+}
+
+pub fn operators_of(approvals: &[Approval]) -> Vec<ClientId> {
+    approvals.iter().map(|approval| approval.operator).collect()
 }
 
 /// The words in the comments that describe edits.

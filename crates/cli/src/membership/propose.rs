@@ -2,6 +2,7 @@
 
 use super::approve::{Approved, Posted, approve};
 use super::describe::Description;
+use super::liars::Liars;
 use super::proposal::{Proposal, Subject};
 use super::repeat::{Intent, Removals, Stage};
 use pbft_message::{Amendment, Approval, Chain, Change, ChangeError, Configuration, PostedChange, SignedChange};
@@ -206,12 +207,18 @@ impl ProposeOptions {
             Intent::Done(change) => return Outcome::of_repeat(change, &chain),
         };
         current.apply(&change).and_then(|next| next.check_hazards()).map_err(|error| refusal(&error))?;
+        let mut description = Description::of(&Subject::Change(change.clone()), &chain)?;
+        if Liars::matter_to(&change.amendment) && !cluster.client.connected().is_empty() {
+            let names = Names::of_home(&self.client.home).following(&chain);
+            Liars::fetch(&cluster).await.explain(&mut description, &change.amendment, current, &names);
+        }
         if !self.writes_file(current, &cluster) {
-            let description = Description::of(&Subject::Change(change.clone()), &chain)?;
             return Outcome::of_approval((&cluster, &self.client), change, &[], &chain, description, self.force).await;
         }
-        let proposal = Proposal::new(Subject::Change(change), &chain);
-        let description = Description::of(&proposal.subject, &chain)?;
+        let mut proposal = Proposal::new(Subject::Change(change), &chain);
+        // An offline signer cannot ask for evidence.
+        let offline = Description::of(&proposal.subject, &chain)?.warnings;
+        proposal.warnings = description.warnings.iter().filter(|warning| !offline.contains(warning)).cloned().collect();
         let file = self.proposal.clone().unwrap_or_else(|| format!("proposal-{}.toml", chain.epoch().0.saturating_add(1)).into());
         proposal.create(&file)?;
         Ok(Outcome::new(&chain, description, Some(file)))

@@ -75,7 +75,7 @@ fn the_ceremony_makes_version_4_and_a_finalised_genesis_keeps_its_id() {
     fs::write(file("released"), draft.split_once('\n').unwrap().1).unwrap();
     let kept = finalise("released", "kept", &[]);
     assert_eq!(kept.json(), pbft_json(&["genesis", "show", &file("released")]).1);
-    assert!(kept.stderr.contains("--service-version 4"), "{kept:?}");
+    assert!(kept.stderr.contains("--service-version 5"), "{kept:?}");
     let faster = finalise("released", "faster", &["--protocol-version", "2"]).json();
     assert_eq!((settings(&faster), &faster["protocol_version"]), (json!([1, null]), &json!(2)));
 

@@ -7,7 +7,7 @@ mod password;
 mod propose;
 mod suspend;
 
-pub use propose::{CurrentPolicy, approve_policy, submit_policy};
+pub use propose::{CurrentPolicy, approve_policy, report_if_done, submit_policy};
 
 use arguments::{Keys, Rights, parse_range};
 use pbft_crypto::PublicKey;

@@ -5,13 +5,19 @@ use crate::commands::kv::{require_store, store_failure};
 use crate::membership::approve::{Approved, Posted, approve};
 use crate::membership::describe::Description;
 use crate::membership::policy_text::{edit_text, edits_of};
-use crate::membership::policy_warnings::{first_policy, of_transition};
-use crate::membership::proposal::{Proposal, Subject};
+use crate::membership::policy_warnings::{Assessment, assess, first_policy};
+use crate::membership::proposal::{Proposal, Subject, operators_of};
 use crate::membership::propose::print_next_steps;
+use crate::membership::signers::Signers;
+use pbft_crypto::Digest;
 use pbft_kv::Store;
 use pbft_message::{Approval, Chain, Configuration, PolicyChange, PostedChange, codec};
 use pbft_node::ExitCode;
-use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, StoreError, Transition, ZONES_STORE_VERSION};
+use pbft_services::kv::{
+    ACCESS_STORE_VERSION, ApprovedAction, Policy, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, StoreError,
+    Transition, ZONES_STORE_VERSION,
+};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_text, print_warning};
@@ -45,6 +51,8 @@ struct Outcome {
     ok: bool,
     /// Whether the change has taken effect.
     applied: bool,
+    /// Whether an earlier command made the change.
+    already_done: bool,
     /// The revision of the policy with the change.
     revision: u64,
     /// The file that was written, if the change still needs signatures.
@@ -83,7 +91,8 @@ impl PolicyOptions {
             return self.write(&current, edits);
         }
         let change = PolicyChange::new(head, current.policy.revision, codec::encode(&edits));
-        Outcome::of(&edits, &current)?.approved(&cluster, &self.client, &change, &[]).await
+        let signers = Signers { names: Names::of_home(&self.client.home), operators: vec![cluster.client.id()] };
+        Outcome::of(&edits, &current, &signers)?.approved(&cluster, &self.client, &change, &[]).await
     }
 
     fn write(&self, current: &CurrentPolicy, added: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
@@ -91,7 +100,8 @@ impl PolicyOptions {
         let file = self.proposal.clone().unwrap_or_else(|| format!("policy-{}.toml", policy.revision.saturating_add(1)).into());
         let earlier = if file.is_file() { unsigned_edits(&file, chain.head(), policy)? } else { Vec::new() };
         let edits = [earlier.as_slice(), &added].concat();
-        let mut outcome = Outcome::of(&edits, current)?;
+        // The file keeps these warnings while others sign it.
+        let mut outcome = Outcome::of(&edits, current, &Signers::default())?;
         let mut proposal =
             Proposal::new(Subject::Policy(PolicyChange::new(chain.head(), policy.revision, codec::encode(&edits))), chain);
         proposal.warnings.clone_from(&outcome.warnings);
@@ -110,33 +120,48 @@ impl PolicyOptions {
 /// Submits a signed proposal, whose subject is `change`.
 pub fn submit_policy(proposal: &Proposal, change: &PolicyChange, options: &ClientOptions) -> ExitCode {
     let outcome = options.run(|cluster| async move {
-        let outcome = check(&cluster, proposal, change).await?;
+        let signers = Signers { names: Names::of_home(&options.home), operators: operators_of(&proposal.approvals) };
+        let outcome = check(&cluster, proposal, change, &signers).await?;
         submit(&cluster, change, proposal.approvals.clone()).await.map(|()| outcome)
     });
     Outcome::report(outcome, options)
 }
 
-/// Approves a proposal, whose subject is `change`.
-pub fn approve_policy(proposal: &Proposal, change: &PolicyChange, options: &ClientOptions) -> ExitCode {
+/// Approves a proposal, whose subject is `change`. `signers` includes the approver.
+pub fn approve_policy(proposal: &Proposal, change: &PolicyChange, signers: &Signers, options: &ClientOptions) -> ExitCode {
     let outcome = options.run(|cluster| async move {
-        let outcome = check(&cluster, proposal, change).await?;
-        let result = outcome.approved(&cluster, options, change, &proposal.approvals).await;
-        // The replicas ignore the posting if another operator has just given the last approval.
-        if result.as_ref().is_err_and(|failure| failure.code == "NotPosted") {
-            check(&cluster, proposal, change).await?;
+        let approve = async {
+            let outcome = check(&cluster, proposal, change, signers).await?;
+            let result = outcome.approved(&cluster, options, change, &proposal.approvals).await;
+            // The replicas ignore the posting if another operator has just given the last approval.
+            if result.as_ref().is_err_and(|failure| failure.code == "NotPosted") {
+                check(&cluster, proposal, change, signers).await?;
+            }
+            result
+        };
+        match Box::pin(approve).await {
+            Err(failure) if failure.exit == ExitCode::Refused => {
+                Outcome::of_registered(&cluster, change.digest()).await.ok_or(failure)
+            }
+            result => result,
         }
-        result
     });
     Outcome::report(outcome, options)
 }
 
+/// Reports that the change of the policy with this id has taken effect already, or else `failure`.
+pub fn report_if_done(id: Digest, failure: Failure, options: &ClientOptions) -> ExitCode {
+    let outcome = options.run(|cluster| async move { Outcome::of_registered(&cluster, id).await.ok_or(failure) });
+    Outcome::report(outcome, options)
+}
+
 /// Checks a proposal against the current policy.
-async fn check(cluster: &Cluster, proposal: &Proposal, change: &PolicyChange) -> Result<Outcome, Failure> {
+async fn check(cluster: &Cluster, proposal: &Proposal, change: &PolicyChange, signers: &Signers) -> Result<Outcome, Failure> {
     let mut current = CurrentPolicy::fetch(cluster).await?;
     current.chain = proposal.chain(&current.chain)?;
     let verdict = change.check_target(current.chain.head(), current.policy.revision);
     verdict.map_err(|refusal| store_failure(&Store::new(cluster.client.clone()), refusal.into()))?;
-    Outcome::of(&edits_of(change)?, &current)
+    Outcome::of(&edits_of(change)?, &current, signers)
 }
 
 /// Returns once the change is stale. The replicas then drop its postings, so waiting for them would last until the timeout.
@@ -176,9 +201,9 @@ impl CurrentPolicy {
     }
 
     /// Describes a change with all its warnings, including those that an offline signer cannot work out.
-    pub fn describe(&self, change: &PolicyChange) -> Result<Description, Failure> {
+    pub fn describe(&self, change: &PolicyChange, signers: &Signers) -> Result<Description, Failure> {
         change.check_target(self.chain.head(), self.policy.revision).map_err(invalid)?;
-        let Outcome { effects, warnings, .. } = Outcome::of(&edits_of(change)?, self)?;
+        let Outcome { effects, warnings, .. } = Outcome::of(&edits_of(change)?, self, signers)?;
         Ok(Description { effects, warnings })
     }
 }
@@ -204,7 +229,11 @@ fn invalid(problem: impl Display) -> Failure {
 
 impl Outcome {
     /// Checks edits as the replicas will, and describes them.
-    fn of(edits: &[PolicyEdit], CurrentPolicy { chain, policy, logins }: &CurrentPolicy) -> Result<Self, Failure> {
+    fn of(
+        edits: &[PolicyEdit],
+        CurrentPolicy { chain, policy, logins }: &CurrentPolicy,
+        signers: &Signers,
+    ) -> Result<Self, Failure> {
         let configuration = chain.head();
         let (members, settings) = (configuration.amended(), configuration.service_settings());
         let appends = edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_)));
@@ -217,17 +246,42 @@ impl Outcome {
         }
         let next = policy.edited(edits, settings.quota_bytes, members.service.max_result_bytes).map_err(invalid)?;
         let transition = Transition { before: policy, after: &next, edits };
-        let mut warnings = of_transition(&transition, configuration);
+        let Assessment { agreed, mut warnings } = assess(&transition, configuration, signers);
         warnings.extend(logins.check(&transition, configuration).map_err(invalid)?);
         Ok(Self {
             ok: true,
             applied: true,
+            already_done: false,
             revision: next.revision,
             proposal: None,
             posted: None,
             signatures_required: configuration.threshold(),
-            effects: edits.iter().map(edit_text).collect(),
+            effects: edits.iter().map(edit_text).chain(agreed.iter().map(|effect| format!("Agreed: {effect}."))).collect(),
             warnings,
+        })
+    }
+
+    /// The outcome of a change that has taken effect already, according to the register.
+    async fn of_registered(cluster: &Cluster, id: Digest) -> Option<Self> {
+        let configuration = cluster.client.chain().head().clone();
+        if !CurrentPolicy::exists(&configuration) || configuration.service_version() < REGISTER_STORE_VERSION {
+            return None;
+        }
+        let entries = Store::new(cluster.client.clone()).register(RegisterQuery::new(RegisterScope::Cluster)).await.ok()?;
+        let record = entries.into_iter().find_map(|entry| match entry.action {
+            ApprovedAction::Policy(record) if record.digest == id => Some(record),
+            _ => None,
+        })?;
+        Some(Self {
+            ok: true,
+            applied: true,
+            already_done: true,
+            revision: record.revision,
+            proposal: None,
+            posted: None,
+            signatures_required: configuration.threshold(),
+            effects: record.edits.iter().map(edit_text).collect(),
+            warnings: Vec::new(),
         })
     }
 
@@ -255,9 +309,17 @@ impl Outcome {
     }
 
     fn report(outcome: Result<Self, Failure>, options: &ClientOptions) -> ExitCode {
-        options.format.end(outcome.map(|outcome| (outcome, ExitCode::Yes)), |outcome| {
+        let names = Names::of_home(&options.home);
+        let named = |outcome: Self| Self { effects: outcome.effects.iter().map(|line| names.annotate(line)).collect(), ..outcome };
+        options.format.end(outcome.map(|outcome| (named(outcome), ExitCode::Yes)), |outcome| {
             outcome.effects.iter().for_each(|line| print_text(line));
             outcome.warnings.iter().for_each(|warning| print_warning(warning));
+            if outcome.already_done {
+                return print_text(&format!(
+                    "Already done: this change made revision {}. Nothing more was changed.",
+                    outcome.revision
+                ));
+            }
             if let Some(posted) = &outcome.posted {
                 return posted.print(outcome.signatures_required);
             }

@@ -7,9 +7,10 @@ use pbft_crypto::PublicKey;
 use pbft_kv::Store;
 use pbft_message::{ClientId, ClusterOperation};
 use pbft_node::ExitCode;
+use pbft_services::kv::REGISTER_STORE_VERSION;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
+use pbft_toolkit::output::{print_text, print_warning};
 use pbft_toolkit::signing_key::SigningKey;
 use serde_json::json;
 use std::path::PathBuf;
@@ -20,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Shut out one of your account's clients at once, because its key was stolen. It needs no approvals.
 ///
-/// That client itself can sign for this, and so can any client of its account that is bound to no user. The operators can later revoke
+/// Its pending joint writes and its approvals end. That client itself can sign for this, and so can any client of its account that is bound to no user. The operators can later revoke
 /// the client for good, or readmit it with `pbft account grant --key`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
@@ -52,6 +53,12 @@ impl Suspend {
         if !is_strict(chain.head()) {
             let message = "this needs store version 4. Until then, the operators must run pbft account revoke --key";
             return Err(Failure::new(ExitCode::Refused, "Unsupported", message));
+        }
+        if chain.head().service_version() < REGISTER_STORE_VERSION {
+            print_warning(
+                "before store version 5, this key's pending joint writes and approvals still count until the operators revoke it. Tell \
+                 the other accounts to approve none meanwhile",
+            );
         }
         let store = Store::new(cluster.client.clone());
         let report = store.policy().await.map_err(|error| store_failure(&store, error))?;

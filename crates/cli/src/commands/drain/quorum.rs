@@ -5,8 +5,10 @@ use pbft_node::ExitCode;
 use pbft_toolkit::client_home::run_until_interrupted;
 use pbft_toolkit::doctor::observation::{is_voting, name_replicas};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::observer::{LocalReplica, Reports};
+use pbft_toolkit::observer::LocalReplica;
 use pbft_toolkit::output::print_warning;
+use pbft_toolkit::voters::able_voters;
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -36,15 +38,15 @@ pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
                 print_warning("this replica hears from less than a quorum already");
                 return Ok(());
             }
-            let working = working_peers(own, &reports, waited, members.parameters.log_window);
+            let working = working_peers(own, &able_voters(&reports, &replica.chain()), waited);
             if working.len() >= members.quorum() {
                 return Ok(());
             }
             if waited >= PATIENCE {
                 let absent = name_replicas(members.replica_ids().filter(|id| *id != own.replica && !working.contains(id)));
                 let message = format!(
-                    "this would stop the cluster: only {} other replicas vote and keep up, and a quorum is {}. First bring back {absent}, \
-                     or give --force. Nothing was stopped",
+                    "this would stop the cluster: only {} other replicas vote and keep up, and a quorum is {}. First bring back {absent} \
+                     or let it catch up, or give --force. Nothing was stopped",
                     working.len(),
                     members.quorum()
                 );
@@ -55,9 +57,8 @@ pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
     })
 }
 
-/// The peers that vote, keep up and have spoken during the wait. One that crashed a moment ago still looks connected.
-fn working_peers(own: &ReplicaReport, reports: &Reports, waited: Duration, max_lag: u64) -> Vec<ReplicaId> {
+/// The peers that can vote, and have spoken during the wait. One that crashed a moment ago still looks connected.
+fn working_peers(own: &ReplicaReport, voters: &BTreeSet<ReplicaId>, waited: Duration) -> Vec<ReplicaId> {
     let heard = own.condition.peers.iter().filter(|peer| peer.silent.is_some_and(|silent| Duration::from_millis(silent) < waited));
-    let is_working = |peer: &&ReplicaReport| is_voting(peer) && own.executed.above(peer.executed) <= max_lag;
-    heard.filter_map(|peer| reports.get(&peer.replica)).filter(is_working).map(|peer| peer.replica).collect()
+    heard.map(|peer| peer.replica).filter(|peer| voters.contains(peer)).collect()
 }

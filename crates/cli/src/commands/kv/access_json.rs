@@ -1,7 +1,7 @@
 //! Formats ranges, guards, versions and joint writes as JSON.
 
-use super::describe::{proposed_text, time_text};
-use super::text::{EntryJson, KeyJson, lease_hex};
+use super::describe::proposed_text;
+use super::text::{EntryJson, KeyJson, lease_hex, time_text};
 use pbft_services::kv::{Guard, Interval, JointState, JointWrite, KeyVersion};
 use serde_json::{Value, json};
 

@@ -1,19 +1,14 @@
 //! Describes an operation and its result in plain words. Keys and values are quoted, so they cannot pose as our text.
 
 use super::errors::error_message;
-use super::text::lease_hex;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use humantime_serde::re::humantime::format_rfc3339_micros;
+use super::register_text::entry_lines;
+use super::text::{author_text, lease_hex, quote, time_text};
 use pbft_services::kv::{
-    Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult,
-    Operand, Operation, Range, RangeEnd, Relation, Response, ResponseBody, SortField, Step, StepResult, Target, TimedHistory,
-    Transaction,
+    Action, ActionResult, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult, Operand,
+    Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField, Step,
+    StepResult, Target, TimedHistory, Transaction,
 };
-use std::time::{Duration, UNIX_EPOCH};
-
-/// The start of the year 10000 in microseconds since 1970, which RFC 3339 cannot express.
-const END_OF_DATES: u64 = 253_402_300_800_000_000;
+use pbft_toolkit::ceremony::Names;
 
 /// Describes an operation and its result, in one line each.
 pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, String) {
@@ -26,10 +21,6 @@ pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, Str
     };
     let described = is_store.then(|| as_operation().or_else(as_command)).flatten();
     described.unwrap_or_else(|| (format!("the bytes {}", quote(operation)), format!("the bytes {}", quote(result))))
-}
-
-fn quote(bytes: &[u8]) -> String {
-    str::from_utf8(bytes).map_or_else(|_| format!("base64:{}", BASE64.encode(bytes)), |text| format!("{text:?}"))
 }
 
 fn list<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
@@ -149,8 +140,27 @@ fn command_text(command: &Command) -> String {
         Command::Propose { transaction, ttl, .. } => format!("propose for {ttl} s: {}", proposed_text(transaction)),
         Command::Approve { id, digest } => format!("approve joint write {} with the digest {digest}", lease_hex(*id)),
         Command::JointWrite { id } => format!("describe joint write {}", lease_hex(*id)),
+        Command::Register(query) => register_query_text(query),
         other => format!("{other:?}"),
     }
+}
+
+fn register_query_text(RegisterQuery { scope, from, through }: &RegisterQuery) -> String {
+    let subject = match scope {
+        RegisterScope::All => "what the sender may read".to_owned(),
+        RegisterScope::Key(key) => format!("the joint writes of {}", quote(key)),
+        _ => "the changes of the policy and the cluster".to_owned(),
+    };
+    let end = if *through == u64::MAX { "on".to_owned() } else { format!("to {through}") };
+    let skipped = if from.position == 0 { String::new() } else { format!(", skipping {} keys", from.position) };
+    format!("list {subject} in the register, from entry {} {end}{skipped}", from.number.max(1))
+}
+
+fn register_text(page: &RegisterPage) -> String {
+    let entry_text =
+        |entry: &_| entry_lines(entry, &Names::default()).iter().map(|line| line.trim_start()).collect::<Vec<_>>().join("; ");
+    let rest = page.next.map(|next| format!(" and more from entry {}", next.number)).unwrap_or_default();
+    format!("{}{rest}; the register had {} entries", list(&page.entries, entry_text), page.newest)
 }
 
 fn action_text(action: &Action) -> String {
@@ -221,6 +231,7 @@ fn response_text(Response { revision, body }: &Response) -> String {
         ResponseBody::Leases(ids) => list(ids, |id| lease_hex(*id)),
         ResponseBody::History(page) => history_text(&page.clone().into(), *revision),
         ResponseBody::TimedHistory(history) => history_text(history, *revision),
+        ResponseBody::Register(page) => register_text(page),
         ResponseBody::JointWrite(write) => {
             let JointWrite { author, transaction, state, .. } = &**write;
             format!("{}, by {}: {}", proposed_text(transaction), author_text(author), state_text(*state))
@@ -237,14 +248,6 @@ fn history_text(history: &TimedHistory, revision: u64) -> String {
     };
     let versions: Vec<String> = history.versions().map(version_text).collect();
     format!("[{}]{rest}; the store was at revision {revision}", versions.join("; "))
-}
-
-/// An agreed time as a date in UTC.
-pub(super) fn time_text(micros: u64) -> String {
-    match UNIX_EPOCH.checked_add(Duration::from_micros(micros)).filter(|_| micros < END_OF_DATES) {
-        Some(time) => format_rfc3339_micros(time).to_string(),
-        None => format!("{micros} µs after 1970"),
-    }
 }
 
 /// A joint write's transaction. One without conditions reads as a plain list.
@@ -274,12 +277,6 @@ pub(super) fn state_text(state: JointState) -> String {
         JointState::Ran { succeeded: true } => "it has run".to_owned(),
         JointState::Ran { succeeded: false } => "a comparison failed, so its `failure` operations have run".to_owned(),
     }
-}
-
-pub(super) fn author_text(Author { account, client, user, approvers }: &Author) -> String {
-    let user = user.as_ref().map(|user| format!(", which names the user {user:?}")).unwrap_or_default();
-    let approvers = if approvers.is_empty() { String::new() } else { format!(", approved by {}", approvers.join(" and ")) };
-    format!("account {account} with key {client}{user}{approvers}")
 }
 
 pub(super) fn version_text((KeyVersion { revision, entry, author }, time): (&KeyVersion, Option<u64>)) -> String {

@@ -1,26 +1,25 @@
 //! `pbft joint`: proposes, reads and approves writes that need several accounts (R29).
 
 use super::access_json::joint_json;
-use super::connection::{StoreOptions, refusal, with_store};
-use super::describe::{author_text, proposed_text, state_text};
-use super::errors::unexpected;
+use super::connection::{StoreOptions, with_store};
+use super::describe::{proposed_text, state_text};
 use super::input::read_text;
-use super::text::{lease_hex, parse_lease};
-use super::txn;
+use super::register_text::entry_json;
+use super::text::{author_text, lease_hex, parse_lease};
+use super::txn::parse_joint;
 use crate::membership::policy_text::guard_text;
 use futures_util::{StreamExt, stream};
 use pbft_crypto::Digest;
 use pbft_kv::{Error, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::{
-    Action, Compare, Condition, JointError, JointState, JointWrite, KeyRange, LeaseId, Operand, Operation, Put, Step, StoreError,
-    Target, Transaction,
+    ApprovedAction, JointError, JointState, JointWrite, LeaseId, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry,
+    RegisterQuery, RegisterScope, StoreError,
 };
 use pbft_toolkit::client_home::parse_time;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{by_ok, print_text};
+use pbft_toolkit::output::{by_ok, print_text, print_warning};
 use serde_json::{Value, json};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Propose and approve writes that need several accounts.
@@ -35,10 +34,12 @@ pub struct JointCommand {
 #[derive(clap::Subcommand)]
 enum JointSubcommand {
     /// Propose a transaction. If this client may approve it, that counts as its account's approval.
-    #[command(after_help = r#"Example:
+    #[command(after_help = r#"Examples:
+  echo '{"success": [{"op": "delete", "key": "registry/2020/", "prefix": true}]}' | pbft joint propose - --home alpha
   echo '{"success": [{"op": "put", "key": "registry/a", "value": "1"}]}' | pbft joint propose - --home alpha"#)]
     Propose {
-        /// The transaction in the JSON of `pbft txn`, with only puts and deletions; `-` reads it from standard input.
+        /// The transaction in the JSON of `pbft txn`, with only puts and deletions; `-` reads it from standard input. A deletion can
+        /// name a range, with "prefix": true or "to": END.
         file: PathBuf,
         /// The time after which it expires.
         #[arg(long, value_name = "TIME", default_value = "24h", value_parser = parse_time)]
@@ -78,15 +79,13 @@ struct Selected {
 impl JointCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
-            JointSubcommand::Propose { file, ttl, options } => match read_transaction(&file) {
+            JointSubcommand::Propose { file, ttl, options } => match read_text(&file).and_then(|text| parse_joint(&text)) {
                 Ok(transaction) => report(&options, async |store| store.propose(transaction, ttl.as_secs()).await),
                 Err(failure) => options.client.format.fail(&failure),
             },
             JointSubcommand::List(options) => list(&options),
             JointSubcommand::Show(Selected { id, options }) => report(&options, async |store| store.joint_write(id).await),
-            JointSubcommand::Approve { selected, digest } => {
-                report(&selected.options, async |store| store.approve(selected.id, digest).await)
-            }
+            JointSubcommand::Approve { selected, digest } => approve(&selected, digest),
             JointSubcommand::Withdraw(Selected { id, options }) => {
                 let done = with_store(&options, async |store| store.withdraw(id).await);
                 let output = done.map(|()| (json!({ "ok": true, "id": lease_hex(id) }), ExitCode::Yes));
@@ -97,13 +96,69 @@ impl JointCommand {
 }
 
 fn report(options: &StoreOptions, call: impl AsyncFnOnce(&Store) -> Result<JointWrite, Error>) -> ExitCode {
-    match with_store(options, call) {
-        Ok(write) => {
-            let ok = write.state != JointState::Ran { succeeded: false };
-            options.client.format.end(Ok(by_ok(ok, json!({ "ok": ok, "joint_write": joint_json(&write) }))), |_| print(&write))
+    let called = with_store(options, async |store| call(store).await.inspect(|_| warn_of_old_store(store)));
+    match called {
+        Ok(write) => report_write(options, &write),
+        Err(failure) => options.client.format.fail(&failure),
+    }
+}
+
+fn report_write(options: &StoreOptions, write: &JointWrite) -> ExitCode {
+    let ok = write.state != JointState::Ran { succeeded: false };
+    options.client.format.end(Ok(by_ok(ok, json!({ "ok": ok, "joint_write": joint_json(write) }))), |_| print(write))
+}
+
+fn warn_of_old_store(store: &Store) {
+    if store.client().chain().head().service_version() < REGISTER_STORE_VERSION {
+        print_warning(
+            "before store version 5, a suspended key's proposals and approvals still count, and only the history records a joint \
+             write: have the operators run pbft change version --service-version 5",
+        );
+    }
+}
+
+/// The result of an approval.
+enum Approval {
+    Counted(JointWrite),
+    /// Another account's approval came first, and has run the joint write.
+    TooLate(RegisterEntry),
+}
+
+fn approve(Selected { id, options }: &Selected, digest: Digest) -> ExitCode {
+    let approval = with_store(options, async |store| match store.approve(*id, digest).await {
+        Err(error @ Error::Store(StoreError::Joint(JointError::NotFound))) => {
+            find_recent(store, digest).await.map(Approval::TooLate).ok_or(error)
+        }
+        approved => approved.inspect(|_| warn_of_old_store(store)).map(Approval::Counted),
+    });
+    match approval {
+        Ok(Approval::Counted(write)) => report_write(options, &write),
+        Ok(Approval::TooLate(entry)) => {
+            let succeeded = matches!(&entry.action, ApprovedAction::JointWrite(write) if write.succeeded);
+            let output = json!({ "ok": succeeded, "already_done": true, "register_entry": entry_json(&entry) });
+            options.client.format.end(Ok(by_ok(succeeded, output)), |_| {
+                let state = state_text(JointState::Ran { succeeded });
+                print_text(&format!(
+                    "joint write {}: already done; {state}. See pbft register --entry {}",
+                    lease_hex(*id),
+                    entry.number
+                ));
+            })
         }
         Err(failure) => options.client.format.fail(&failure),
     }
+}
+
+/// The entries at the end of the register among which a joint write that has just run is sought.
+const RECENT_ENTRIES: u64 = 256;
+
+/// The register's entry for a joint write that has run lately, if this client may see it.
+async fn find_recent(store: &Store, digest: Digest) -> Option<RegisterEntry> {
+    let all = RegisterQuery::new(RegisterScope::All);
+    let newest = store.register_page(RegisterQuery { through: 0, ..all.clone() }).await.ok()?.newest;
+    let from = RegisterCursor { number: newest.saturating_sub(RECENT_ENTRIES), position: 0 };
+    let entries = store.register(RegisterQuery { from, ..all }).await.ok()?;
+    entries.into_iter().find(|entry| matches!(&entry.action, ApprovedAction::JointWrite(write) if write.digest == digest))
 }
 
 fn list(options: &StoreOptions) -> ExitCode {
@@ -130,6 +185,9 @@ async fn pending(store: &Store) -> Result<Vec<JointWrite>, Error> {
             write => writes.push(write?),
         }
     }
+    if !writes.is_empty() {
+        warn_of_old_store(store);
+    }
     Ok(writes)
 }
 
@@ -145,33 +203,4 @@ fn print(write: &JointWrite) {
 
 fn parse_digest(text: &str) -> Result<Digest, &'static str> {
     serde_json::from_value(json!(text)).or(Err("a digest has 64 hexadecimal digits"))
-}
-
-fn read_transaction(file: &Path) -> Result<Transaction, Failure> {
-    let Operation::Transaction { compare, success, failure } = txn::parse(&read_text(file)?)? else { return Err(unexpected()) };
-    let actions = |steps: Vec<Step>| steps.into_iter().map(action).collect::<Result<Vec<Action>, Failure>>();
-    Ok(Transaction {
-        conditions: compare.into_iter().map(condition).collect(),
-        success: actions(success)?,
-        failure: actions(failure)?,
-    })
-}
-
-fn action(step: Step) -> Result<Action, Failure> {
-    match step {
-        Step::Put { key, value } => Ok(Action::Put(Put::new(key, value))),
-        Step::Delete { key } => Ok(Action::Delete { keys: KeyRange::key(key), previous: false }),
-        Step::Get { .. } | Step::Range { .. } => Err(refusal(&JointError::NotOnlyWrites.into())),
-    }
-}
-
-fn condition(Compare { key, relation, target }: Compare) -> Condition {
-    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let operand = match target {
-        Target::Version(number) => Operand::Version(signed(number)),
-        Target::CreateRevision(number) => Operand::CreateRevision(signed(number)),
-        Target::ModRevision(number) => Operand::ModRevision(signed(number)),
-        Target::Value(value) => Operand::Value(value),
-    };
-    Condition { keys: KeyRange::key(key), relation, operand }
 }

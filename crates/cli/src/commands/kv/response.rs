@@ -2,6 +2,7 @@
 
 use super::access_json::{joint_json, version_json};
 use super::errors::{COMPARE_FAILED, MISMATCH, error_message, error_name};
+use super::register_text::entry_json;
 use super::response;
 use super::text::{EntryJson, StepJson, lease_hex};
 use base64::Engine;
@@ -39,6 +40,10 @@ pub fn response_json(Response { revision, body }: &Response) -> Value {
         ResponseBody::History(page) => history_json(&page.clone().into(), *revision),
         ResponseBody::TimedHistory(history) => history_json(history, *revision),
         ResponseBody::JointWrite(write) => json!({ "op": "joint_write", "revision": revision, "joint_write": joint_json(write) }),
+        ResponseBody::Register(page) => {
+            let entries: Vec<Value> = page.entries.iter().map(entry_json).collect();
+            json!({ "op": "register", "revision": revision, "entries": entries, "more": page.next.is_some() })
+        }
         _ => json!({ "op": "done", "revision": revision }),
     }
 }

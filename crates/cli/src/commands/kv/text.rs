@@ -2,10 +2,14 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use humantime_serde::re::humantime::format_rfc3339_micros;
 use pbft_node::escape;
-use pbft_services::kv::{Entry, LeaseId, StepResult};
+use pbft_services::kv::{Author, Entry, LeaseId, StepResult};
 use serde::Serialize;
+use std::time::{Duration, UNIX_EPOCH};
 
+/// The start of the year 10000 in microseconds since 1970, which RFC 3339 cannot express.
+const END_OF_DATES: u64 = 253_402_300_800_000_000;
 /// Maximum number of characters of a key or value shown in a table.
 const MAX_CELL_CHARS: usize = 40;
 
@@ -146,6 +150,25 @@ pub fn step_line(result: &StepResult) -> String {
             format!("range: {}{}", list.join(", "), if *more { ", and more" } else { "" })
         }
     }
+}
+
+/// Keys and values are quoted, so that they cannot pose as our text.
+pub fn quote(bytes: &[u8]) -> String {
+    str::from_utf8(bytes).map_or_else(|_| format!("base64:{}", BASE64.encode(bytes)), |text| format!("{text:?}"))
+}
+
+/// An agreed time as a date in UTC.
+pub fn time_text(micros: u64) -> String {
+    match UNIX_EPOCH.checked_add(Duration::from_micros(micros)).filter(|_| micros < END_OF_DATES) {
+        Some(time) => format_rfc3339_micros(time).to_string(),
+        None => format!("{micros} µs after 1970"),
+    }
+}
+
+pub fn author_text(Author { account, client, user, approvers }: &Author) -> String {
+    let user = user.as_ref().map(|user| format!(", which names the user {user:?}")).unwrap_or_default();
+    let approvers = if approvers.is_empty() { String::new() } else { format!(", approved by {}", approvers.join(" and ")) };
+    format!("account {account} with key {client}{user}{approvers}")
 }
 
 #[cfg(test)]

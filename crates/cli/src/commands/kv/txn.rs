@@ -1,5 +1,6 @@
 //! `pbft txn`: parses a transaction from JSON and runs it.
 
+use super::connection::refusal;
 use super::errors::{COMPARE_FAILED, ErrorBody, unexpected, usage};
 use super::input::{bytes, read_text};
 use super::request::{Position, RequestOptions};
@@ -7,7 +8,10 @@ use super::text::{StepJson, step_line};
 use crate::json::parse_json;
 use pbft_message::Blob;
 use pbft_node::ExitCode;
-use pbft_services::kv::{Compare, KvResult, Operation, RangeEnd, Relation, Step, StepResult, Target};
+use pbft_services::kv::{
+    Action, Compare, Condition, JointError, KeyRange, KvResult, Operand, Operation, Put, RangeEnd, Relation, Step, StepResult,
+    Target, Transaction,
+};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{by_ok, print_stderr, print_text};
 use serde::de::{Error, Visitor};
@@ -182,9 +186,35 @@ fn show(output: &Output) {
     }
 }
 
-pub(super) fn parse(text: &str) -> Result<Operation, Failure> {
-    let input: TxnInput = parse_json(text)
-        .map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for the format")))?;
+fn parse_input(text: &str) -> Result<TxnInput, Failure> {
+    parse_json(text).map_err(|error| usage(format!("the transaction is not valid: {error}; see pbft txn --help for the format")))
+}
+
+/// Parses the transaction of a joint write, which may also delete ranges.
+pub(super) fn parse_joint(text: &str) -> Result<Transaction, Failure> {
+    let input = parse_input(text)?;
+    let conditions = convert("compare", input.compare, CompareInput::compare)?.into_iter().map(condition).collect();
+    let success = convert("success", input.success, StepInput::action)?;
+    let failure = convert("failure", input.failure, StepInput::action)?;
+    let only_writes = |actions: Vec<Option<Action>>| {
+        actions.into_iter().collect::<Option<Vec<Action>>>().ok_or_else(|| refusal(&JointError::NotOnlyWrites.into()))
+    };
+    Ok(Transaction { conditions, success: only_writes(success)?, failure: only_writes(failure)? })
+}
+
+fn condition(Compare { key, relation, target }: Compare) -> Condition {
+    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    let operand = match target {
+        Target::Version(number) => Operand::Version(signed(number)),
+        Target::CreateRevision(number) => Operand::CreateRevision(signed(number)),
+        Target::ModRevision(number) => Operand::ModRevision(signed(number)),
+        Target::Value(value) => Operand::Value(value),
+    };
+    Condition { keys: KeyRange::key(key), relation, operand }
+}
+
+fn parse(text: &str) -> Result<Operation, Failure> {
+    let input = parse_input(text)?;
     Ok(Operation::Transaction {
         compare: convert("compare", input.compare, CompareInput::compare)?,
         success: convert("success", input.success, StepInput::step)?,
@@ -251,6 +281,23 @@ impl CompareInput {
 }
 
 impl StepInput {
+    /// The write that the step makes, or `None` if it reads.
+    fn action(self) -> Result<Option<Action>, Failure> {
+        let is_deletion = self.op == OpInput::Delete;
+        if is_deletion && self.limit > 0 {
+            return Err(usage("a deletion has no limit: give its end with to"));
+        }
+        // A deletion names its keys as a range does.
+        let step = if is_deletion { Self { op: OpInput::Range, ..self } } else { self }.step()?;
+        Ok(match step {
+            Step::Put { key, value } => Some(Action::Put(Put::new(key, value))),
+            Step::Range { start, end, .. } if is_deletion => {
+                Some(Action::Delete { keys: KeyRange { start, end }, previous: false })
+            }
+            _ => None,
+        })
+    }
+
     fn step(self) -> Result<Step, Failure> {
         let key = field("key", self.key.as_deref(), self.key_base64.as_deref())?;
         let value = field("value", self.value.as_deref(), self.value_base64.as_deref())?;

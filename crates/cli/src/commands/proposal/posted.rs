@@ -1,23 +1,25 @@
 //! The commands for the proposals that the cluster carries (R36).
 
-use super::shown::{Shown, operators_of};
-use crate::commands::account::{CurrentPolicy, approve_policy};
+use super::shown::Shown;
+use crate::commands::account::{CurrentPolicy, approve_policy, report_if_done};
 use crate::membership::describe::Description;
-use crate::membership::proposal::{Proposal, Subject};
+use crate::membership::liars::Liars;
+use crate::membership::proposal::{Proposal, Subject, operators_of};
 use crate::membership::propose::Outcome;
+use crate::membership::signers::Signers;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, ClientId, PendingChange, PostedChange};
+use pbft_message::{Approval, Chain, Change, ChangeError, ClientId, PendingChange, PostedChange};
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{escape_path, print_text};
+use pbft_toolkit::output::{Format, escape_path, print_text};
 use pbft_toolkit::postings::Postings;
 use pbft_toolkit::signing_key::SigningKey;
-use pbft_toolkit::submit_change::newest_change;
+use pbft_toolkit::submit_change::{newest_change, refusal};
 use serde::Serialize;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Sign a proposal as an operator, and post the signature. The last approval that a change needs also applies it.
@@ -74,6 +76,8 @@ struct Pending {
     changes: BTreeMap<Digest, PendingChange>,
     /// `None` if no proposal changes the policy.
     policy: Option<CurrentPolicy>,
+    /// Empty if no proposal changes the replicas.
+    liars: Liars,
 }
 
 impl Pending {
@@ -87,7 +91,15 @@ impl Pending {
             PostedChange::Configuration(_) => true,
             PostedChange::Policy(change) => policy.as_ref().is_none_or(|policy| !policy.has_passed(change)),
         });
-        Ok(Self { chain, changes, policy })
+        let changes_replicas = changes
+            .values()
+            .any(|pending| matches!(&pending.change, PostedChange::Configuration(change) if Liars::matter_to(&change.amendment)));
+        let liars = if changes_replicas { Liars::fetch(cluster).await } else { Liars::default() };
+        Ok(Self { chain, changes, policy, liars })
+    }
+
+    fn none(chain: Chain) -> Self {
+        Self { chain, changes: BTreeMap::new(), policy: None, liars: Liars::default() }
     }
 
     fn find(&self, id: Digest) -> Result<&PendingChange, Failure> {
@@ -100,6 +112,16 @@ impl Pending {
         })
     }
 
+    /// A posted proposal, or one that has changed the cluster already. It comes without its approvals: if they were posted again,
+    /// their operators could no longer withdraw them.
+    fn unsigned_proposal(&self, id: Digest) -> Result<Proposal, Failure> {
+        let subject = match newest_change(&self.chain, |made| made.digest() == id) {
+            Some(made) => Subject::Change(made.clone()),
+            None => self.find(id)?.change.clone().into(),
+        };
+        Ok(Proposal::new(subject, &self.chain))
+    }
+
     fn proposal(&self, pending: &PendingChange) -> Proposal {
         let mut proposal = Proposal::new(pending.change.clone().into(), &self.chain);
         proposal.add_approvals(pending.approvals.iter().copied());
@@ -107,20 +129,34 @@ impl Pending {
     }
 
     /// Any operator can post an invalid change, which must not keep the others from being listed.
-    fn describe(&self, subject: &Subject) -> Description {
+    fn describe(&self, subject: &Subject, signers: &Signers) -> Description {
         let described = match (subject, &self.policy) {
-            (Subject::Policy(change), Some(policy)) => policy.describe(change),
+            (Subject::Policy(change), Some(policy)) => policy.describe(change, signers),
             _ => Description::of(subject, &self.chain),
         };
-        described.unwrap_or_else(|failure| Description {
+        let mut description = described.unwrap_or_else(|failure| Description {
             effects: vec!["It cannot take effect.".to_owned()],
             warnings: vec![failure.message],
-        })
+        });
+        if let Subject::Change(change) = subject {
+            self.liars.explain(&mut description, &change.amendment, self.chain.head(), &signers.names);
+            description.warnings.extend(self.displaced_eviction(change, &signers.names));
+        }
+        description
+    }
+
+    /// The warning for a change that would make the pending eviction of a liar stale.
+    fn displaced_eviction(&self, change: &Change, names: &Names) -> Option<String> {
+        let evicts = |change: &Change| self.liars.is_eviction(&change.amendment, self.chain.head(), names);
+        let is_eviction = |pending: &PendingChange| matches!(&pending.change, PostedChange::Configuration(other) if evicts(other));
+        let (id, _) = self.changes.iter().find(|(_, pending)| is_eviction(pending)).filter(|_| !evicts(change))?;
+        Some(format!("the pending proposal {id} evicts a proven liar, and becomes stale if this one takes effect first"))
     }
 
     fn show(&self, pending: &PendingChange, names: &Names) -> Result<Shown, Failure> {
         let proposal = self.proposal(pending);
-        Ok(Shown::new(&proposal, self.describe(&proposal.subject), &self.chain, names)?.posted(pending.expiry))
+        let signers = Signers { names: names.following(&self.chain), operators: operators_of(&pending.approvals) };
+        Ok(Shown::new(&proposal, self.describe(&proposal.subject, &signers), &self.chain, names)?.posted(pending.expiry))
     }
 }
 
@@ -150,53 +186,70 @@ impl Approve {
     }
 
     fn approve(&self) -> Result<ExitCode, Failure> {
-        let (proposal, signers) = self.read()?;
+        let id = as_id(&self.proposal)?;
+        let file = if id.is_none() { Some(Proposal::read_to_sign(&self.proposal)?) } else { None };
+        if matches!(&file, Some(Proposal { subject: Subject::Succession(_), .. })) {
+            return Err(Failure::configuration("a lost cluster cannot carry a proposal: use pbft proposal sign"));
+        }
+        // Replicas before release 0.1.3 list nothing, but a file whose signatures suffice needs no posting.
+        let all = self.client.run(async |cluster| match Pending::fetch(&cluster).await {
+            Err(_) if file.is_some() => Ok(Pending::none(cluster.client.chain())),
+            fetched => fetched,
+        })?;
+        let proposal = match (file, id.unwrap_or(Digest::ZERO)) {
+            (Some(file), _) => file,
+            (None, id) => match all.unsigned_proposal(id) {
+                Ok(proposal) => proposal,
+                Err(failure) => return Ok(report_if_done(id, failure, &self.client)),
+            },
+        };
+        let signers = self.signers(&proposal, &all)?;
         match &proposal.subject {
-            Subject::Policy(change) => Ok(approve_policy(&proposal, change, &self.client)),
+            Subject::Policy(change) => Ok(approve_policy(&proposal, change, &signers, &self.client)),
             Subject::Change(change) => {
-                let outcome = self.client.run(async |cluster| {
-                    let known = cluster.current_chain().await?;
-                    if newest_change(&known, |made| made == change).is_some() {
-                        return Outcome::of_repeat(change.clone(), &known);
-                    }
-                    let chain = proposal.chain(&known)?;
-                    let names = Names::of_home(&self.client.home).following(&chain);
-                    // An owner vouches with this very approval.
-                    let signers = [signers.as_slice(), &[cluster.client.id()]].concat();
-                    let description = Description::of(&proposal.subject, &chain)?;
-                    let description = description.with_owners_word(&proposal.subject, &signers, chain.head(), &names);
-                    Outcome::of_approval(
-                        (&cluster, &self.client),
-                        change.clone(),
-                        &proposal.approvals,
-                        &chain,
-                        description,
-                        self.force,
-                    )
-                    .await
-                });
+                let outcome =
+                    self.client.run(async |cluster| self.approve_change(&cluster, &proposal, change, all, &signers).await);
                 Ok(Outcome::report(outcome, &self.client))
             }
-            Subject::Succession(_) => Err(Failure::configuration("a lost cluster cannot carry a proposal: use pbft proposal sign")),
+            Subject::Succession(_) => Err(refusal(&ChangeError::NotReady)),
         }
     }
 
-    /// The proposal, and the operators that have signed it.
-    ///
-    /// A posted proposal comes without its approvals. If they were posted again, their operators could no longer withdraw them.
-    fn read(&self) -> Result<(Proposal, Vec<ClientId>), Failure> {
-        let Some(id) = as_id(&self.proposal)? else {
-            let proposal = Proposal::read_to_sign(&self.proposal)?;
-            let signers = operators_of(&proposal.approvals);
-            return Ok((proposal, signers));
-        };
-        let all = fetch(&self.client)?;
-        let subject = match newest_change(&all.chain, |made| made.digest() == id) {
-            Some(made) => Subject::Change(made.clone()),
-            None => all.find(id)?.change.clone().into(),
-        };
-        let signers = all.changes.get(&id).map(|pending| operators_of(&pending.approvals)).unwrap_or_default();
-        Ok((Proposal::new(subject, &all.chain), signers))
+    /// Prints who has signed so far. Returns them with this operator, because an owner vouches with this very approval.
+    fn signers(&self, proposal: &Proposal, all: &Pending) -> Result<Signers, Failure> {
+        let names = Names::of_home(&self.client.home).following(&all.chain);
+        let posted = all.changes.get(&proposal.subject.digest()).map(|pending| operators_of(&pending.approvals));
+        let mut operators: BTreeSet<ClientId> = posted.into_iter().flatten().collect();
+        let is_valid = |approval: &&Approval| approval.is_for(&proposal.subject.digest());
+        operators.extend(proposal.approvals.iter().filter(is_valid).map(|approval| approval.operator));
+        if self.client.format == Format::Table {
+            operators.iter().for_each(|operator| print_text(&names.annotate(&format!("Signed by {operator}."))));
+        }
+        operators.insert(ClientId(SigningKey::of_home(&self.client.home)?.public()));
+        Ok(Signers { names, operators: operators.into_iter().collect() })
+    }
+
+    async fn approve_change(
+        &self,
+        cluster: &Cluster,
+        proposal: &Proposal,
+        change: &Change,
+        mut all: Pending,
+        signers: &Signers,
+    ) -> Result<Outcome, Failure> {
+        let known = cluster.current_chain().await?;
+        if newest_change(&known, |made| made == change).is_some() {
+            return Outcome::of_repeat(change.clone(), &known);
+        }
+        all.chain = proposal.chain(&known)?;
+        Description::of(&proposal.subject, &all.chain)?;
+        if !all.changes.contains_key(&change.digest()) && Liars::matter_to(&change.amendment) {
+            all.liars = Liars::fetch(cluster).await;
+        }
+        let description = all.describe(&proposal.subject, signers);
+        let description = description.with_owners_word(&proposal.subject, &signers.operators, all.chain.head(), &signers.names);
+        Outcome::of_approval((cluster, &self.client), change.clone(), &proposal.approvals, &all.chain, description, self.force)
+            .await
     }
 }
 
@@ -230,7 +283,8 @@ impl Export {
     fn export(&self) -> Result<(), Failure> {
         let all = fetch(&self.client)?;
         let mut proposal = all.proposal(all.find(self.id)?);
-        proposal.warnings = all.describe(&proposal.subject).warnings;
+        let names = Names::of_home(&self.client.home);
+        proposal.warnings = all.describe(&proposal.subject, &Signers { names, operators: Vec::new() }).warnings;
         proposal.create(&self.file)?;
         // An earlier copy keeps its own signatures.
         proposal.add_approvals(Proposal::read(&self.file)?.approvals);

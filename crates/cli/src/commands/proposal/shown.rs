@@ -1,10 +1,10 @@
 //! A proposal as an operator reads it before signing.
 
 use crate::membership::describe::Description;
-use crate::membership::proposal::{Proposal, Subject};
+use crate::membership::proposal::{Proposal, Subject, operators_of};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
 use pbft_crypto::Digest;
-use pbft_message::{Approval, Chain, ClientId};
+use pbft_message::{Chain, ClientId};
 use pbft_node::escape;
 use pbft_toolkit::ceremony::{ClusterFile, Names};
 use pbft_toolkit::failure::Failure;
@@ -116,8 +116,4 @@ impl Shown {
             self.epoch
         ));
     }
-}
-
-pub fn operators_of(approvals: &[Approval]) -> Vec<ClientId> {
-    approvals.iter().map(|approval| approval.operator).collect()
 }

@@ -35,6 +35,9 @@ pub struct Load {
     /// The genesis of the lost cluster.
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
+    /// Load the keys although that loses the register's joint writes, or the authors in an append-only range.
+    #[arg(long)]
+    without_register: bool,
     #[command(flatten)]
     fetch: FetchOptions,
     #[command(flatten)]
@@ -65,9 +68,14 @@ impl Load {
         let lost = Arc::new(read_genesis(&self.genesis)?);
         let scratch = tempfile::tempdir().map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
         let store = self.store(&lost, chunk_files(scratch.path())?.as_ref())?;
+        if store.has_permanent_records() && !self.without_register {
+            let message = "the backup has an append-only range or joint writes, and this command copies neither their authors nor the \
+                           register. Use pbft recover, which keeps them, or give --without-register. Nothing was loaded";
+            return Err(Failure::new(ExitCode::Refused, "WouldLoseRecords", message));
+        }
         if restricts_access(&store) {
             print_warning(
-                "the backup has a policy or passwords, which are not copied: only this cluster's accounts, guards and users protect \
+                "the backup has a policy or passwords, which are not copied, and neither are authors or the register: only this cluster's accounts, guards and users protect \
                  the keys. pbft recover keeps them",
             );
         }

@@ -29,7 +29,8 @@ fn r29_a_joint_write_needs_its_second_account_and_a_receipt_proves_its_authors()
     network.refuse(&format!("joint approve {id} {rival_digest} {AS_BETA}"), "JointWriteRefused");
     assert_eq!(network.line("get shared/key").code, 1);
     assert_eq!(network.succeed(&format!("joint approve {id} {digest} {AS_BETA}"))["joint_write"]["state"], "succeeded");
-    network.refuse(&format!("joint approve {id} {digest} {AS_BETA}"), "NoSuchJointWrite");
+    assert_eq!(network.succeed(&format!("joint approve {id} {digest} {AS_BETA}"))["already_done"], true);
+    network.refuse(&format!("joint approve {withdrawn} {rival_digest} {AS_BETA}"), "NoSuchJointWrite");
     assert_eq!(network.line(&format!("joint approve {rival} {rival_digest} {AS_BETA}")).code, 1);
 
     let [alpha, beta] = ["net/client-0", "net/client-1"].map(|home| signing_key(&network, home));

@@ -3,6 +3,7 @@
 mod accounts;
 mod history;
 mod joint;
+mod register;
 mod users;
 
 use crate::harness::Network;
@@ -10,16 +11,20 @@ use crate::harness::Network;
 const AS_OPERATOR: &str = "--home net/operator";
 const AS_BETA: &str = "--home net/client-1";
 
-/// Makes client 0 the account alpha, and client 1 the account beta. Each has its own prefix, and both have `shared/`.
 fn with_accounts(strategy: Option<&str>) -> Network {
     let network = Network::start(strategy);
+    create_accounts(&network);
+    network
+}
+
+/// Makes client 0 the account alpha, and client 1 the account beta. Each has its own prefix, and both have `shared/`.
+fn create_accounts(network: &Network) {
     for (number, name) in ["alpha", "beta"].into_iter().enumerate() {
         network.redirect(&format!("key show --home net/client-{number}"), &format!("{name}.toml"));
         network
             .succeed(&format!("account create {name} --key {name}.toml --read-write {name}/ --read-write shared/ {AS_OPERATOR}"));
     }
     network.succeed(&format!("account revoke default --all {AS_OPERATOR}"));
-    network
 }
 
 /// Creates the home `name` and the file `name.toml` with its public keys. Returns its signing key.

@@ -65,7 +65,7 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
     shell.succeed("put alpha/key value --home alpha/client");
     shell.fail("get alpha/key --home beta/client", 4, "PermissionDenied");
     assert!(approve(&shell, &id, "gamma"));
-    shell.fail(&format!("proposal approve {id} --home delta/operator"), 4, "UnknownProposal");
+    assert_eq!(shell.succeed(&format!("proposal approve {id} --home delta/operator"))["already_done"], true);
     shell.succeed("get alpha/key --home beta/client");
     wait_for_count(&network, 0);
 
@@ -260,7 +260,7 @@ fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys()
     let id = post(&shell, "account grant alpha --key alpha/alpha.card --post");
     let revision = shell.succeed("account list")["revision"].as_u64().unwrap();
     for outcome in approve_together(&shell, &id, ["beta", "gamma"]) {
-        assert!(outcome.code == 0 || outcome.json()["error"]["code"] == "StaleProposal", "{outcome:?}");
+        assert_eq!(outcome.code, 0, "{outcome:?}");
     }
     assert_eq!(shell.succeed("account list")["revision"], revision + 1);
 
@@ -272,4 +272,51 @@ fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys()
     assert_eq!((&row["role"], &row["suspended"]), (&json!("revoked"), &json!(true)));
     assert_eq!(shell.line("client list").text().matches("suspended").count(), 2);
     eventually("the readmission", || (shell.line("get shared/key --home alpha/client").text().trim() == "value").then_some(()));
+}
+
+#[test]
+fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
+    let (mut network, shell) = start();
+    network.restart_as(0, "equivocate");
+    eventually("the evidence", || {
+        shell.line("put beta/key value --home beta/client");
+        shell.line("doctor --home beta/client").text().find("is proven to have lied")
+    });
+    network.wait_until_all_hold_the_evidence();
+    network.kill(0);
+    shell.script("rm -r alpha/replica/data");
+    let id = post(&shell, "member restore");
+    let warning = "replica 0 is proven to have lied";
+    assert_contains(shell.line("proposal list --home beta/operator").text(), warning);
+    let approval = shell.succeed(&format!("proposal approve {id} --home beta/operator"));
+    assert_contains(approval["warnings"].to_string(), warning);
+    assert!(approve(&shell, &id, "gamma"));
+
+    network.start_home("alpha/replica");
+    let doctor = eventually("all to vote", || Some(shell.line("doctor --home beta/client")).filter(|doctor| doctor.code == 0));
+    assert_contains(doctor.text(), "(alpha) is proven to have lied in epoch 0; replica 0");
+}
+
+#[test]
+fn operators_sign_a_successor_whose_backup_predates_their_last_change() {
+    let (mut network, shell) = start();
+    shell.succeed("status --wait-stable");
+    shell.succeed("snapshot save alpha/replica backup");
+    let id = post(&shell, "change quota 4GiB --post");
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    shell.succeed("member list --home beta/operator");
+    network.kill_all();
+
+    for name in NAMES {
+        shell.script(&format!("rm -r {name}/replica"));
+        shell.succeed(&format!("ceremony card {name} --address 127.0.0.1:1 --roles replica --new-replica"));
+    }
+    let replicas = NAMES.map(|name| format!("--replica {name}/{name}.card")).join(" ");
+    shell.succeed(&format!("recover backup {replicas} --output successor --home delta/operator"));
+    for name in ["beta", "gamma"] {
+        let signed = shell.line(&format!("proposal sign successor/proposal.toml --home {name}/operator"));
+        assert_eq!(signed.code, 0, "{signed:?}");
+        assert_contains(format!("{}{}", signed.text(), signed.stderr), "epoch 1");
+    }
+    shell.succeed("proposal submit successor/proposal.toml");
 }

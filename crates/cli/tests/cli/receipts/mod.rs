@@ -1,11 +1,23 @@
 //! Tests `--receipt` and `pbft receipt verify` against real replicas (R27).
 
-mod independent;
+mod vectors;
 
-use crate::harness::{Network, assert_error};
+use crate::harness::{Network, assert_error, path};
 use pbft_message::{Blobs, Receipt};
 use serde_json::{Value, json};
 use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+fn repository_file(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name)
+}
+
+/// Runs the verifier that shares no code with `pbft`, and returns its exit code and output.
+fn python_verifier(arguments: &[&str]) -> (i32, String) {
+    let output = Command::new("python3").arg(repository_file("deploy/verify_receipt.py")).args(arguments).output().unwrap();
+    (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
 
 fn verify(network: &Network, arguments: &str) -> (i32, Value) {
     let outcome = network.line(&format!("receipt verify {arguments} --genesis net/genesis.toml -o json"));
@@ -121,11 +133,8 @@ fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs
         refused(&format!("receipt 2 of 2: the signature of replica {} {mismatch}", proven["signers"][0]))
     );
 
-    let genesis: toml::Value = toml::from_str(&fs::read_to_string(network.genesis()).unwrap()).unwrap();
-    let key = |replica: &toml::Value| hex::decode(replica["signing_key"].as_str().unwrap().rsplit(':').next().unwrap()).unwrap();
-    let keys: Vec<_> = genesis["replicas"].as_array().unwrap().iter().map(key).collect();
-    let cluster = hex::decode(network.succeed("genesis show net/genesis.toml")["cluster_id"].as_str().unwrap()).unwrap();
-    let results = receipt.results.each().map(<[u8]>::to_vec).collect();
-    assert_eq!(independent::verify(&text, &cluster, &keys), Some((receipt.sequence.0 as usize, results)));
-    assert_eq!(independent::verify(&forged, &cluster, &keys), None);
+    for (file, expected) in [("old", 0), ("new", 0), ("mail", 0), ("torn", 1), ("two", 1)] {
+        let (code, text) = python_verifier(&[path(&network.folder().join(file)), "--genesis", path(&network.genesis())]);
+        assert_eq!(code, expected, "{file}: {text}");
+    }
 }

@@ -1,0 +1,77 @@
+//! Warns approvers of a change that lets a proven liar stay, or come back.
+
+use super::describe::Description;
+use pbft_crypto::PublicKey;
+use pbft_message::{Amendment, Configuration, ReplicaEntry, ReplicaId};
+use pbft_toolkit::ceremony::Names;
+use pbft_toolkit::client_home::Cluster;
+use pbft_toolkit::observer::{Observer, QUERY_TIMEOUT, accused};
+use std::collections::BTreeSet;
+
+/// The replicas against which the cluster holds verified evidence. Without a network, none are known.
+#[derive(Default)]
+pub struct Liars {
+    current: BTreeSet<ReplicaId>,
+    /// The signing keys that have lied, and have left the cluster since.
+    earlier: Vec<PublicKey>,
+}
+
+impl Liars {
+    pub async fn fetch(cluster: &Cluster) -> Self {
+        let observer = Observer::of_client(cluster.client.clone(), cluster.addresses.clone(), cluster.timeout);
+        let reports = observer.reports().await.unwrap_or_default();
+        let (lies, earlier) = tokio::join!(observer.lies(&reports), observer.earlier_liars(QUERY_TIMEOUT));
+        Self { current: accused(&lies), earlier: earlier.iter().map(|liar| liar.key).collect() }
+    }
+
+    /// Whether evidence can bear on an amendment.
+    pub const fn matter_to(amendment: &Amendment) -> bool {
+        amendment.leaver().is_some() || matches!(amendment, Amendment::AddReplica { .. })
+    }
+
+    /// Whether an amendment takes a liar's seat from its organisation.
+    pub fn is_eviction(&self, amendment: &Amendment, current: &Configuration, names: &Names) -> bool {
+        match amendment {
+            Amendment::RemoveReplica { replica } => self.current.contains(replica),
+            Amendment::ReplaceReplica { replica, keys, .. } => {
+                let new_owner = names.of_key(keys.signing_key);
+                self.current.contains(replica) && new_owner.is_some() && new_owner != names.of_replica(current.amended(), *replica)
+            }
+            _ => false,
+        }
+    }
+
+    /// Adds what the evidence means for an amendment.
+    pub fn explain(&self, description: &mut Description, amendment: &Amendment, current: &Configuration, names: &Names) {
+        if let Some(replica) = amendment.leaver().filter(|replica| self.current.contains(replica)) {
+            if self.is_eviction(amendment, current, names) {
+                description.effects.push(format!("Replica {replica} is proven to have lied, and this evicts it."));
+            } else {
+                description.warnings.push(format!(
+                    "replica {replica} is proven to have lied: see pbft evidence list. The evidence names only its old key, so unless \
+                     another organisation holds the new keys, the liar keeps its seat"
+                ));
+            }
+        }
+        if let Amendment::AddReplica { keys, .. } | Amendment::ReplaceReplica { keys, .. } = amendment
+            && let Some(owner) = self.lying_owner(keys, amendment.leaver(), current, names)
+        {
+            description.warnings.push(format!("the new keys are those of {owner}, which is proven to have lied with another key"));
+        }
+    }
+
+    /// The organisation that has the new keys on its card, if it has lied with another key than the one that leaves.
+    fn lying_owner(
+        &self,
+        keys: &ReplicaEntry,
+        leaver: Option<ReplicaId>,
+        current: &Configuration,
+        names: &Names,
+    ) -> Option<String> {
+        let owner = names.of_key(keys.signing_key)?;
+        let staying = self.current.iter().filter(|replica| Some(**replica) != leaver);
+        let of_members = staying.filter_map(|replica| names.of_replica(current.amended(), *replica));
+        let mut lying = of_members.chain(self.earlier.iter().filter_map(|key| names.of_key(*key)));
+        lying.find(|name| *name == owner)
+    }
+}
