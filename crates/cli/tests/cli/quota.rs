@@ -28,9 +28,9 @@ fn testnet_sets_the_version_and_the_quota() {
         (made.code == 0).then(|| pbft_json(&["genesis", "show", path(&output.join("genesis.toml"))]).1).ok_or(made.code)
     };
     for (options, expected) in [
-        ("", json!([4, 2_u64 << 30])),
+        ("", json!([5, 2_u64 << 30])),
         ("--service-version 2", json!([2, 2_u64 << 30])),
-        ("--quota-bytes 64MiB", json!([4, 64 << 20])),
+        ("--quota-bytes 64MiB", json!([5, 64 << 20])),
         ("--service-version 1", json!([1, null])),
         ("--service null", json!([1, null])),
     ] {
@@ -54,7 +54,7 @@ fn testnet_sets_the_version_and_the_quota() {
 }
 
 #[test]
-fn the_ceremony_makes_version_4_and_a_finalised_genesis_keeps_its_id() {
+fn the_ceremony_makes_the_newest_version_and_a_finalised_genesis_keeps_its_id() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| path(&folder.path().join(name)).to_owned();
     for id in 0..4 {
@@ -66,9 +66,9 @@ fn the_ceremony_makes_version_4_and_a_finalised_genesis_keeps_its_id() {
     let finalise = |from: &str, to: &str, options: &[&str]| {
         pbft(&[&["genesis", "finalise", &file(from), &file(to), "-o", "json"], options].concat())
     };
-    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([4, 2_u64 << 30]));
+    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([5, 2_u64 << 30]));
     let small = finalise("draft", "small", &["--quota-bytes", "1MiB"]).json();
-    assert_eq!((settings(&small), &small["name"]), (json!([4, 1 << 20]), &json!("ledger")));
+    assert_eq!((settings(&small), &small["name"]), (json!([5, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
     // Release 0.1.0 writes no opening comment.
@@ -108,7 +108,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     network.succeed(&put("e"));
 
     network.succeed(&format!("change quota 8KiB {AS_OPERATOR}"));
-    assert_eq!(settings(&network.succeed("member list")), json!([4, 8192]));
+    assert_eq!(settings(&network.succeed("member list")), json!([5, 8192]));
     network.succeed(&put("f"));
 
     // A quota below the usage deletes nothing, and still allows writes that free space.

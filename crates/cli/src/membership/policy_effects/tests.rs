@@ -1,3 +1,5 @@
+//! Tests the effects that approvers are told of, for each way of taking something over.
+
 use super::*;
 use pbft_crypto::SecretKey;
 use pbft_message::ClientEntry;

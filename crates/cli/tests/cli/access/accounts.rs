@@ -161,7 +161,8 @@ fn r28_the_operators_together_readmit_a_client_that_one_has_revoked_and_no_reque
     // The signers get the warnings that need the present policy from the file.
     let drafted = network.succeed(&format!("account revoke default --write x --key {}", signing_key(&network, "net/client-1")));
     let shown = network.succeed("proposal show policy-2.toml");
-    assert_eq!((&shown["warnings"], &shown["unverified_warnings"]), (&drafted["warnings"], &json!(1)));
+    assert_contains(shown["warnings"][0].to_string(), "without the current policy, it is unknown whose keys this affects");
+    assert_eq!((json!([shown["warnings"][1]]), &shown["unverified_warnings"]), (drafted["warnings"].clone(), &json!(1)));
     assert_eq!(submit("policy-2.toml"), 0);
     network.succeed("account grant default --key victim.toml");
     assert_eq!(submit("policy-3.toml"), 4, "a revocation by all is final");
@@ -187,8 +188,8 @@ fn r28_a_signer_works_out_the_warnings_although_the_drafter_has_removed_them() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/operator");
     shell.succeed("testnet --replicas 4 --output net --service-version 3");
-    for edit in ["create a --read .. --compact", "guard j --approvals 1 --of a", "revoke a --all", "revoke default --read-write .."]
-    {
+    let accounts = ["create a --read ..", "create b --read .. --compact"];
+    for edit in accounts.into_iter().chain(["guard j --approvals 1 --of a", "revoke a --all", "revoke default --read-write .."]) {
         shell.succeed(&format!("account {edit} --offline"));
     }
     shell.script("sed -i '/^#/d' policy-1.toml");

@@ -5,8 +5,12 @@ use crate::harness::{Network, Outcome, Shell, assert_contains, eventually};
 use serde_json::{Value, json};
 
 fn start() -> (Network, Shell) {
+    start_with("")
+}
+
+fn start_with(options: &str) -> (Network, Shell) {
     let (founders, shell) = Founders::new("replica,operator,client");
-    shell.succeed(&format!("ceremony combine {CARDS} --founder-accounts --profile lan"));
+    shell.succeed(&format!("ceremony combine {CARDS} --founder-accounts --profile lan{options}"));
     (founders.start(&shell), shell.with("PBFT_HOME", "alpha/operator"))
 }
 
@@ -276,7 +280,7 @@ fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys()
 
 #[test]
 fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
-    let (mut network, shell) = start();
+    let (mut network, shell) = start_with(" --test-network");
     network.restart_as(0, "equivocate");
     eventually("the evidence", || {
         shell.line("put beta/key value --home beta/client");
@@ -300,6 +304,7 @@ fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
 #[test]
 fn operators_sign_a_successor_whose_backup_predates_their_last_change() {
     let (mut network, shell) = start();
+    shell.succeed("put alpha/key value --home alpha/client");
     shell.succeed("status --wait-stable");
     shell.succeed("snapshot save alpha/replica backup");
     let id = post(&shell, "change quota 4GiB --post");

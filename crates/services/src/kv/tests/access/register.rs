@@ -133,7 +133,7 @@ fn r37_a_large_entry_is_listed_in_pages() {
     fixture.jointly(vec![delete(KeyRange::prefix("j"))]).unwrap();
     fixture.jointly(vec![put("j000", "")]).unwrap();
 
-    fixture.context.max_result_bytes = 20_000;
+    fixture.context.max_result_bytes = 10_000;
     assert!(fixture.register_pages(RegisterScope::All).len() > 2);
     let entries = fixture.register(RegisterScope::All);
     assert_eq!(Vec::from_iter(entries.iter().map(keys)), [Vec::from_iter(names.iter().map(String::as_bytes)), vec![b"j000"]]);
