@@ -45,7 +45,7 @@ fn testnet_sets_the_version_and_the_quota() {
         "--quota-bytes 1023",
         "--quota-bytes 2TiB",
         "--quota-bytes 5M",
-        "--service-version 5",
+        "--service-version 6",
         "--service-version 1 --quota-bytes 1MiB",
         "--service null --quota-bytes 1MiB",
     ] {

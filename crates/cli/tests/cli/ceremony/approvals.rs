@@ -281,7 +281,7 @@ fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys()
 #[test]
 fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
     let (mut network, shell) = start_with(" --test-network");
-    network.restart_as(0, "equivocate");
+    network.restart_as(0, "double-vote");
     eventually("the evidence", || {
         shell.line("put beta/key value --home beta/client");
         shell.line("doctor --home beta/client").text().find("is proven to have lied")
@@ -312,9 +312,9 @@ fn operators_sign_a_successor_whose_backup_predates_their_last_change() {
     shell.succeed("member list --home beta/operator");
     network.kill_all();
 
-    for name in NAMES {
+    for (port, name) in (1..).zip(NAMES) {
         shell.script(&format!("rm -r {name}/replica"));
-        shell.succeed(&format!("ceremony card {name} --address 127.0.0.1:1 --roles replica --new-replica"));
+        shell.succeed(&format!("ceremony card {name} --address 127.0.0.1:{port} --roles replica --new-replica"));
     }
     let replicas = NAMES.map(|name| format!("--replica {name}/{name}.card")).join(" ");
     shell.succeed(&format!("recover backup {replicas} --output successor --home delta/operator"));
