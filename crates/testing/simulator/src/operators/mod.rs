@@ -116,6 +116,9 @@ impl World {
     }
 
     fn draw_amendment(&mut self, current: &Configuration) -> Amendment {
+        if self.plan.activities.learner.is_some() && current.epoch().0 == 0 {
+            return self.draw_change_of_members(current);
+        }
         let version = current.service_version();
         if version < NEWEST_STORE_VERSION && (self.operators.changes_left == 1 || self.rng.percent(60)) {
             let service = self.rng.between((version + 1).into(), NEWEST_STORE_VERSION.into()) as u32;

@@ -88,16 +88,22 @@ fn add_accounts(plan: &mut Plan) {
     (plan.parameters.max_clients, plan.limits.batch_requests) = (64, 64);
 }
 
-/// In half of the runs with changes that can bear another fault, lets a replica become a learner first.
+/// In many runs with changes, lets a replica become a learner first. If f replicas are faulty already, it is one of those instead.
 fn add_learner(plan: &mut Plan, rng: &mut Rng, options: &Options) {
-    let is_reliable = |id: &u32| !plan.faulty().contains(id) && !plan.lost.contains_key(id);
-    let candidates: Vec<u32> = (0..plan.replicas).filter(is_reliable).collect();
-    let has_room = plan.replicas - (candidates.len() as u32) < (plan.replicas - 1) / 3;
     let is_wanted = plan.activities.changes > 0 && options.faults.contains(&Fault::Amnesiac) && !plan.is_wide_area;
-    if has_room && is_wanted && rng.percent(50) {
-        plan.activities.learner = rng.choose(&candidates).copied();
-        plan.replica_faults.extend(plan.activities.learner.map(|id| (id, ReplicaFault::Amnesiac { lies: false })));
+    if !is_wanted || !rng.percent(30) {
+        return;
     }
+    let is_reliable = |id: &u32| !plan.faulty().contains(id) && !plan.lost.contains_key(id);
+    let (reliable, unreliable): (Vec<u32>, Vec<u32>) = (0..plan.replicas).partition(is_reliable);
+    let has_room = (unreliable.len() as u32) < (plan.replicas - 1) / 3;
+    let learner = *rng.choose(if has_room { &reliable } else { &unreliable }).expect("f is at least 1");
+    plan.liars.remove(&learner);
+    plan.time_liars.remove(&learner);
+    plan.damaged.remove(&learner);
+    plan.lost.remove(&learner);
+    plan.replica_faults.insert(learner, ReplicaFault::Amnesiac { lies: false });
+    plan.activities.learner = Some(learner);
 }
 
 /// In some runs with faults, chooses a correct replica whose chunk files rot.

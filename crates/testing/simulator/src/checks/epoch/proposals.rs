@@ -32,10 +32,11 @@ impl Checker {
         for request in batch.requests() {
             let (client, timestamp) = (request.client, request.timestamp);
             let before = self.proposals.requests.insert((id, client, timestamp), slot);
-            let twice = before.is_some_and(|before| before.0 == slot.0);
             let executed = reference.executed(client, timestamp).map(|executed| executed.position.0);
             // A request may be proposed again at its own sequence number, as a retransmission to a peer that lacks it (R23).
             let next = self.replicas[id as usize].next;
+            // A request that was refused because its client was suspended may come again after a readmission (R28).
+            let twice = before.is_some_and(|(view, sequence)| view == slot.0 && (sequence >= next || executed.is_some()));
             let ordered = executed.is_some_and(|executed| executed < next && executed != header.sequence);
             self.expect(!twice && !ordered, Invariant::ProposalsAreFair, || {
                 format!(
