@@ -67,6 +67,14 @@ impl<'a> Comparison<'a, '_> {
         self.effects.push(Effect { text, affected });
     }
 
+    /// The accounts that match before or after the change. One change can both give an account its keys and expose them.
+    fn accounts_at_any_time(&self, matches: impl Fn(&Account) -> bool) -> Vec<&'a Account> {
+        let later = self.after.accounts.iter().filter(|account| account.name != DEFAULT_ACCOUNT);
+        let matching = later.filter(|account| matches(account) || self.before.account(&account.name).is_some_and(&matches));
+        // An account belongs to whoever holds its keys at present.
+        matching.map(|account| self.before.account(&account.name).unwrap_or(account)).collect()
+    }
+
     /// The earlier accounts that match. The default account belongs to no organisation.
     fn earlier_accounts(&self, matches: impl Fn(&Account) -> bool) -> Vec<&'a Account> {
         self.before.accounts.iter().filter(|account| account.name != DEFAULT_ACCOUNT && matches(account)).collect()
@@ -85,7 +93,7 @@ impl<'a> Comparison<'a, '_> {
             let is_exposed = |other: &Account| {
                 shares_keys(&other.write, &gained) || (right == Right::Write && shares_keys(&other.read, &gained))
             };
-            let affected = self.earlier_accounts(|other| other.name != *name && is_exposed(other));
+            let affected = self.accounts_at_any_time(|other| other.name != *name && is_exposed(other));
             let verb = if right == Right::Read { "read" } else { "overwrite and delete" };
             let keys = list_ranges(&gained);
             if name == DEFAULT_ACCOUNT {
@@ -189,7 +197,7 @@ impl<'a> Comparison<'a, '_> {
             return;
         }
         let Guard { keys, accounts, threshold } = new;
-        let writers = self.earlier_accounts(|account| account.write.overlaps(keys));
+        let writers = self.accounts_at_any_time(|account| account.write.overlaps(keys));
         if !writers.is_empty() {
             let text = format!("{} can then change {keys} only if {threshold} of {accounts:?} approve", list_names(&writers));
             self.add(text, writers);

@@ -59,6 +59,13 @@ fn warnings(edits: &[PolicyEdit], signed_by: &[u8]) -> Vec<String> {
 }
 
 #[test]
+fn a_range_is_an_accounts_from_the_change_that_grants_it() {
+    let grant = |name| edit(name, AccountEdit::Grant(Right::Write, Interval::prefix("new/")));
+    let expected = r#""delta" can then overwrite and delete the keys that begin with "new/", which include keys of alpha"#;
+    assert_eq!(warnings(&[grant("alpha"), grant("delta")], &[DELTA]), [format!("{expected}; not signed by alpha")]);
+}
+
+#[test]
 fn a_change_at_the_cost_of_an_account_is_a_warning_until_its_owner_signs() {
     let range = Interval { start: b"a"[..].into(), end: Some(b"b"[..].into()) };
     let stranger = client(STRANGER);

@@ -141,6 +141,9 @@ impl<S: Service> BatchExecutor<S> {
         self.configuration().check_approvals(&change.digest(), approvals)?;
         let edits = if self.has_register() {
             AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) }.encode()
+        } else if AccessEvent::decode(&change.edits).is_some() {
+            // A store of version 5 behind a wrapper that hides its kind would take these edits for the executor's word.
+            vec![u8::MAX; change.edits.len()]
         } else {
             change.edits.clone()
         };

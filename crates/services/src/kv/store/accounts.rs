@@ -5,7 +5,7 @@ use super::call::Call;
 use crate::kv::access::{Account, AccountId, Interval, Move, Transition, founding_edits};
 use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
-use crate::kv::{AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
+use crate::kv::{AccountEdit, AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
 use pbft_message::{ClientId, Founders, PolicyRefusal, codec};
 use pbft_protocol::service::{Context, UpdateClients, is_known_client};
 
@@ -45,6 +45,13 @@ impl KeyValueStore {
         self.state.set_policy(next);
         moves.into_iter().for_each(|moved| self.state.access.copy_users(moved));
         narrowed.into_iter().for_each(|account| self.state.leases.require_check(account));
+        if self.state.rules().has_register {
+            let revoked = edits.iter().filter_map(|edit| match edit {
+                PolicyEdit::Account(_, AccountEdit::RevokeKey(client)) => Some(*client),
+                _ => None,
+            });
+            self.state.cancel_joint_writes_of(&revoked.collect());
+        }
         Ok(())
     }
 }

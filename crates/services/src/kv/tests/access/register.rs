@@ -199,6 +199,32 @@ fn r37_a_revoked_key_loses_its_proposals_and_its_approvals() {
 }
 
 #[test]
+fn r37_a_key_that_the_policy_revokes_loses_its_proposals_too() {
+    let mut fixture = Fixture::with_accounts();
+    let [kept, _] = [1, 3].map(|number| fixture.by(number).joint(proposal(b"")).unwrap().id);
+    fixture.by(OPERATOR).edit(&[edit("a", AccountEdit::RevokeKey(client(3)))]).unwrap();
+    assert_eq!(fixture.restored().by(2).run(Command::JointWrites).unwrap().body, ResponseBody::JointWrites(vec![kept]));
+}
+
+#[test]
+fn r37_a_joint_deletion_has_the_size_and_the_limit_that_the_manual_states() {
+    let deletion = |count: usize| {
+        let mut fixture = Fixture::with_append_only_range();
+        for thousand in 0..count / 1000 {
+            let puts = (0..1000).map(|number| put(&format!("j{thousand:012}{number:03}"), "")).collect();
+            fixture.store.advance_clock(fixture.context.time, fixture.context.time + 1_000_000);
+            fixture.context.time += 1_000_000;
+            fixture.run(crate::kv::tests::version_2::transaction(puts)).unwrap();
+        }
+        fixture.context.time += 1_000_000;
+        let deleted = fixture.jointly(vec![delete(KeyRange::prefix("j"))]);
+        deleted.map(|_| fixture.store.usage().unwrap().bytes / count as u64)
+    };
+    assert_eq!(deletion(12_000), Ok(0));
+    assert!(matches!(deletion(16_000), Err(StoreError::TooLarge { .. })));
+}
+
+#[test]
 fn r37_version_4_has_no_register() {
     let mut fixture = Fixture::of_version(4);
     fixture.edit(&[edits(), vec![append_only()]].concat()).unwrap();

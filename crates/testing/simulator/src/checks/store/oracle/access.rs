@@ -8,8 +8,8 @@ use pbft_crypto::Digest;
 use pbft_message::{AccessEvent, ClientId, Founders, Genesis, PolicyChange, PolicyRefusal, codec};
 use pbft_protocol::service::{Context, Service};
 use pbft_services::kv::{
-    AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, RegisterScope, Response, ResponseBody,
-    StoreError,
+    AccountEdit, AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, RegisterScope, Response,
+    ResponseBody, StoreError,
 };
 use std::rc::Rc;
 
@@ -49,6 +49,11 @@ impl Oracle {
         if has_register && result.is_ok() {
             self.model.time = context.time;
             self.model.register_policy_change(change, &approvers, context.client);
+            for edit in &edits {
+                if let PolicyEdit::Account(_, AccountEdit::RevokeKey(client)) = edit {
+                    self.end_joint_writes_of(*client);
+                }
+            }
         }
         self.follow_floors();
         self.verdict.expect(self.model.version() < 4 || self.model.zones_follow_policy(), Invariant::RightsHold, || {

@@ -24,6 +24,10 @@ impl Oracle {
         }
         self.situations.reach_if(self.model.has_pending_approval_of(client), Situation::ApproverSuspended);
         self.report(context, &AccessEvent::Revocation(vec![client]));
+        self.end_joint_writes_of(client);
+    }
+
+    pub(super) fn end_joint_writes_of(&mut self, client: ClientId) {
         for id in self.model.cancel_joint_writes_of(client) {
             self.end_lease(id);
         }
