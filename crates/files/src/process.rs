@@ -1,6 +1,6 @@
 //! This process's resource usage, from the operating system's files. A value that is unavailable is `None`.
 
-use rustix::process::{Resource, getrlimit};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
 
@@ -36,6 +36,12 @@ pub fn open_files() -> Option<usize> {
 /// Limit on open file descriptors, or `None` if unlimited.
 pub fn max_open_files() -> Option<u64> {
     getrlimit(Resource::Nofile).current
+}
+
+/// Raises that limit as far as the process may. The usual one of 1024 is below a server's limit on connections.
+pub fn raise_max_open_files() {
+    let limit = getrlimit(Resource::Nofile);
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
 }
 
 /// The CPU time of all threads, user and system.

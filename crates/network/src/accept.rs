@@ -3,8 +3,10 @@
 use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
 use crate::shared::Shared;
 use crate::{connection, socket};
+use quinn::{Connecting, Connection, ConnectionError};
 use std::sync::Arc;
 use tokio::time::timeout;
+use tracing::field::display;
 
 impl Shared {
     /// Accepts connections until the endpoint stops.
@@ -31,22 +33,25 @@ impl Shared {
 
     /// Completes the TLS handshake of an incoming connection and runs the connection.
     async fn receive(self: Arc<Self>, incoming: quinn::Incoming, slot: HandshakeSlot) {
-        let address = incoming.remote_address();
-        let connected = tokio::select! {
-            () = self.stop.cancelled() => return,
-            connected = timeout(self.settings.hello_timeout, incoming.into_future()) => connected,
-        };
+        let connection = self.stop.run_until_cancelled(self.complete_handshake(incoming.accept())).await.flatten();
         drop(slot);
-        match connected {
-            Ok(Ok(connection)) => {
-                connection::run(&self, connection, &self.stop).await;
-            }
+        if let Some(connection) = connection {
+            connection::run(&self, connection, &self.stop).await;
+        }
+    }
+
+    /// Waits for the TLS handshake of an incoming connection, and counts a failure.
+    pub(crate) async fn complete_handshake(&self, accepted: Result<Connecting, ConnectionError>) -> Option<Connection> {
+        let address = accepted.as_ref().ok().map(|connecting| display(connecting.remote_address()));
+        match timeout(self.settings.hello_timeout, async { accepted?.await }).await {
+            Ok(Ok(connection)) => return Some(connection),
             Ok(Err(error)) => {
                 let reason = error.to_string();
-                tracing::debug!(event = "handshake_refused", %address, error = %reason.escape_debug(), "handshake refused");
+                tracing::debug!(event = "handshake_refused", address, error = %reason.escape_debug(), "handshake refused");
                 self.counters.add_refusal(&error);
             }
             Err(_) => self.counters.handshake_failed.add(),
         }
+        None
     }
 }

@@ -1,10 +1,11 @@
-//! The `[network]` table of a replica's or a client's `config.toml`.
+//! The `[network]` table of a replica's or a client's `config.toml`, and a replica's `[tcp]`.
 //!
 //! The field comments are the source of `docs/reference/configuration.md`.
 
 use pbft_files::size;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 
 /// The limits of `min_bandwidth`. The lower one bounds the time for which a trickling peer is tolerated.
@@ -19,6 +20,18 @@ pub struct NetworkConfig {
     /// with their size at this rate. Use the same value everywhere; see [wide-area networks](../operate/wide-area.md).
     #[serde(serialize_with = "serialize_bandwidth", deserialize_with = "deserialize_bandwidth")]
     pub min_bandwidth: u32,
+}
+
+/// The TCP ports of a replica, for peers whose networks block UDP.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+#[non_exhaustive]
+pub struct TcpConfig {
+    /// Optional TCP address to listen on, in addition to UDP. It accepts only replicas if clients have a port of their own,
+    /// over UDP or TCP. See [firewalls](../operate/firewalls.md).
+    pub listen: Option<SocketAddr>,
+    /// Optional separate TCP address for clients.
+    pub listen_clients: Option<SocketAddr>,
 }
 
 impl NetworkConfig {

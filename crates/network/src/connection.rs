@@ -264,9 +264,8 @@ impl Session {
         let _ = self.hello_accepted.set(());
         if class == Class::Replica
             && let Some(older) = self.shared.table.of_peer(&peer).pop()
-            && incumbent::stays(&self.shared, &older, &self.connection).await
         {
-            return Err(Fault::KeyUsedTwice);
+            incumbent::check_challenger(&self.shared, &older, &self.connection).await?;
         }
         for older in self.shared.table.insert(&self.link) {
             older.close(Fault::Replaced);

@@ -74,7 +74,7 @@ impl Counters {
             Fault::KeyUsedTwice => self.key_used_twice.add(),
             Fault::Replaced => self.connection_replaced.add(),
             Fault::Lost(error) if !hello_accepted => self.add_refusal(error),
-            Fault::Lost(_) | Fault::Stopped | Fault::Closed(_) => {}
+            Fault::Lost(_) | Fault::Stopped | Fault::Closed(_) | Fault::Crossed => {}
         }
     }
 

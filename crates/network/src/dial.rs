@@ -2,16 +2,20 @@
 
 use crate::connection;
 use crate::contest::OWN_KEY_USED_TWICE;
-use crate::dial_problem::DialProblem;
+use crate::dial_problem::{DialFailure, DialProblem};
 use crate::fault::Fault;
+use crate::route::Route;
 use crate::shared::Shared;
+use crate::tunnel::{self, Tunnel, TunnelError};
+use crate::{socket, tls};
 use pbft_crypto::PublicKey;
-use quinn::ConnectionError;
+use quinn::{Connection, ConnectionError};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsConnector;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Delay between connection attempts. It doubles from the minimum to the maximum.
@@ -20,7 +24,19 @@ const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// Timeout for resolving a name with no known address. It is long because resolvers wait 5 s before trying the next server.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A guard that keeps a connection up. Dropping it closes the connection and stops reconnecting.
+/// The time for which the side that dials second waits for the other. It exceeds `MAX_BACKOFF`, so that both seldom dial at once.
+const HEAD_START: Duration = Duration::from_millis(2500);
+
+/// The place of an endpoint in dialling a replica that also dials it. The two must choose different ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Turn {
+    /// It dials at once. If both connections come up, this one stays.
+    First,
+    /// It dials if the other has not connected after a short time.
+    Second,
+}
+
+/// A guard that keeps a connection up. Dropping it closes the connection that it has dialled, and stops reconnecting.
 #[derive(Debug)]
 #[must_use = "dropping it closes the connection"]
 pub struct Dial {
@@ -29,48 +45,73 @@ pub struct Dial {
 
 /// The task that keeps a connection to one peer up.
 pub(crate) struct Dialler {
-    pub shared: Arc<Shared>,
-    pub config: quinn::ClientConfig,
-    pub peer: PublicKey,
-    /// The peer's `host:port`. It is resolved on every attempt, because the peer may move.
-    pub address: String,
+    shared: Arc<Shared>,
+    config: quinn::ClientConfig,
+    /// The outer TLS, if the route is a tunnel.
+    tunnel_tls: Option<TlsConnector>,
+    peer: PublicKey,
+    /// Its name is resolved on every attempt, because the peer may move.
+    route: Route,
     /// The result of the last successful lookup.
     pub known: Vec<SocketAddr>,
     /// Whether the last lookup failed. A failed attempt is then reported as [`DialProblem::Unresolved`].
-    pub is_unresolved: bool,
+    is_unresolved: bool,
     /// Number of failed attempts, used to rotate through the addresses.
-    pub failures: usize,
-    pub stop: CancellationToken,
+    failures: usize,
+    stop: CancellationToken,
+}
+
+/// A connection whose TLS handshake is complete, and the tunnel that carries it.
+struct Established {
+    connection: Connection,
+    tunnel: Option<Tunnel>,
 }
 
 impl Dialler {
-    /// Connects, and reconnects whenever the connection ends, until stopped.
-    pub async fn maintain(mut self) {
+    pub fn new(shared: Arc<Shared>, peer: PublicKey, route: Route, stop: CancellationToken) -> Result<Self, rustls::Error> {
+        let config = socket::client_config(&shared.settings, &shared.directory, peer)?;
+        let tunnel_tls = if route.is_udp() { None } else { Some(tls::tunnel_connector(&shared.directory, peer)?) };
+        Ok(Self { shared, config, tunnel_tls, peer, route, known: Vec::new(), is_unresolved: false, failures: 0, stop })
+    }
+
+    /// Connects whenever there is no connection in either direction, until stopped.
+    pub async fn maintain(mut self, turn: Turn) {
+        let head_start = if turn == Turn::Second { HEAD_START } else { Duration::ZERO };
+        let mut pause = head_start;
         let mut backoff = MIN_BACKOFF;
-        while !self.stop.is_cancelled() {
+        while self.pause(pause).await {
+            if let Some(link) = self.shared.table.of_peer(&self.peer).pop() {
+                self.shared.problems.set(self.peer, None);
+                self.stop.run_until_cancelled(link.finished.wait()).await;
+                pause = head_start;
+                backoff = MIN_BACKOFF;
+                continue;
+            }
             // Reset the backoff only after a lasting connection, in case the peer accepts connections and drops them at once.
             let was_up = self.connect().await;
             if was_up >= MAX_BACKOFF {
                 backoff = MIN_BACKOFF;
             }
             self.failures = self.failures.wrapping_add(usize::from(was_up.is_zero()));
-            tokio::select! {
-                () = self.stop.cancelled() => return,
-                () = sleep(with_jitter(backoff)) => {}
-            }
+            pause = with_jitter(backoff);
             backoff = backoff.saturating_mul(2).min(MAX_BACKOFF);
         }
     }
 
-    /// Picks the next address that our socket can reach. IPv4 comes first, because a peer listening on 0.0.0.0 accepts nothing
-    /// else. If the lookup fails, the last known addresses are used; that is safe because the peer's key is checked.
+    /// Returns whether to go on afterwards.
+    async fn pause(&self, time: Duration) -> bool {
+        if !time.is_zero() {
+            self.stop.run_until_cancelled(sleep(time)).await;
+        }
+        !self.stop.is_cancelled()
+    }
+
+    /// Picks the next address that our socket can reach. IPv4 comes first, because earlier releases accept nothing else on
+    /// 0.0.0.0. If the lookup fails, the last known addresses are used; that is safe because the peer's key is checked.
     async fn resolve(&mut self) -> Option<SocketAddr> {
         let lookup_timeout = if self.known.is_empty() { LOOKUP_TIMEOUT } else { self.shared.settings.hello_timeout };
-        let looked_up = tokio::select! {
-            () = self.stop.cancelled() => return None,
-            looked_up = timeout(lookup_timeout, lookup_host(&self.address)) => looked_up,
-        };
-        let only_v4 = self.shared.quinn.local_addr().is_ok_and(|local| local.is_ipv4());
+        let looked_up = timeout(lookup_timeout, lookup_host(self.route.first_hop().to_owned())).await;
+        let only_v4 = self.route.is_udp() && self.shared.quinn.local_addr().is_ok_and(|local| local.is_ipv4());
         let found = match looked_up {
             Ok(Ok(found)) => Ok(found.filter(|found| found.is_ipv4() || !only_v4).collect::<Vec<_>>()),
             Ok(Err(error)) => Err(error.to_string()),
@@ -85,64 +126,105 @@ impl Dialler {
             }
             other => {
                 let problem = other.err().unwrap_or_else(|| "the name has no address that this socket can reach".to_owned());
-                let (peer, address) = (self.peer, &self.address);
+                let (peer, address) = (self.peer, self.route.first_hop());
                 tracing::warn!(event = "unresolved", ?peer, address, problem, "cannot resolve the peer's address");
             }
         }
         self.known.get(self.failures.checked_rem(self.known.len())?).copied()
     }
 
-    fn failed(&self, problem: DialProblem) -> Duration {
-        let problem = if self.is_unresolved { DialProblem::Unresolved } else { problem };
-        self.shared.problems.set(self.peer, Some(problem));
-        Duration::ZERO
-    }
-
     /// Makes one attempt and, if it succeeds, runs the connection. Returns the time for which the connection was up.
     async fn connect(&mut self) -> Duration {
-        let found = self.resolve().await;
-        let (peer, counters) = (self.peer, &self.shared.counters);
-        let Some(address) = found else {
-            counters.unreachable.add();
-            return self.failed(DialProblem::Unresolved);
+        let stop = self.stop.clone();
+        let Established { connection, tunnel } = match stop.run_until_cancelled(self.establish()).await {
+            Some(Ok(established)) => established,
+            Some(Err(failure)) => {
+                self.record(failure);
+                return Duration::ZERO;
+            }
+            None => return Duration::ZERO,
         };
+        let was_up = self.run(connection).await;
+        if let Some(tunnel) = tunnel {
+            tunnel.close().await;
+        }
+        was_up
+    }
+
+    async fn establish(&mut self) -> Result<Established, DialFailure> {
+        let address = self.resolve().await.ok_or(DialProblem::Unresolved)?;
+        let (peer, time) = (self.peer, self.shared.settings.hello_timeout);
+        let tunnel = match &self.tunnel_tls {
+            Some(tls) => Some(timeout(time, tunnel::dial(&self.route, address, tls)).await.or(Err(DialProblem::Unreachable))??),
+            None => None,
+        };
+        let quinn = tunnel.as_ref().map_or(&self.shared.quinn, |tunnel| &tunnel.quinn);
         // TLS requires a server name, but it is never sent.
-        let connecting = match self.shared.quinn.connect_with(self.config.clone(), address, "replica") {
-            Ok(connecting) => connecting,
-            Err(error) => {
-                tracing::warn!(event = "dial_failed", ?peer, %address, %error, "cannot dial this address");
-                counters.unreachable.add();
-                return self.failed(DialProblem::Unreachable);
-            }
-        };
-        let connected = tokio::select! {
-            () = self.stop.cancelled() => return Duration::ZERO,
-            connected = timeout(self.shared.settings.hello_timeout, connecting) => connected,
-        };
-        match connected {
-            Ok(Ok(connection)) => {
-                let ended = connection::run(&self.shared, connection, &self.stop).await;
-                // A clone is refused only after the hellos, so its connection was up briefly.
-                let is_clone = ended.fault.is_remote(&Fault::KeyUsedTwice);
-                let problem = (is_clone || ended.was_up.is_zero()).then(|| DialProblem::from_fault(&ended.fault));
-                self.shared.problems.set(peer, problem);
-                if is_clone {
-                    self.shared.own_contest.record();
-                    tracing::error!(event = OWN_KEY_USED_TWICE, ?peer, "a peer reports that this replica's key is in use twice");
-                }
-                ended.was_up
-            }
-            Ok(Err(ConnectionError::TimedOut)) | Err(_) => {
-                counters.unreachable.add();
-                self.failed(DialProblem::Unreachable)
-            }
+        let connecting = quinn.connect_with(self.config.clone(), address, "replica");
+        let unusable =
+            |error: quinn::ConnectError| DialFailure { problem: DialProblem::Unreachable, detail: Some(error.to_string()) };
+        match timeout(time, connecting.map_err(unusable)?).await {
+            Ok(Ok(connection)) => Ok(Established { connection, tunnel }),
+            Ok(Err(ConnectionError::TimedOut)) | Err(_) => Err(DialProblem::Unreachable.into()),
             Ok(Err(error)) => {
                 let reason = error.to_string();
                 tracing::debug!(event = "dial_refused", ?peer, %address, error = %reason.escape_debug(), "connection refused");
-                counters.add_refusal(&error);
-                self.failed(DialProblem::from_error(&error))
+                self.shared.counters.add_refusal(&error);
+                Err(DialProblem::from_error(&error).into())
             }
         }
+    }
+
+    /// Records a failed attempt. It is logged only if it differs from the last, because attempts repeat every few seconds.
+    fn record(&self, mut failure: DialFailure) {
+        let peer = self.peer;
+        if matches!(failure.problem, DialProblem::Unresolved | DialProblem::Unreachable) {
+            self.shared.counters.unreachable.add();
+        }
+        if self.is_unresolved {
+            failure.problem = DialProblem::Unresolved;
+        }
+        let is_new = self.shared.problems.of(&peer).as_ref() != Some(&failure);
+        match &failure.detail {
+            Some(error) if is_new => {
+                tracing::warn!(event = "dial_failed", ?peer, address = %self.route, error, "cannot dial this address");
+            }
+            None if is_new && failure.problem == DialProblem::Unreachable => {
+                tracing::info!(event = "dial_unanswered", ?peer, address = %self.route, "no answer from this address");
+            }
+            _ => {}
+        }
+        self.shared.problems.set(peer, Some(failure));
+    }
+
+    fn is_connected(&self) -> bool {
+        !self.shared.table.of_peer(&self.peer).is_empty()
+    }
+
+    /// Runs a connection, unless the peer has connected meanwhile. Returns the time for which it was up.
+    async fn run(&self, connection: Connection) -> Duration {
+        let peer = self.peer;
+        if self.is_connected() {
+            Fault::Stopped.close(&connection);
+            return Duration::ZERO;
+        }
+        let ended = connection::run(&self.shared, connection, &self.stop).await;
+        // A clone is refused only after the hellos, so its connection was up briefly. An earlier release also takes a connection
+        // that has crossed its own for a clone's.
+        let is_clone = ended.fault.is_remote(&Fault::KeyUsedTwice) && !self.is_connected();
+        let problem = (is_clone || ended.was_up.is_zero()).then(|| DialProblem::from_fault(&ended.fault));
+        self.shared.problems.set(peer, problem.map(DialFailure::from));
+        if is_clone {
+            self.shared.own_contest.record();
+            tracing::error!(event = OWN_KEY_USED_TWICE, ?peer, "a peer reports that this replica's key is in use twice");
+        }
+        ended.was_up
+    }
+}
+
+impl From<TunnelError> for DialFailure {
+    fn from(error: TunnelError) -> Self {
+        Self { problem: error.problem(), detail: Some(error.to_string()) }
     }
 }
 

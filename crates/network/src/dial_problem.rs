@@ -67,19 +67,33 @@ impl DialProblem {
     }
 }
 
+/// A failed connection attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct DialFailure {
+    pub problem: DialProblem,
+    /// What went wrong on the way to the peer, if more is known than the kind of problem.
+    pub detail: Option<String>,
+}
+
+impl From<DialProblem> for DialFailure {
+    fn from(problem: DialProblem) -> Self {
+        Self { problem, detail: None }
+    }
+}
+
 /// The failure of the last connection attempt to each peer.
 #[derive(Debug, Default)]
-pub(crate) struct DialProblems(Mutex<BTreeMap<PublicKey, DialProblem>>);
+pub(crate) struct DialProblems(Mutex<BTreeMap<PublicKey, DialFailure>>);
 
 impl DialProblems {
-    pub fn of(&self, peer: &PublicKey) -> Option<DialProblem> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(peer).copied()
+    pub fn of(&self, peer: &PublicKey) -> Option<DialFailure> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
     }
 
-    pub(crate) fn set(&self, peer: PublicKey, problem: Option<DialProblem>) {
+    pub(crate) fn set(&self, peer: PublicKey, failure: Option<DialFailure>) {
         let mut problems = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        match problem {
-            Some(problem) => _ = problems.insert(peer, problem),
+        match failure {
+            Some(failure) => _ = problems.insert(peer, failure),
             None => _ = problems.remove(&peer),
         }
     }

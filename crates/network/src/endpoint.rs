@@ -3,17 +3,19 @@
 use crate::budget::TotalBudget;
 use crate::contest::Contest;
 use crate::counters::Counters;
-use crate::dial::{Dial, Dialler};
-use crate::dial_problem::{DialProblem, DialProblems};
+use crate::dial::{Dial, Dialler, Turn};
+use crate::dial_problem::{DialFailure, DialProblem, DialProblems};
 use crate::directory::{Class, Directory};
 use crate::fault::Fault;
 use crate::inbound::{Channels, ConnectionId, Handshake};
 use crate::lane::Lane;
+use crate::listen::listen_tcp;
+use crate::route::Route;
 use crate::settings::{CLIENT_BUDGET_BYTES, Settings};
-use crate::shared::Shared;
-use crate::socket;
+use crate::shared::{Expected, Shared};
 use crate::table::Link;
 use crate::usage::Usage;
+use crate::{socket, tls};
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
 use std::io;
@@ -31,6 +33,9 @@ const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
 
 /// Time that a shutdown waits for peers to acknowledge the close. It is short so that the port is soon free again.
 const CLOSE_WAIT: Duration = Duration::from_millis(50);
+
+/// The number of TCP connections that may wait to be accepted.
+const TCP_BACKLOG: u16 = 1024;
 
 /// A QUIC endpoint: one UDP socket that listens and dials, and optionally a second for clients. Clones share the endpoint.
 ///
@@ -152,23 +157,46 @@ impl Endpoint {
         self.shared.for_clients.as_ref()?.local_addr().ok()
     }
 
+    /// Also accepts connections over TCP, from the keys in the directory, restricted to the class `only` if that is given.
+    /// Returns the address, including the port if the system chose it.
+    pub fn listen_tcp(&self, address: SocketAddr, only: Option<Class>) -> io::Result<SocketAddr> {
+        let shared = self.shared.clone();
+        let tls = tls::tunnel_acceptor(&shared.settings).map_err(io::Error::other)?;
+        let mut quic = socket::server_config(&shared.settings, &shared.directory, only).map_err(io::Error::other)?;
+        quic.max_incoming(1);
+        let _runtime = self.runtime.enter();
+        let listener = listen_tcp(address, TCP_BACKLOG)?;
+        let bound = listener.local_addr()?;
+        self.shared.tasks.spawn(shared.accept_tunnels(listener, tls, quic));
+        Ok(bound)
+    }
+
     /// Keeps a connection to `peer` up, reconnecting with backoff, until the returned [`Dial`] is dropped.
     ///
-    /// The peer must be in the directory, and only one of two replicas may dial the other. `address` is a `host:port` and is
-    /// resolved on every attempt.
+    /// The peer must be in the directory. `address` is a `host:port` for UDP, and is resolved on every attempt. If two replicas
+    /// dial each other, one must use [`dial_route`](Self::dial_route) with [`Turn::Second`].
     pub fn dial(&self, peer: PublicKey, address: impl ToString) -> Result<Dial, BindError> {
-        let shared = self.shared.clone();
-        let config = socket::client_config(&shared.settings, &shared.directory, peer)?;
-        let stop = shared.stop.child_token();
-        let (address, known) = (address.to_string(), Vec::new());
-        let dialler = Dialler { shared, config, peer, address, known, is_unresolved: false, failures: 0, stop: stop.clone() };
-        self.shared.tasks.spawn_on(dialler.maintain(), &self.runtime);
+        self.dial_route(peer, Route::udp(address), Turn::First)
+    }
+
+    /// Like [`dial`](Self::dial), by any route. It does not dial while the peer is connected from its own side.
+    pub fn dial_route(&self, peer: PublicKey, route: Route, turn: Turn) -> Result<Dial, BindError> {
+        let stop = self.shared.stop.child_token();
+        let dialler = Dialler::new(self.shared.clone(), peer, route.clone(), stop.clone())?;
+        self.shared.expect(peer, Expected { route, own_turn: turn });
+        self.shared.tasks.spawn_on(dialler.maintain(turn), &self.runtime);
         Ok(Dial { _stop: stop.drop_guard() })
     }
 
     /// Records the `host:port` from which the replica `peer` should dial. If two processes use its key, the one there is kept.
+    /// Dialling a peer records this too.
     pub fn expect_from(&self, peer: PublicKey, address: impl ToString) {
-        self.shared.expected.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, address.to_string());
+        self.shared.expect(peer, Expected { route: Route::udp(address), own_turn: Turn::Second });
+    }
+
+    /// The way in which `peer` is dialled.
+    pub fn route(&self, peer: &PublicKey) -> Option<Route> {
+        self.shared.expected(peer).map(|expected| expected.route)
     }
 
     /// Queues a frame on all connections of a peer. Succeeds if at least one accepts it.
@@ -264,6 +292,15 @@ impl Endpoint {
 
     /// The reason why the last attempt to dial `peer` failed; `None` if it succeeded or the peer is connected.
     pub fn dial_problem(&self, peer: &PublicKey) -> Option<DialProblem> {
+        self.dial_failure(peer).map(|failure| failure.problem)
+    }
+
+    /// What went wrong on the way to `peer` in that attempt, if more is known than its [`DialProblem`].
+    pub fn dial_detail(&self, peer: &PublicKey) -> Option<String> {
+        self.dial_failure(peer)?.detail
+    }
+
+    fn dial_failure(&self, peer: &PublicKey) -> Option<DialFailure> {
         self.shared.problems.of(peer).filter(|_| self.shared.table.of_peer(peer).is_empty())
     }
 

@@ -15,6 +15,8 @@ pub(crate) enum Fault {
     Replaced,
     #[error("this key is in use twice: another running process is already connected with it")]
     KeyUsedTwice,
+    #[error("both sides have dialled, and the other connection stays")]
+    Crossed,
     #[error("the transport key is not in the directory")]
     UnknownKey,
     #[error("too many connections with this key or class")]
@@ -52,6 +54,7 @@ impl Fault {
             Self::OversizeFrame(_) => 7,
             Self::MalformedStream(_) => 8,
             Self::KeyUsedTwice => 12,
+            Self::Crossed => 13,
         })
     }
 

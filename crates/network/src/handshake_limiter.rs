@@ -51,7 +51,7 @@ impl Drop for HandshakeSlot {
 }
 
 /// Groups IPv6 addresses by their /64 prefix, because one host usually controls the whole prefix.
-fn origin(address: IpAddr) -> IpAddr {
+pub(crate) fn origin(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => IpAddr::V6((address.to_bits() >> 64 << 64).into()),
         address => address,

@@ -1,15 +1,20 @@
-//! Tells a restarted replica from a cloned one, when a second connection arrives with a key that is already connected.
+//! Chooses between two connections with the same replica's key, and tells a restarted replica from a cloned one.
 //!
 //! A restarted replica's old connection is dead and is replaced. A connection that still acknowledges packets belongs to another
 //! running process. It stays, or the two would keep displacing each other. Only a process at the replica's configured address
 //! displaces one that is elsewhere.
+//!
+//! Two replicas may also have dialled each other at once. Both then keep the connection of the one that dials first. No process
+//! dials a replica that it is connected to, so this happens once at most: a further attempt comes from a clone.
 
 use crate::contest::KEY_USED_TWICE;
+use crate::dial::Turn;
+use crate::fault::Fault;
 use crate::shared::Shared;
 use crate::table::Link;
 use quinn::{Connection, VarInt};
 use std::net::SocketAddr;
-use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::lookup_host;
 use tokio::time::{Instant, sleep, timeout};
@@ -23,27 +28,39 @@ const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Returns whether `challenger` must be refused in favour of `incumbent`, and records that if so.
-pub(crate) async fn stays(shared: &Shared, incumbent: &Link, challenger: &Connection) -> bool {
+/// Fails if `challenger` must be refused in favour of `incumbent`. Records if that shows a clone.
+pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challenger: &Connection) -> Result<(), Fault> {
     let (connected, refused) = (incumbent.connection.remote_address(), challenger.remote_address());
+    let expected = shared.expected(&incumbent.peer);
+    let is_own_dial = challenger.side().is_client();
+    let is_crossing = incumbent.connection.side() != challenger.side();
+    let dials_first = expected.as_ref().is_some_and(|expected| expected.own_turn == Turn::First);
+    if is_crossing && is_own_dial == dials_first {
+        return Ok(());
+    }
+    // Two processes cannot share an address.
+    if connected == refused && !is_crossing {
+        return Ok(());
+    }
     let was_contested = incumbent.contest.is_recent();
     let timeout = if was_contested { CONTESTED_PROBE_TIMEOUT } else { PROBE_TIMEOUT };
-    // Two processes cannot share an address.
-    if connected == refused || !responds(&incumbent.connection, shared.settings.replicas.window, timeout).await {
-        return false;
+    if !responds(&incumbent.connection, shared.settings.replicas.window, timeout).await {
+        return Ok(());
     }
-    let expected = shared.expected.lock().unwrap_or_else(PoisonError::into_inner).get(&incumbent.peer).cloned();
-    if let Some(expected) = expected
-        && names_only(&expected, refused, connected).await
+    if is_crossing && (is_own_dial || !incumbent.was_crossed.swap(true, Ordering::Relaxed)) {
+        return Err(Fault::Crossed);
+    }
+    if let Some(expected) = expected.filter(|expected| expected.route.is_udp())
+        && names_only(expected.route.address(), refused, connected).await
     {
-        return false;
+        return Ok(());
     }
     incumbent.contest.record();
     if !was_contested {
         let peer = incumbent.peer;
         tracing::error!(event = KEY_USED_TWICE, ?peer, %connected, %refused, "a replica's key is in use twice: stop the copy");
     }
-    true
+    Err(Fault::KeyUsedTwice)
 }
 
 /// Whether the `host:port` in `name` resolves to `one` and not to `other`.

@@ -5,6 +5,8 @@
 //! connection is *up* once each side has sent a hello that the other's [`Handshake`] accepted. Frames then arrive as [`Inbound`]
 //! events on the caller's bounded channels and are sent with [`Endpoint::send`], which never blocks.
 //!
+//! Where UDP is blocked, a [`Route`] can carry a connection inside TCP, to an endpoint that has called [`Endpoint::listen_tcp`].
+//!
 //! ```text
 //! Endpoint ── accept / dial ──> connection ──> one reader per lane ──> Inbound channel of the peer's class
 //!     ├── send ──> LaneQueue (bounded) ──> one writer per lane ──> one QUIC stream per lane and direction
@@ -33,7 +35,9 @@ mod handshake_limiter;
 mod inbound;
 mod incumbent;
 mod lane;
+mod listen;
 mod queue;
+mod route;
 mod settings;
 mod shared;
 mod socket;
@@ -42,14 +46,15 @@ mod table;
 mod tests;
 mod tls;
 mod transfer;
+mod tunnel;
 mod usage;
 mod window;
 
 #[allow(deprecated)]
 pub use compat::*;
-pub use config::NetworkConfig;
+pub use config::{NetworkConfig, TcpConfig};
 pub use contest::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
-pub use dial::Dial;
+pub use dial::{Dial, Turn};
 pub use dial_problem::DialProblem;
 pub use directory::{Class, Directory};
 pub use endpoint::{BindError, Endpoint, SendError};
@@ -57,5 +62,8 @@ pub use fault::FrameError;
 pub use frame::{Assembler, coalesce};
 pub use inbound::{Channels, ConnectionId, Handshake, Inbound, LARGE_FRAMES};
 pub use lane::Lane;
+pub use listen::listen_tcp;
+pub use route::{Proxy, ProxyError, Route, RouteConfig, Routes};
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
+pub use tunnel::{MAX_TCP_HANDSHAKES, read_datagram};
 pub use usage::{Traffic, Usage};

@@ -3,9 +3,11 @@
 use crate::budget::{Budget, TotalBudget};
 use crate::contest::Contest;
 use crate::counters::Counters;
+use crate::dial::Turn;
 use crate::dial_problem::DialProblems;
 use crate::directory::{Class, Directory};
 use crate::inbound::{Channels, Handshake};
+use crate::route::Route;
 use crate::settings::{ClassSettings, Settings};
 use crate::table::Table;
 use crate::window::WindowPool;
@@ -15,6 +17,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+/// Where a replica should be, and which of the two sides dials first.
+#[derive(Clone)]
+pub(crate) struct Expected {
+    pub route: Route,
+    pub own_turn: Turn,
+}
 
 /// State shared by the tasks of an endpoint.
 pub(crate) struct Shared {
@@ -32,8 +41,7 @@ pub(crate) struct Shared {
     pub problems: DialProblems,
     /// The last time that a peer refused this process in favour of another with its key.
     pub own_contest: Contest,
-    /// The configured `host:port` of each replica that dials this endpoint.
-    pub expected: Mutex<BTreeMap<PublicKey, String>>,
+    pub(crate) expected: Mutex<BTreeMap<PublicKey, Expected>>,
     pub quinn: quinn::Endpoint,
     /// The separate socket for clients, if there is one.
     pub for_clients: Option<quinn::Endpoint>,
@@ -45,6 +53,14 @@ impl Shared {
     pub fn limits(&self, class: Class) -> ClassSettings {
         let [replicas, clients] = &*self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         if class == Class::Replica { replicas.clone() } else { clients.clone() }
+    }
+
+    pub fn expected(&self, peer: &PublicKey) -> Option<Expected> {
+        self.expected.lock().unwrap_or_else(PoisonError::into_inner).get(peer).cloned()
+    }
+
+    pub fn expect(&self, peer: PublicKey, expected: Expected) {
+        self.expected.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, expected);
     }
 
     pub fn min_bandwidth(&self) -> u32 {

@@ -2,13 +2,14 @@
 
 use crate::congestion::ByDistanceFactory;
 use crate::directory::{Class, Directory};
+use crate::listen::bind_socket;
 use crate::settings::Settings;
 use crate::tls;
 use pbft_crypto::{Digest, PublicKey};
 use quinn::crypto::{CryptoError, HmacKey};
 use quinn::{AckFrequencyConfig, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
-use socket2::{Domain, Protocol, Socket, Type};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use socket2::Type;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
@@ -24,7 +25,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(3);
 const CLIENT_KEEP_ALIVE: Duration = Duration::from_millis(500);
 /// Upper bound for path MTU discovery. quinn passes ten packets to the kernel in one call, and all are lost if they exceed 64 KiB
 /// together.
-const MAX_PACKET_BYTES: u16 = 6_500;
+pub(crate) const MAX_PACKET_BYTES: u16 = 6_500;
 /// Number of packets that may go unacknowledged. quinn's default of 1 spends a packet on acknowledgements that could travel with
 /// the next message.
 const ACK_THRESHOLD: VarInt = VarInt::from_u32(4);
@@ -34,27 +35,15 @@ pub(crate) const MAX_HANDSHAKES: usize = 1024;
 const INCOMING_BUFFER: u64 = 16 << 10;
 const INCOMING_BUFFER_TOTAL: u64 = 4 << 20;
 
-/// Binds `listen`. Without it, binds a port that the system chooses, dual-stack if possible.
+/// Binds `listen`. Without it, binds a port that the system chooses.
 pub(crate) fn bind(listen: Option<SocketAddr>) -> io::Result<UdpSocket> {
-    match listen {
-        Some(address) => bind_to(address),
-        None => bind_to((Ipv6Addr::UNSPECIFIED, 0).into()).or_else(|_| bind_to((Ipv4Addr::UNSPECIFIED, 0).into())),
-    }
-}
-
-fn bind_to(address: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = Socket::new(Domain::for_address(address), Type::DGRAM, Some(Protocol::UDP))?;
-    if address.is_ipv6() {
-        let _ = socket.set_only_v6(false); // if this fails, the socket serves only IPv6
-    }
+    let socket = bind_socket(listen.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, 0).into()), Type::DGRAM)?;
     let _ = socket.set_recv_buffer_size(SOCKET_BUFFER);
     let _ = socket.set_send_buffer_size(SOCKET_BUFFER);
     let granted = socket.recv_buffer_size().unwrap_or(0);
     if granted < SOCKET_BUFFER {
         tracing::info!(event = "small_buffers", granted, wanted = SOCKET_BUFFER, "small UDP buffers: raise {BUFFER_SYSCTLS}");
     }
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
     Ok(socket.into())
 }
 
@@ -122,7 +111,7 @@ pub(crate) fn reset_key(settings: &Settings, listener: Option<(u16, Option<Class
     Ok(Digest::of("pbft-network stateless reset", &[settings.identity.seed().as_slice(), &port.to_le_bytes(), &for_clients]))
 }
 
-fn random_key() -> Result<Digest, getrandom::Error> {
+pub(crate) fn random_key() -> Result<Digest, getrandom::Error> {
     let mut random = [0; 32];
     getrandom::fill(&mut random)?;
     Ok(Digest::from_bytes(random))

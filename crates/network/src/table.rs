@@ -13,7 +13,7 @@ use crate::usage::{Counted, Totals, Traffic, Usage};
 use pbft_crypto::PublicKey;
 use pbft_invariant::deduct;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::SetOnce;
@@ -32,6 +32,8 @@ pub(crate) struct Link {
     pub connection: quinn::Connection,
     counted: Counted,
     pub contest: Contest,
+    /// Whether a connection in the other direction has been refused in favour of this one.
+    pub was_crossed: AtomicBool,
     /// Set to close the connection.
     pub closing: SetOnce<Fault>,
     /// Set when the connection is gone and its `Down` delivered.
@@ -49,7 +51,20 @@ impl Link {
         let queues = Lane::ALL.map(|_| LaneQueue::new(limits, budget.clone()));
         let (closing, finished) = (SetOnce::new(), SetOnce::new());
         let (transfers, contest) = (Transfers::new(limits), Contest::default());
-        Self { id, peer, class, queues, transfers, connection, counted: Counted::default(), contest, closing, finished }
+        let was_crossed = AtomicBool::new(false);
+        Self {
+            id,
+            peer,
+            class,
+            queues,
+            transfers,
+            connection,
+            counted: Counted::default(),
+            contest,
+            was_crossed,
+            closing,
+            finished,
+        }
     }
 
     pub const fn queue(&self, lane: Lane) -> &LaneQueue {

@@ -4,18 +4,20 @@
 
 use crate::directory::{Class, Directory};
 use crate::settings::Settings;
+use crate::tunnel;
 use pbft_crypto::PublicKey;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
+use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption, WantsClientCert};
 use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
 use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme};
+use rustls::{CertificateError, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme};
 use std::sync::Arc;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 /// The DER prefix of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
@@ -40,19 +42,46 @@ pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Op
 
 /// The TLS configuration for dialling the peer with the key `expected`.
 pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected: PublicKey) -> Result<QuicClientConfig, Error> {
-    let provider = Arc::new(ring::default_provider());
-    let verifier = PinnedKeys { expected: Some(expected), only: None, directory: directory.clone(), provider: provider.clone() };
-    let key = certified_key(settings, &provider)?;
-    let mut tls = rustls::ClientConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&TLS13])?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key)));
+    let key = certified_key(settings, &ring::default_provider())?;
+    let mut tls =
+        pinning_client(directory, expected)?.with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key)));
     tls.alpn_protocols = settings.alpn.clone();
     tls.enable_sni = false;
     tls.enable_early_data = false;
     tls.resumption = Resumption::disabled();
     QuicClientConfig::try_from(tls).map_err(|_| Error::General("the provider lacks QUIC's initial cipher suite".into()))
+}
+
+/// The outer TLS configuration for accepting tunnels. The QUIC connection inside authenticates the peer.
+pub(crate) fn tunnel_acceptor(settings: &Settings) -> Result<TlsAcceptor, Error> {
+    let provider = Arc::new(ring::default_provider());
+    let key = certified_key(settings, &provider)?;
+    let mut tls = rustls::ServerConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&TLS13])?
+        .with_no_client_auth()
+        .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key)));
+    tls.alpn_protocols = vec![tunnel::ALPN.to_vec()];
+    tls.send_tls13_tickets = 0;
+    tls.session_storage = Arc::new(NoServerSessionStorage {});
+    Ok(Arc::new(tls).into())
+}
+
+/// The outer TLS configuration for a tunnel to the peer with the key `expected`. It sends the server's name, for an ingress.
+pub(crate) fn tunnel_connector(directory: &Directory, expected: PublicKey) -> Result<TlsConnector, Error> {
+    let mut tls = pinning_client(directory, expected)?.with_no_client_auth();
+    tls.alpn_protocols = vec![tunnel::ALPN.to_vec()];
+    tls.resumption = Resumption::disabled();
+    Ok(Arc::new(tls).into())
+}
+
+fn pinning_client(
+    directory: &Directory,
+    expected: PublicKey,
+) -> Result<ConfigBuilder<rustls::ClientConfig, WantsClientCert>, Error> {
+    let provider = Arc::new(ring::default_provider());
+    let verifier = PinnedKeys { expected: Some(expected), only: None, directory: directory.clone(), provider: provider.clone() };
+    let builder = rustls::ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)))
 }
 
 /// Returns the peer's key once the handshake is complete.

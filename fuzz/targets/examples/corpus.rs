@@ -28,6 +28,7 @@ fn main() {
     write("view_changes", view_changes());
     write("config", configurations());
     write("frames", frames(&messages));
+    write("tunnels", pbft_fuzz_targets::tunnels::seeds());
     write("signatures", (0..8).map(|kind| choices(kind, 60)).collect());
     write("journal_damage", (0..8).map(|kind| choices(kind, 40 + usize::from(kind) * 10)).collect());
     write("journal_forgery", (0..4).map(forged_segments).collect());

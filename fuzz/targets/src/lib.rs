@@ -35,6 +35,7 @@ pub mod replica;
 pub mod signatures;
 pub mod snapshots;
 pub mod transfer;
+pub mod tunnels;
 pub mod view_changes;
 
 // The gateway's splitter imports these from the root of its crate.
@@ -44,7 +45,7 @@ use gateway_framing::errors;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 17] = [
+pub const TARGETS: [Target; 18] = [
     ("authenticate", authenticate::run),
     ("certificates", certificates::run),
     ("commands", commands::run),
@@ -61,5 +62,6 @@ pub const TARGETS: [Target; 17] = [
     ("signatures", signatures::run),
     ("snapshots", snapshots::run),
     ("transfer", transfer::run),
+    ("tunnels", tunnels::run),
     ("view_changes", view_changes::run),
 ];

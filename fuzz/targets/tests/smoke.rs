@@ -33,6 +33,11 @@ fn decoding_is_canonical_and_bounded_in_memory() {
 }
 
 #[test]
+fn no_route_proxy_or_tunnel_confuses_its_parser() {
+    smoke("tunnels", 4000);
+}
+
+#[test]
 fn frames_are_found_however_the_stream_is_split() {
     smoke("frames", 4000);
 }

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::dial::Dialler;
-use crate::socket::client_config;
 use crate::{BindError, DialProblem, SendError};
 use std::net::{Ipv4Addr, UdpSocket};
 use tokio::task::JoinHandle;
@@ -47,10 +46,9 @@ async fn two_replicas_exchange_frames_on_all_lanes_in_order_within_a_lane() {
 
 /// Dials a peer whose name no longer resolves and whose last known addresses are `known`.
 fn dial_unresolvable(from: &Peer, to: &Peer, known: Vec<SocketAddr>, stop: CancellationToken) -> JoinHandle<()> {
-    let (shared, peer) = (from.endpoint.shared.clone(), to.key());
-    let config = client_config(&shared.settings, &shared.directory, peer).unwrap();
-    let address = "nobody.invalid:7100".to_owned();
-    tokio::spawn(Dialler { shared, config, peer, address, known, is_unresolved: false, failures: 0, stop }.maintain())
+    let mut dialler = Dialler::new(from.endpoint.shared.clone(), to.key(), Route::udp("nobody.invalid:7100"), stop).unwrap();
+    dialler.known = known;
+    tokio::spawn(dialler.maintain(Turn::First))
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,12 +1,14 @@
 //! Helpers for tests with real endpoints on loopback. The tests wait for events, never for a fixed time.
 
 mod addresses;
+mod both_sides;
 mod connections;
 mod misbehaviour;
 mod refusals;
 mod transfers;
+mod tunnels;
 
-use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Handshake, Inbound, Lane, Settings, socket};
+use crate::{Channels, Class, ConnectionId, Dial, Directory, Endpoint, Handshake, Inbound, Lane, Route, Settings, Turn, socket};
 use bytes::Bytes;
 use pbft_crypto::{PublicKey, SecretKey};
 use std::net::SocketAddr;

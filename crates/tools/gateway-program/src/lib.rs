@@ -14,7 +14,6 @@ use pbft_command::output::{Format, print_json, print_text};
 use pbft_command::store_access::{require_data_access, require_store};
 use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
 use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -190,9 +189,7 @@ impl Gateway {
 
 /// Opens a gateway's port. `option` is the one that sets the address, and `advice` the remedy for an unprotected address.
 pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<pbft_gateway::Gateway, Failure> {
-    // The usual soft limit of 1024 open files is below the gateway's connection limit.
-    let limit = getrlimit(Resource::Nofile);
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    pbft_files::process::raise_max_open_files();
     pbft_gateway::Gateway::bind(config).map_err(|error| match error {
         BindError::Unauthenticated(_) => Failure::new(ExitCode::Usage, "Usage", format!("{error}: {advice}")),
         BindError::InvalidUrl(_) | BindError::NoCertificate(_) | BindError::UnusedCertificate => {

@@ -1,0 +1,69 @@
+//! Opens a tunnel to a peer, directly or through a proxy.
+
+use super::{Tunnel, tune};
+use crate::dial_problem::DialProblem;
+use crate::route::{Carrier, ProxyError, Route};
+use rustls::CertificateError::ApplicationVerificationFailure;
+use rustls::pki_types::ServerName;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+/// The reason why a tunnel was not opened.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TunnelError {
+    #[error("the TCP connection failed: {0}")]
+    Connect(io::Error),
+    #[error("nothing listens on that TCP port, or a firewall rejects it; a replica listens only if its config.toml has [tcp]")]
+    PortClosed,
+    #[error("nothing listens on the proxy's port, or a firewall rejects it")]
+    ProxyPortClosed,
+    #[error(transparent)]
+    Proxy(#[from] ProxyError),
+    #[error("the server has another transport key")]
+    WrongKey,
+    #[error(
+        "the TLS handshake failed ({0}); the port must lead to a replica's [tcp] address, and nothing on the way may decrypt TLS \
+         or add a PROXY header"
+    )]
+    Tls(io::Error),
+}
+
+impl TunnelError {
+    pub const fn problem(&self) -> DialProblem {
+        match self {
+            Self::Connect(_) | Self::PortClosed | Self::ProxyPortClosed | Self::Proxy(_) => DialProblem::Unreachable,
+            Self::WrongKey => DialProblem::WrongKey,
+            Self::Tls(_) => DialProblem::Failed,
+        }
+    }
+
+    fn of_connect(error: io::Error, route: &Route) -> Self {
+        match (error.kind(), &route.carrier) {
+            (ErrorKind::ConnectionRefused, Carrier::Proxied(_)) => Self::ProxyPortClosed,
+            (ErrorKind::ConnectionRefused, _) => Self::PortClosed,
+            _ => Self::Connect(error),
+        }
+    }
+
+    fn of_handshake(error: io::Error) -> Self {
+        match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(ApplicationVerificationFailure)) => Self::WrongKey,
+            _ => Self::Tls(error),
+        }
+    }
+}
+
+/// `first_hop` is the resolved address of the peer, or of the route's proxy.
+pub(crate) async fn dial(route: &Route, first_hop: SocketAddr, tls: &TlsConnector) -> Result<Tunnel, TunnelError> {
+    let mut stream = TcpStream::connect(first_hop).await.map_err(|error| TunnelError::of_connect(error, route))?;
+    tune(&stream);
+    if let Carrier::Proxied(proxy) = &route.carrier {
+        proxy.connect(&mut stream, &route.address).await?;
+    }
+    // TLS sends no name for an IP address, so any such address will do.
+    let name = ServerName::try_from(route.host().to_owned()).unwrap_or_else(|_| first_hop.ip().into());
+    let stream = tls.connect(name, stream).await.map_err(TunnelError::of_handshake)?;
+    Tunnel::new(stream.into(), None).map_err(TunnelError::Connect)
+}
