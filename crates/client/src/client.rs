@@ -11,7 +11,7 @@ pub use service_query::ServiceAnswers;
 
 use crate::clock::Clock;
 use crate::coalesce::Caller;
-use crate::dial_problems::{self, is_permanent, is_refusal};
+use crate::dial_problems::{self, MissingLink, is_permanent, is_refusal};
 use crate::distance::distance;
 use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, Submission};
 use crate::handshake::ClientHandshake;
@@ -23,7 +23,7 @@ use pbft_message::{
     Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, FastPathReport, LinkReport, ReplicaId,
     ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, TimeoutReport, Timestamp,
 };
-use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig};
+use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig, Routes};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +68,7 @@ pub struct Client {
     /// The end of the last query for the timestamp floor. Locked during a query, so that requests refused together share one.
     floor_queried: Arc<Mutex<Option<Instant>>>,
     fetcher: Arc<Fetcher>,
+    routes: Arc<Routes>,
 }
 
 impl Client {
@@ -80,13 +81,18 @@ impl Client {
 
     /// Like [`connect`](Self::connect), for links that differ from the defaults, such as those to distant sites.
     pub fn connect_with(config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::start(config, None, network, Clock::new(None), None)
+        Self::connect_via(config, network, Routes::default())
+    }
+
+    /// Like [`connect_with`](Self::connect_with), with other ways to some replicas, such as TCP through a proxy.
+    pub fn connect_via(config: ClientConfig, network: NetworkConfig, routes: Routes) -> Result<Self, ClientError> {
+        Self::start(config, None, network, routes, Clock::new(None), None)
     }
 
     /// Like [`connect_with`](Self::connect_with), starting in the newest epoch of `chain` instead of the genesis. The chain must
     /// be that of `config.genesis`. The keys of earlier replicas are then never trusted (R22).
     pub fn connect_in(chain: Chain, config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::start(config, None, network, Clock::new(None), Some((chain, None)))
+        Self::start(config, None, network, Routes::default(), Clock::new(None), Some((chain, None)))
     }
 
     /// `stored` is a known chain, and the file in which to keep longer ones.
@@ -94,6 +100,7 @@ impl Client {
         config: ClientConfig,
         signer: Option<ExternalSigner>,
         network: NetworkConfig,
+        routes: Routes,
         clock: Clock,
         stored: Option<(Chain, Option<PathBuf>)>,
     ) -> Result<Self, ClientError> {
@@ -113,7 +120,8 @@ impl Client {
         };
         session.set_min_bandwidth(Bandwidth::new(network.min_bandwidth));
         chain.head().amended().replica_ids().for_each(|replica| session.handle_disconnected(replica));
-        let (timeout, mut members) = (config.timeout, Members::new(config, directory, file));
+        let (timeout, routes) = (config.timeout, Arc::new(routes));
+        let mut members = Members::new(config, routes.clone(), directory, file);
         members.update(&chain, &endpoint)?;
         let (commands, commands_receiver) = mpsc::channel(COMMAND_CAPACITY);
         let (connected_sender, connected) = watch::channel(BTreeSet::new());
@@ -123,7 +131,7 @@ impl Client {
         tokio::spawn(driver.run(commands_receiver, inbound));
         let (last_query, floor_queried) = (Arc::default(), Arc::default());
         let fetcher = Arc::new(Fetcher::new(id, chain.borrow().head().amended()));
-        Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried, fetcher })
+        Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried, fetcher, routes })
     }
 
     /// The time for which a call waits for the cluster.
@@ -159,6 +167,25 @@ impl Client {
         self.members().transport_keys().filter_map(|(replica, key)| Some((replica, self.endpoint.dial_problem(&key)?))).collect()
     }
 
+    /// The way to each replica that is not connected, and what is known about the cause.
+    #[doc(hidden)]
+    pub fn missing_links(&self) -> BTreeMap<ReplicaId, MissingLink> {
+        let connected = self.connected();
+        let link = |key| {
+            let route = self.endpoint.route(&key)?;
+            Some(MissingLink { route, problem: self.endpoint.dial_problem(&key), detail: self.endpoint.dial_detail(&key) })
+        };
+        let members = self.members();
+        let missing = members.transport_keys().filter(|(replica, _)| !connected.contains(replica));
+        missing.filter_map(|(replica, key)| Some((replica, link(key)?))).collect()
+    }
+
+    /// The routes that this client was started with.
+    #[doc(hidden)]
+    pub fn routes(&self) -> &Routes {
+        &self.routes
+    }
+
     /// Whether a quorum refuses this client for a reason that waiting does not cure: its keys, genesis, addresses or version.
     pub fn is_locked_out(&self) -> bool {
         self.dial_problems().into_values().filter(|problem| is_permanent(*problem)).count() >= self.members().quorum()
@@ -168,7 +195,7 @@ impl Client {
     /// connected, or how far its clock is behind its earlier requests.
     pub fn explain(&self, error: &ClientError) -> Option<String> {
         match error {
-            ClientError::NoQuorum { .. } => dial_problems::describe(&self.dial_problems(), &self.chain()),
+            ClientError::NoQuorum { .. } => dial_problems::describe(&self.missing_links(), &self.chain()),
             ClientError::Refused(RequestRefusal::TooOld) => self.clock.describe_lead(),
             _ => None,
         }

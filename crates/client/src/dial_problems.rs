@@ -1,8 +1,19 @@
 //! Classifies and describes the reasons why a client is not connected to replicas.
 
 use pbft_message::{Chain, ReplicaId};
-use pbft_network::DialProblem;
+use pbft_network::{DialProblem, Route};
 use std::collections::BTreeMap;
+
+/// A replica to which a client is not connected.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[doc(hidden)]
+pub struct MissingLink {
+    pub route: Route,
+    /// The reason why the last attempt failed, unless the first is still under way.
+    pub problem: Option<DialProblem>,
+    /// What went wrong on the way, if more is known.
+    pub detail: Option<String>,
+}
 
 /// Whether connecting fails until someone changes keys, a genesis, addresses or a program.
 pub(crate) const fn is_permanent(problem: DialProblem) -> bool {
@@ -14,11 +25,14 @@ pub(crate) const fn is_refusal(problem: DialProblem) -> bool {
     is_permanent(problem) || matches!(problem, DialProblem::NoRoom)
 }
 
-/// Names each cause once, with the replicas that it concerns. `None` if there are no problems.
-pub(crate) fn describe(problems: &BTreeMap<ReplicaId, DialProblem>, chain: &Chain) -> Option<String> {
+/// Names each cause once, with the replicas that it concerns. `None` if no link is missing.
+pub(crate) fn describe(links: &BTreeMap<ReplicaId, MissingLink>, chain: &Chain) -> Option<String> {
     let mut by_cause: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for (replica, problem) in problems {
-        by_cause.entry(cause(*problem, chain)).or_default().push(replica.to_string());
+    for (replica, link) in links {
+        let is_about_the_way = !link.problem.is_some_and(is_refusal);
+        let name = if is_about_the_way { format!("{replica} ({})", link.route) } else { replica.to_string() };
+        let known = link.detail.clone().filter(|_| is_about_the_way && link.problem != Some(DialProblem::Unresolved));
+        by_cause.entry(known.unwrap_or_else(|| cause(link, chain))).or_default().push(name);
     }
     let line = |(cause, ids): (&String, &Vec<String>)| {
         format!("{} {}: {cause}", if ids.len() == 1 { "replica" } else { "replicas" }, ids.join(", "))
@@ -26,8 +40,8 @@ pub(crate) fn describe(problems: &BTreeMap<ReplicaId, DialProblem>, chain: &Chai
     (!by_cause.is_empty()).then(|| by_cause.iter().map(line).collect::<Vec<_>>().join("; "))
 }
 
-fn cause(problem: DialProblem, chain: &Chain) -> String {
-    let cause = match problem {
+fn cause(link: &MissingLink, chain: &Chain) -> String {
+    let cause = match link.problem.unwrap_or(DialProblem::Unreachable) {
         DialProblem::Hello => {
             let cluster = chain.cluster_id().short();
             return format!("this client's genesis is for another cluster ({cluster}); compare the ids with `pbft genesis show`");
@@ -44,7 +58,10 @@ fn cause(problem: DialProblem, chain: &Chain) -> String {
         }
         DialProblem::Version => "no wire version in common; upgrade the older program",
         DialProblem::Unresolved => "the host name does not resolve",
-        DialProblem::Unreachable => "no answer",
+        DialProblem::Unreachable if link.route.is_udp() => {
+            "no answer; pbft doctor tells a stopped replica from a blocked port, and [[routes]] in config.toml can use TCP instead"
+        }
+        DialProblem::Unreachable => "no answer; check the firewall, and [[routes]] in config.toml",
         DialProblem::Failed => "the connection failed",
     };
     cause.to_owned()

@@ -5,7 +5,7 @@ use crate::{Client, ClientConfig, ClientError, ExternalSigner, SaveError, hand_o
 use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
 use pbft_files::{Limit, Overrides, is_host_and_port, parse_toml, read_text, read_toml};
 use pbft_message::{Chain, Genesis};
-use pbft_network::NetworkConfig;
+use pbft_network::{NetworkConfig, Routes};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,6 +19,8 @@ pub struct ClientHome {
     pub config: ClientConfig,
     /// The `[network]` table of `config.toml`.
     pub network: NetworkConfig,
+    /// The `[[routes]]` of `config.toml`.
+    pub routes: Routes,
     chain: Chain,
     signer: Option<ExternalSigner>,
     genesis_file: PathBuf,
@@ -56,13 +58,15 @@ pub enum HomeError {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigFile {
-    /// The `host:port` of each replica, indexed by replica ID.
+    /// The `host:port` of each replica of the genesis, indexed by replica ID. `[[routes]]` can override any member's address.
     pub replicas: Vec<String>,
     /// Where the client keeps `hand-offs` and `timestamp-floor`, if not in its home. Set it for a read-only home. A relative path
     /// starts at the home.
     pub state_directory: Option<PathBuf>,
     #[serde(default)]
     network: NetworkConfig,
+    #[serde(default)]
+    routes: Routes,
 }
 
 impl Client {
@@ -89,7 +93,7 @@ impl ClientHome {
         }
         let genesis_file = path.join("genesis.toml");
         let genesis = read_genesis(&genesis_file)?;
-        let ConfigFile { replicas, state_directory, network } = read_config(path, &genesis)?;
+        let ConfigFile { replicas, state_directory, network, routes } = read_config(path, &genesis)?;
         let signing_key = match signer {
             Some(_) => SecretKey::generate().map_err(|error| invalid(path, error))?,
             None => read_key(path, "signing.key", &genesis)?,
@@ -107,6 +111,7 @@ impl ClientHome {
             genesis_file,
             config: ClientConfig::new(genesis, signing_key, transport_key, replicas),
             network,
+            routes,
             state_directory: state_directory.unwrap_or_else(|| path.to_owned()),
         })
     }
@@ -119,7 +124,7 @@ impl ClientHome {
         let clock = Clock::new(Some(self.state_directory.join("timestamp-floor")));
         let is_own = Arc::ptr_eq(&self.config.genesis, self.chain.head().genesis());
         let stored = is_own.then(|| (self.chain.clone(), Some(self.hand_offs_file())));
-        Client::start(self.config.clone(), self.signer.clone(), self.network, clock, stored)
+        Client::start(self.config.clone(), self.signer.clone(), self.network, self.routes.clone(), clock, stored)
     }
 
     /// The verified hand-offs in the `hand-offs` files of the home and the state directory, when the home was loaded.

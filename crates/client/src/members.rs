@@ -3,13 +3,15 @@
 use crate::{ClientConfig, hand_offs_file};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ReplicaId};
-use pbft_network::{BindError, Class, Dial, Directory, Endpoint};
+use pbft_network::{BindError, Class, Dial, Directory, Endpoint, Routes, Turn};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 /// The current replicas, each with the guard that keeps its connection up.
 pub(crate) struct Members {
     config: ClientConfig,
+    routes: Arc<Routes>,
     directory: Directory,
     /// The file in which the chain is kept for later processes.
     file: Option<PathBuf>,
@@ -19,8 +21,8 @@ pub(crate) struct Members {
 }
 
 impl Members {
-    pub const fn new(config: ClientConfig, directory: Directory, file: Option<PathBuf>) -> Self {
-        Self { config, directory, file, keys: Vec::new(), dials: BTreeMap::new() }
+    pub const fn new(config: ClientConfig, routes: Arc<Routes>, directory: Directory, file: Option<PathBuf>) -> Self {
+        Self { config, routes, directory, file, keys: Vec::new(), dials: BTreeMap::new() }
     }
 
     /// Dials the replicas of the chain's newest epoch, and hangs up on all others.
@@ -31,7 +33,7 @@ impl Members {
         endpoint.set_limits(&self.config.network(chain.head().amended()));
         for (key, address) in self.keys.iter().zip(chain.head().addresses()) {
             if let Some(address) = address.for_clients(&self.config.addresses).filter(|_| !self.dials.contains_key(key)) {
-                self.dials.insert(*key, endpoint.dial(*key, address)?);
+                self.dials.insert(*key, endpoint.dial_route(*key, self.routes.to(address), Turn::First)?);
             }
         }
         Ok(())

@@ -6,7 +6,9 @@ use crate::error::RunError;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
+use crate::setup::routes::{overruled_addresses, unused_routes};
 use crate::setup::runtime::block_on;
+use crate::setup::tcp;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::startup::{check_limits, recover_replica, verification_pool};
 use crate::telemetry::disk_space::disk_space;
@@ -54,7 +56,7 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
         return Err(HomeError::Config { path: config, reason }.into());
     }
     // A start reads these too, and stops if they are malformed.
-    home.network()?;
+    let routes = home.routes()?;
     let has_next_keys = home.next_keys()?.is_some();
     let (chain, owner) = home.read_membership(home.chain_in_file()?);
     let is_running = matches!(FileDisk::holder(&home.data()), Ok(Some(_)) | Err(LockError::Locked { .. }));
@@ -62,9 +64,10 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     let chain = if is_running || was_admitted(&chain, home.signing_key.public()) { chain } else { fetch_admission(home, chain)? };
     let identity = home.identity_in(&chain, owner);
     let mut warnings = Vec::new();
-    for (file, found) in
-        [(config, config_warnings(&home.config)), (home.path.join("genesis.toml"), genesis_warnings(&home.genesis))]
-    {
+    let replicas = &home.config.replicas;
+    let of_config =
+        [config_warnings(&home.config), unused_routes(&routes, replicas, &chain), overruled_addresses(&routes, replicas, &chain)];
+    for (file, found) in [(config, of_config.concat()), (home.path.join("genesis.toml"), genesis_warnings(&home.genesis))] {
         warnings.extend(found.into_iter().map(|warning| format!("{}: {warning}", file.display())));
     }
     if chain.head().replica_with(home.signing_key.public()).is_none() && !has_next_keys {
@@ -87,6 +90,7 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     } else {
         warnings.extend(try_recovery(home, (chain, identity), service)?);
         warnings.extend(check_ports(home)?);
+        warnings.extend(tcp::check(home)?);
     }
     Ok(warnings)
 }

@@ -11,6 +11,7 @@ use crate::pipeline::channels::QUERY_QUEUE_CAPACITY;
 use crate::pipeline::sender::MessageSender;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
+use crate::setup::tcp;
 use crate::setup::transport::settings;
 use crate::shared::byte_budget::MAX_QUEUED_REQUEST_BYTES;
 use crate::shared::postings::POSTINGS_FILE;
@@ -94,7 +95,10 @@ pub async fn run_with_keys<S: Service>(
         [("intake_replicas", &channels.replicas), ("intake_clients", &channels.clients)].map(gauge).into();
     let handshake = Arc::new(ReplicaHandshake::new(home.transport_key.public(), &home.genesis, shared.clone()));
     let directory = directory(roster.members());
-    let endpoint = Endpoint::bind(listening_settings(&home, &roster), directory.clone(), handshake, channels)?;
+    let settings = listening_settings(&home, &roster);
+    let has_client_port = settings.listen_clients.is_some();
+    let endpoint = Endpoint::bind(settings, directory.clone(), handshake, channels)?;
+    tcp::listen(&home, &endpoint, has_client_port)?;
     endpoint.set_min_bandwidth(bandwidth.bytes_per_second());
     let sender = MessageSender::new(endpoint.clone(), clock, outbound, directory, shared.clone());
     let resources = Resources {

@@ -54,7 +54,7 @@ impl HomeFiles {
             );
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
-        files.config.retain(|name, _| matches!(name, "replicas" | "network"));
+        files.config.retain(|name, _| matches!(name, "replicas" | "network" | "routes"));
         Ok(files)
     }
 
@@ -64,7 +64,7 @@ impl HomeFiles {
         let is_replica_home = files.config.contains_key("listen");
         if let Some(address) = listen.replicas {
             let examples = if is_replica_home { files.own_ports().into_iter().collect() } else { files.ask_for_addresses(like) };
-            files.config.retain(|name, _| !matches!(name, "listen_clients" | "http" | "state_directory"));
+            files.config.retain(|name, _| !matches!(name, "listen_clients" | "http" | "tcp" | "state_directory"));
             files.config.entry("replica").or_insert(Value::Integer(0));
             files.set("listen", address);
             if let Some(clients) = client_address(address, &examples).filter(|_| listen.clients.is_none()) {

@@ -6,6 +6,7 @@ use super::url::{Address, ListenUrl};
 use crate::tls::{Socket, Tls};
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
@@ -40,7 +41,7 @@ impl Listener {
             Address::Tcp(address) => {
                 let failed = |source: io::Error| BindError::Listen { address, source };
                 let listener = socket::listen(address).map_err(failed)?;
-                site.url.address = Address::Tcp(listener.local_addr().map_err(failed)?);
+                site.url.address = Address::Tcp(SocketAddr::new(address.ip(), listener.local_addr().map_err(failed)?.port()));
                 Either::Left(listener)
             }
             Address::Unix(path) => Either::Right(bind_unix(&path).map_err(|source| BindError::UnixSocket { path, source })?),
@@ -54,7 +55,8 @@ impl Listener {
                 let (socket, peer) = listener.accept().await?;
                 // This fails only if the client has already reset the connection.
                 let _ = socket::configure(&socket);
-                (Either::Left(socket), peer.to_string())
+                // A wildcard address reports IPv4 clients in the form of IPv6.
+                (Either::Left(socket), SocketAddr::new(peer.ip().to_canonical(), peer.port()).to_string())
             }
             Either::Right(listener) => (Either::Right(listener.accept().await?.0), self.site.url.to_string()),
         };

@@ -1,25 +1,22 @@
 //! The TCP options of the listening socket and of its connections.
 
 use crate::limits::PEER_TIMEOUT;
+use pbft_network::listen_tcp;
 use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 
 /// The number of connections that may wait to be accepted.
-const BACKLOG: u32 = 4096;
+const BACKLOG: u16 = 4096;
 /// A silent connection is probed at this interval.
 const PROBE_INTERVAL: Duration = Duration::from_secs(15);
 /// The number of unanswered probes that fit into [`PEER_TIMEOUT`].
 const PROBES: u32 = (PEER_TIMEOUT.as_secs() / PROBE_INTERVAL.as_secs()) as u32 - 1;
 
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
-    // After a restart, connections of the previous process may still be in TIME_WAIT.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
+    listen_tcp(address, BACKLOG)
 }
 
 /// Makes the kernel close a connection whose client has vanished, as after a power cut. Nothing else would end a watch of a quiet

@@ -9,7 +9,7 @@ use crate::setup::membership::was_admitted;
 use bytes::Bytes;
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Chain, Envelope, Hello, Message, Role, alpn, codec};
-use pbft_network::{Channels, Class, Dial, DialProblem, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use pbft_network::{Channels, Class, Dial, DialProblem, Directory, Endpoint, Handshake, Inbound, Lane, Settings, Turn};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,7 +83,9 @@ fn dial_all(home: &Home, chain: &Chain, endpoint: &Endpoint, directory: &Directo
     let keys = || chain.head().amended().transport_keys().map(|(_, key)| key);
     directory.replace(keys().map(|key| (key, Class::Replica)));
     let addresses = chain.head().addresses().iter().map(|address| address.for_replicas(&home.config.replicas));
-    keys().zip(addresses).filter_map(|(key, address)| Some(endpoint.dial(key, address?).map_err(RunError::from))).collect()
+    let routes = home.routes()?;
+    let dial = |key, address: &String| endpoint.dial_route(key, routes.to(address), Turn::First).map_err(RunError::from);
+    keys().zip(addresses).filter_map(|(key, address)| Some(dial(key, address?))).collect()
 }
 
 async fn longer_chain(

@@ -3,12 +3,13 @@
 use crate::error::RunError;
 use crate::pipeline::sender::MessageSender;
 use crate::setup::home::Home;
+use crate::setup::routes::unused_routes;
 use crate::setup::transport::settings;
 use crate::shared::Shared;
 use crate::shared::roster::Roster;
 use pbft_crypto::PublicKey;
 use pbft_message::Address;
-use pbft_network::{Class, Dial, Endpoint, Settings};
+use pbft_network::{Class, Dial, Endpoint, Routes, Settings, Turn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,13 +39,14 @@ pub struct Peers {
     home: Arc<Home>,
     endpoint: Endpoint,
     roster: Arc<Roster>,
+    routes: Routes,
     dials: BTreeMap<PublicKey, Dial>,
 }
 
 impl Peers {
     /// Starts connecting to the replicas of an epoch.
     pub fn connect(home: Arc<Home>, endpoint: Endpoint, roster: Arc<Roster>) -> Result<Self, RunError> {
-        let mut peers = Self { home, endpoint, roster, dials: BTreeMap::new() };
+        let mut peers = Self { routes: home.routes()?, home, endpoint, roster, dials: BTreeMap::new() };
         peers.dial_new()?;
         Ok(peers)
     }
@@ -70,17 +72,18 @@ impl Peers {
         }
     }
 
-    /// Dials the replicas with a higher id; those with a lower id dial this one. No change reverses the order of two keys, so
-    /// replicas in different epochs agree on who dials.
+    /// Dials the replicas that are new. Of two, the one with the lower id dials first, and earlier releases dial only then. No change
+    /// reverses the order of two keys, so replicas in different epochs agree on it.
     fn dial_new(&mut self) -> Result<(), RunError> {
+        let (chain, configured) = (&self.roster.chain, &self.home.config.replicas);
         for (replica, key) in &self.roster.others {
-            let address = self.roster.chain.head().addresses().get(replica.0 as usize);
-            let Some(address) = address.and_then(|address| address.for_replicas(&self.home.config.replicas)) else { continue };
-            if *replica < self.roster.own {
-                self.endpoint.expect_from(*key, address);
-            } else if !self.dials.contains_key(key) {
-                self.dials.insert(*key, self.endpoint.dial(*key, address)?);
-            }
+            let address = chain.head().addresses().get(replica.0 as usize).and_then(|address| address.for_replicas(configured));
+            let Some(address) = address.filter(|_| !self.dials.contains_key(key)) else { continue };
+            let turn = if self.roster.own < *replica { Turn::First } else { Turn::Second };
+            self.dials.insert(*key, self.endpoint.dial_route(*key, self.routes.to(address), turn)?);
+        }
+        for warning in unused_routes(&self.routes, configured, chain) {
+            tracing::warn!(event = "doubtful_setting", "{warning}");
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 
 use pbft_files::{address_mistake, duration, is_host_and_port, size};
 use pbft_message::{Genesis, Parameters, ReplicaId};
-use pbft_network::NetworkConfig;
+use pbft_network::{NetworkConfig, Routes, TcpConfig};
 use pbft_protocol::agreement::{Limits, Timing};
 use pbft_storage::DEFAULT_CACHE_BYTES;
 use serde::{Deserialize, Serialize};
@@ -15,14 +15,14 @@ use std::time::Duration;
 /// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
-/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]`, `[storage]` and
-/// `[primary]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
+/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]`, `[storage]`,
+/// `[primary]`, `[tcp]` and `[[routes]]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ConfigFile")]
 pub struct ReplicaConfig {
     /// This replica's ID: its index in the genesis. Ignored if the replica's keys are not in the genesis.
     pub replica: ReplicaId,
-    /// UDP address to listen on.
+    /// UDP address to listen on. In every address to listen on, `0.0.0.0` and `[::]` both stand for IPv4 and IPv6.
     pub listen: SocketAddr,
     /// Optional separate UDP address for clients, so that a firewall can treat them differently; `listen` then accepts only
     /// replicas. By default clients use `listen` too.
@@ -32,7 +32,8 @@ pub struct ReplicaConfig {
     /// to 127.0.0.1 with the port number of `listen`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<SocketAddr>,
-    /// The `host:port` of every replica of the genesis, in order of replica ID. Later members' addresses come with the change.
+    /// The `host:port` of every replica of the genesis, in order of replica ID. Later members' addresses come with the change,
+    /// and `[[routes]]` can override any.
     pub replicas: Vec<String>,
     /// Timeouts and intervals.
     pub timing: TimingConfig,
@@ -59,6 +60,10 @@ struct ConfigFile {
     _storage: StorageConfig,
     #[serde(default, rename = "primary")]
     _primary: PrimaryConfig,
+    #[serde(default, rename = "tcp")]
+    _tcp: TcpConfig,
+    #[serde(default, rename = "routes")]
+    _routes: Routes,
 }
 
 impl From<ConfigFile> for ReplicaConfig {

@@ -6,7 +6,7 @@ use crate::setup::keys::read_keys;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_files::{Limit, Overrides, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::Genesis;
-use pbft_network::NetworkConfig;
+use pbft_network::{NetworkConfig, Routes, TcpConfig};
 use pbft_storage::{END_FILE, FileDisk, Identity, Journal, SEGMENT_SIZE, is_segment, is_snapshot};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
@@ -35,6 +35,8 @@ struct ExtraTables {
     network: NetworkConfig,
     storage: StorageConfig,
     primary: PrimaryConfig,
+    tcp: TcpConfig,
+    routes: Routes,
 }
 
 impl Home {
@@ -58,7 +60,7 @@ impl Home {
         let invalid = |error| read_error(&path, error);
         let text = read_text(&path, Limit::CONFIG).map_err(invalid)?;
         let settings: toml::Table = parse_toml(&text).map_err(invalid)?;
-        if settings.keys().filter(|name| *name != "network").eq(["replicas"]) {
+        if settings.keys().filter(|name| !matches!(name.as_str(), "network" | "routes")).eq(["replicas"]) {
             let reason = "it has no listen setting, so this may be a client's folder; pass the home of a replica".to_owned();
             return Err(HomeError::Config { path, reason });
         }
@@ -77,6 +79,14 @@ impl Home {
 
     pub(crate) fn primary(&self) -> Result<PrimaryConfig, HomeError> {
         self.extra_tables().map(|tables| tables.primary)
+    }
+
+    pub(crate) fn tcp(&self) -> Result<TcpConfig, HomeError> {
+        self.extra_tables().map(|tables| tables.tcp)
+    }
+
+    pub(crate) fn routes(&self) -> Result<Routes, HomeError> {
+        self.extra_tables().map(|tables| tables.routes)
     }
 
     fn extra_tables(&self) -> Result<ExtraTables, HomeError> {

@@ -9,20 +9,21 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use pbft_network::listen_tcp;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Maximum number of open connections. A new one evicts the oldest, so idle connections cannot lock others out.
 const MAX_CONNECTIONS: usize = 16;
 /// Length of the kernel's accept queue.
-const BACKLOG: u32 = 64;
+const BACKLOG: u16 = 64;
 /// Minimum interval between accepts. Each connection carries one request, so this bounds the CPU time spent on HTTP.
 const ACCEPT_INTERVAL: Duration = Duration::from_millis(10);
 /// Time allowed for receiving a request and sending its response.
@@ -52,18 +53,10 @@ pub enum HttpError {
 
 /// Binds the address. Must be called within a tokio runtime.
 pub fn listen(address: SocketAddr) -> Result<TcpListener, HttpError> {
-    bind(address).map_err(|source| match source.kind() {
+    listen_tcp(address, BACKLOG).map_err(|source| match source.kind() {
         io::ErrorKind::AddrInUse => HttpError::AddressInUse(address),
         _ => HttpError::Socket { address, source },
     })
-}
-
-fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
-    // After a restart, connections of the previous process may still be in TIME_WAIT.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 /// Serves requests forever. All endpoints are read-only, and connections are limited in number, rate, duration and request size.

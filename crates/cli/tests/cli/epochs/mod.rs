@@ -1,6 +1,7 @@
 //! Tests the commands that change a running cluster's replicas, operators and parameters (R22).
 
 mod following;
+mod moves;
 mod proposals;
 mod recover;
 mod repeats;
