@@ -3,6 +3,7 @@
 use super::epochs::EXPORT_ADVICE;
 use super::finding::Finding;
 use super::observation::{FORK_ADVICE, Observation, is_cut_off, is_fetching_state, name_replicas};
+use super::paths::Path;
 use pbft_message::ReplicaId;
 use pbft_network::DialProblem;
 use std::collections::BTreeSet;
@@ -11,7 +12,17 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
     if let Some(id) = observed.cut_off_observer() {
         return [cut_off(observed, id)].into_iter().chain(faults(observed)).collect();
     }
-    observed.missing().map(|id| missing(observed, id)).chain(quorum(observed)).chain(faults(observed)).collect()
+    let of_replicas = observed.missing().map(|id| missing(observed, id));
+    of_replicas
+        .chain(quorum(observed))
+        .chain(faults(observed))
+        .chain(observed.unused_routes.iter().map(|text| unused_route(text)))
+        .collect()
+}
+
+fn unused_route(message: &str) -> Finding {
+    let action = "Set its `member` in this client's config.toml to an address that pbft member list shows, or remove the route";
+    Finding::warning("UnusedRoute", None, message.to_owned(), action)
 }
 
 /// A replica cannot tell whether its peers are down or it is cut off from them.
@@ -75,7 +86,17 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
         let action = format!("Check that replica {id} is running, and the network between the two");
         return Finding::warning("Unreachable", Some(id.0), message, action);
     }
+    let path = observed.paths.get(&id);
+    let network_advice = path.map_or_else(|| "Check the network between this client and the replica".to_owned(), Path::advice);
     let seen_by = observed.heard_by(id);
+    if seen_by.is_empty() && observed.may_be_blocked(id) {
+        return Finding::warning(
+            "Unreachable",
+            Some(id.0),
+            format!("this client cannot reach replica {id} at {address}"),
+            network_advice,
+        );
+    }
     if seen_by.is_empty() {
         let message = format!("replica {id} does not answer at {address}, and no reachable replica hears from it");
         let action = match observed.problems.get(&id) {
@@ -93,12 +114,12 @@ fn unreachable(observed: &Observation, id: ReplicaId) -> Finding {
                   run pbft member restore",
             ),
         };
-        return Finding::warning("Unreachable", Some(id.0), message, action);
+        let if_moved = path.filter(|path| path.is_announced).map(|path| format!(". {}", path.advice_for_move()));
+        return Finding::warning("Unreachable", Some(id.0), message, format!("{action}{}", if_moved.unwrap_or_default()));
     }
     let hear = if seen_by.len() == 1 { "hears" } else { "hear" };
     let message = format!("replica {id} does not answer this client at {address}, but {} {hear} from it", name_replicas(seen_by));
-    let action = "Check the firewall between this client and the replica, and the `replicas` list in this client's config.toml";
-    Finding::warning("Unreachable", Some(id.0), message, action)
+    Finding::warning("Unreachable", Some(id.0), message, network_advice)
 }
 
 /// Checks that a quorum is voting or recovering. Replicas whose state this client cannot determine are not counted as down.
@@ -107,6 +128,9 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     let present: BTreeSet<ReplicaId> = voters.union(&observed.recovering()).copied().collect();
     if present.len() >= quorum {
         return stateless_quorum(observed).or_else(|| partition(observed, &present));
+    }
+    if !observed.has_lost_quorum() && undetermined.iter().any(|id| observed.may_be_blocked(*id)) {
+        return Some(cannot_reach(observed));
     }
     if !observed.has_lost_quorum() {
         let observer = observed.seen_by.map_or_else(|| "this client".to_owned(), |id| format!("replica {id}"));
@@ -145,15 +169,29 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     Some(Finding::critical("NoQuorum", None, message, action))
 }
 
-/// With no answer from a correct replica, a client cannot tell a stopped cluster from a healthy one that it cannot reach.
-fn too_few_answers(observed: &Observation) -> Finding {
+/// With no answer from a correct replica, a client cannot tell a healthy cluster from one whose machines are off.
+fn cannot_reach(observed: &Observation) -> Finding {
     let message = format!(
-        "no quorum: {} of {} replicas answer; either the others have stopped, or this client cannot reach them",
+        "this client reaches only {} of {} replicas, which is too few to use the cluster or to tell whether it works",
         observed.reports.len(),
         observed.genesis.replica_count()
     );
-    let action = "Check this client's addresses, and that its network lets UDP pass to them. Then run pbft doctor with a replica's \
-                  home, on its machine, and start the replicas that have stopped";
+    let action = "Repair this client's network first: see docs/operate/firewalls.md. To learn whether the cluster works, run pbft doctor \
+                  with a replica's home, on its machine";
+    Finding::critical("CannotReach", None, message, action)
+}
+
+/// The evidence is only that ports are closed, which is too little to advise a recovery.
+fn too_few_answers(observed: &Observation) -> Finding {
+    let stopped = observed.missing().filter(|id| !observed.undetermined().contains(id));
+    let message = format!(
+        "no quorum: {} of {} replicas answer, and nothing listens on the UDP port of {}",
+        observed.reports.len(),
+        observed.genesis.replica_count(),
+        name_replicas(stopped)
+    );
+    let action = "Start the replicas that have stopped. If they run, this client has wrong addresses, or a firewall rejects its UDP packets: \
+                  see `replicas` and [[routes]] in its config.toml";
     Finding::critical("NoQuorum", None, message, action)
 }
 
@@ -207,6 +245,28 @@ mod tests {
             observed.reports.get_mut(&ReplicaId(id)).unwrap().condition.unready = Some(("no_quorum".to_owned(), String::new()));
             assert_eq!(codes(&find(&observed)), expected);
         }
+    }
+
+    #[test]
+    fn a_client_tells_replicas_that_it_cannot_reach_from_stopped_ones() {
+        let last_finding = |is_port_closed| {
+            let mut observed = without(&[0, 1, 2, 3]);
+            let link = pbft_client::MissingLink { route: pbft_network::Route::udp("a:7100"), problem: None, detail: None };
+            observed
+                .paths
+                .extend((0..4).map(|id| (ReplicaId(id), Path { link: link.clone(), is_port_closed, is_announced: false })));
+            find(&observed)
+        };
+        let blocked = last_finding(false);
+        assert_eq!(codes(&blocked[3..]), [("Unreachable", Some(3)), ("CannotReach", None)]);
+        assert!(
+            blocked[0].action.starts_with("Let this machine reach a:7100 over UDP. Where UDP must stay blocked, add [[routes]]")
+        );
+        let stopped = last_finding(true);
+        assert_eq!(
+            stopped[4].message,
+            "no quorum: 0 of 4 replicas answer, and nothing listens on the UDP port of replicas 0, 1, 2 and 3"
+        );
     }
 
     #[test]

@@ -43,6 +43,8 @@ pub fn healthy() -> Observation {
         store_version: pbft_services::kv::NEWEST_STORE_VERSION,
         agreed_times: BTreeMap::new(),
         problems: BTreeMap::new(),
+        paths: BTreeMap::new(),
+        unused_routes: Vec::new(),
         lies: BTreeSet::new(),
         earlier_liars: Vec::new(),
         outdated: BTreeSet::new(),

@@ -38,12 +38,13 @@ fn is_isolated(observed: &Observation, id: ReplicaId) -> bool {
 fn isolated(id: ReplicaId) -> Finding {
     let message = format!("replica {id} is connected to no other replica, though this client reaches it");
     let action = format!(
-        "Check that `listen` in its config.toml matches the other replicas' address for replica {id}, and open that UDP port"
+        "Let replica {id} reach the others' UDP ports, or let them reach the port of its `listen`. Where UDP must stay blocked, \
+         add [[routes]] over TCP to its config.toml"
     );
     Finding::warning("Disconnected", Some(id.0), message, action)
 }
 
-/// Reports a configuration error. Only the replica with the lower id dials, so only it reports why the connection failed.
+/// Reports a configuration error that a replica has met when it dialled.
 fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
     let other = peer.replica;
     let problem = peer.problem.as_deref()?;
@@ -52,7 +53,7 @@ fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
             "WrongAddress",
             format!("the server at the address that replica {id} has for replica {other} presents a different transport key"),
             format!(
-                "Correct the `replicas` list in config.toml of replica {id}. If it has missed a change of keys, it may need the file from pbft member export"
+                "Correct `replicas` or [[routes]] in config.toml of replica {id}. If it has missed a change of keys, it may need the file from pbft member export"
             ),
         )
     } else if problem == DialProblem::Refused.name() || problem == DialProblem::Hello.name() {
@@ -65,7 +66,7 @@ fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
         (
             "UnresolvedName",
             format!("replica {id} cannot resolve the host name that it has for replica {other}"),
-            format!("Correct the `replicas` list in config.toml of replica {id}, or fix its DNS"),
+            format!("Correct `replicas` or [[routes]] in config.toml of replica {id}, or fix its DNS"),
         )
     } else if problem == DialProblem::Version.name() {
         (
@@ -89,11 +90,9 @@ fn broken_link(observed: &Observation, id: ReplicaId, other: ReplicaId) -> Optio
         return None;
     }
     let message = format!("replicas {id} and {other} have no connection to each other, though this client reaches both");
-    let dialler = id.min(other);
-    let action = format!(
-        "Open the UDP ports between them, and check `replicas` in config.toml of replica {dialler} against `listen` of the other"
-    );
-    Some(Finding::warning("Disconnected", Some(dialler.0), message, action))
+    let action = "Let one of them reach the UDP port of the other's `listen`. If one has moved, or UDP must stay blocked, add [[routes]] \
+                  to the other's config.toml. Their logs name the addresses that they dial";
+    Some(Finding::warning("Disconnected", Some(id.min(other).0), message, action))
 }
 
 #[cfg(test)]

@@ -13,11 +13,13 @@ mod hosts;
 mod links;
 pub mod observation;
 mod operators;
+mod paths;
 mod progress;
 mod proposals;
 mod quota;
 mod round_trips;
 mod timeouts;
+mod tolerance;
 mod voting;
 
 pub use fast_path::FastPathUse;
@@ -61,10 +63,16 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
             return vec![Finding::warning("Unreachable", observer.seen_by().map(|id| id.0), failure.message, action)];
         }
     };
+    let paths = match observer.client() {
+        Some(client) => paths::probe(client).await,
+        None => BTreeMap::new(),
+    };
     let mut observed = Observation {
         genesis: observer.members(),
         addresses: observer.addresses(),
         problems: observer.dial_problems(),
+        paths,
+        unused_routes: observer.client().map(|client| client.routes().unused(&observer.addresses())).unwrap_or_default(),
         lies: observer.lies(&reports).await,
         earlier_liars,
         outdated: BTreeSet::new(),
@@ -96,6 +104,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         voting::find,
         execution::find,
         links::find,
+        tolerance::find,
         round_trips::find,
         timeouts::find,
         clocks::find,

@@ -1,5 +1,6 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
+use super::paths::Path;
 use crate::observer::{EarlierLiar, MAX_SILENCE_MS, RaisedTimeouts, accused};
 use pbft_crypto::Digest;
 use pbft_message::{Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber};
@@ -43,6 +44,10 @@ pub struct Observation {
     pub agreed_times: BTreeMap<ReplicaId, u64>,
     /// The reason for each failed connection from this client.
     pub problems: BTreeMap<ReplicaId, DialProblem>,
+    /// The way to each replica that this client is not connected to.
+    pub(super) paths: BTreeMap<ReplicaId, Path>,
+    /// A sentence for each of this client's routes that has no effect.
+    pub unused_routes: Vec<String>,
     /// The faults that verified evidence proves.
     pub lies: BTreeSet<Lie>,
     /// The keys that have lied and left.
@@ -68,8 +73,12 @@ impl Observation {
         }
     }
 
-    pub fn address(&self, replica: ReplicaId) -> &str {
-        self.addresses.get(replica.0 as usize).map_or("", String::as_str)
+    /// The address at which a replica is dialled, with the protocol if this client has no connection to it.
+    pub fn address(&self, replica: ReplicaId) -> String {
+        match self.paths.get(&replica) {
+            Some(path) => path.link.route.to_string(),
+            None => self.addresses.get(replica.0 as usize).cloned().unwrap_or_default(),
+        }
     }
 
     /// The highest value that f + 1 replicas claim, so that a correct one does. A replica's home trusts its own replica.
@@ -102,9 +111,17 @@ impl Observation {
     pub fn undetermined(&self) -> BTreeSet<ReplicaId> {
         self.missing()
             .filter(|id| {
-                self.seen_by.is_some() || !self.heard_by(*id).is_empty() || self.problems.get(id).is_some_and(may_be_client_side)
+                let may_be_local = self.problems.get(id).is_some_and(may_be_client_side) || self.may_be_blocked(*id);
+                self.seen_by.is_some() || !self.heard_by(*id).is_empty() || may_be_local
             })
             .collect()
+    }
+
+    /// Whether only this client's network may keep a replica from answering: its machine does not say that the port is closed, and
+    /// too few others answer to have a correct witness.
+    pub(super) fn may_be_blocked(&self, replica: ReplicaId) -> bool {
+        let is_silent = |path: &Path| !path.is_port_closed && !path.link.problem.as_ref().is_some_and(may_be_client_side);
+        self.reports.len() <= self.genesis.max_faulty() && self.paths.get(&replica).is_some_and(is_silent)
     }
 
     /// Whether too few replicas vote even if the recovering and undetermined ones are counted.

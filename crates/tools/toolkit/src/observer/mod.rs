@@ -79,6 +79,14 @@ impl Observer {
         Self { configured, timeout, source: Source::Client(client) }
     }
 
+    /// The client, unless the home is a replica's.
+    pub(crate) const fn client(&self) -> Option<&Client> {
+        match &self.source {
+            Source::Client(client) => Some(client),
+            Source::Replica(_) => None,
+        }
+    }
+
     /// The hand-offs up to the newest epoch seen so far. Replica ids in all results are those of this epoch.
     pub fn chain(&self) -> Chain {
         match &self.source {

@@ -1,0 +1,88 @@
+//! Says how many faults a cluster still tolerates if some of its running replicas cannot reach each other, or this client.
+
+use super::finding::{Finding, Severity};
+use super::observation::{Observation, name_replicas};
+use pbft_message::ReplicaId;
+use std::collections::BTreeSet;
+
+/// Two replicas, the lower id first.
+type Pair = [ReplicaId; 2];
+
+pub fn find(observed: &Observation) -> Vec<Finding> {
+    if observed.seen_by.is_some() || observed.reports.len() <= observed.genesis.max_faulty() || observed.has_lost_quorum() {
+        return Vec::new();
+    }
+    let hidden: BTreeSet<ReplicaId> = observed.missing().filter(|id| !observed.heard_by(*id).is_empty()).collect();
+    let liars = observed.proven_faulty();
+    let working: BTreeSet<ReplicaId> = observed.voters().union(&hidden).filter(|id| !liars.contains(id)).copied().collect();
+    let gaps = missing_links(observed, &working);
+    if gaps.is_empty() && hidden.is_empty() {
+        return Vec::new();
+    }
+
+    let f = observed.genesis.max_faulty();
+    let faulty = observed.genesis.replica_count().saturating_sub(working.len());
+    let for_ordering = f.saturating_sub(faulty).saturating_sub(cover_size(gaps.clone()));
+    let for_replies = working.difference(&hidden).count().saturating_sub(observed.genesis.weak_quorum());
+    let tolerated = for_ordering.min(for_replies);
+
+    let mut causes: Vec<String> = gaps.iter().map(|pair| format!("no known link between {}", name_replicas(*pair))).collect();
+    if !hidden.is_empty() {
+        causes.push(format!("no link from this client to {}", name_replicas(hidden)));
+    }
+    let message =
+        format!("further faults that the cluster tolerates: {tolerated}, of {f} at best; there is {}", causes.join(", and "));
+    let action = "Each pair of replicas needs a connection in one direction, and a client needs 2f + 1 replicas: see docs/operate/firewalls.md";
+    let severity = if tolerated < f { Severity::Warning } else { Severity::Ok };
+    vec![Finding { severity, ..Finding::warning("FaultTolerance", None, message, action) }]
+}
+
+/// The pairs of which neither reports a connection.
+fn missing_links(observed: &Observation, working: &BTreeSet<ReplicaId>) -> Vec<Pair> {
+    let reports_link = |from: ReplicaId, to: ReplicaId| {
+        let peers = observed.reports.get(&from).map(|report| &report.condition.peers);
+        peers.is_some_and(|peers| peers.iter().any(|peer| peer.replica == to && peer.up))
+    };
+    let pairs = working.iter().flat_map(|low| working.iter().filter(move |high| low < *high).map(move |high| [*low, *high]));
+    pairs.filter(|[low, high]| !reports_link(*low, *high) && !reports_link(*high, *low)).collect()
+}
+
+/// The number of replicas that must count as faulty so that all others are connected. It may overestimate, but never the reverse.
+fn cover_size(mut gaps: Vec<Pair>) -> usize {
+    let mut size: usize = 0;
+    while let Some(worst) = gaps.iter().flatten().copied().max_by_key(|id| gaps.iter().filter(|pair| pair.contains(id)).count()) {
+        gaps.retain(|pair| !pair.contains(&worst));
+        size = size.saturating_add(1);
+    }
+    size
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::fixture::healthy;
+    use super::*;
+
+    fn summary(observed: &Observation) -> Vec<(Severity, String)> {
+        find(observed).into_iter().map(|finding| (finding.severity, finding.message)).collect()
+    }
+
+    #[test]
+    fn one_replica_that_only_dials_out_costs_nothing_and_a_second_gap_costs_the_fault() {
+        let mut observed = healthy();
+        assert_eq!(summary(&observed), []);
+        observed.reports.remove(&ReplicaId(3));
+        let words = "further faults that the cluster tolerates: 1, of 1 at best; there is no link from this client to replica 3";
+        assert_eq!(summary(&observed), [(Severity::Ok, words.to_owned())]);
+
+        observed.reports.get_mut(&ReplicaId(1)).unwrap().condition.peers.iter_mut().for_each(|peer| peer.up = peer.replica.0 != 3);
+        let words = "further faults that the cluster tolerates: 0, of 1 at best; there is no known link between replicas 1 and 3, and \
+                     no link from this client to replica 3";
+        assert_eq!(summary(&observed), [(Severity::Warning, words.to_owned())]);
+    }
+
+    #[test]
+    fn gaps_that_share_a_replica_count_as_one_fault() {
+        let size = |gaps: &[[u32; 2]]| cover_size(gaps.iter().map(|pair| pair.map(ReplicaId)).collect());
+        assert_eq!([size(&[[0, 3], [1, 3], [3, 5]]), size(&[[0, 1], [2, 3]]), size(&[[0, 1], [1, 2], [0, 2]])], [1, 2, 2]);
+    }
+}
