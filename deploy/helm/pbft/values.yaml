@@ -24,8 +24,11 @@ replica:
   # The ports of --address and --client-address on the card. 0 means that clients use `port` too.
   port: 7100
   clientPort: 0
+  # Further TCP ports of the service, such as 443, for replicas and clients whose networks block UDP. 0 means none.
+  tcpPort: 0
+  clientTcpPort: 0
   service:
-    # Other organisations must reach these UDP ports. A test cluster needs only ClusterIP.
+    # Other organisations reach these ports. A test cluster, or a member that only dials out, needs only ClusterIP.
     type: LoadBalancer
     annotations: {}
   # Twice the quota plus a few GiB, and as much again for the staging copy if backups are on.

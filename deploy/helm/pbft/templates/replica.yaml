@@ -1,5 +1,8 @@
 {{- if not .Values.organisations }}{{ fail "set organisations, or use the script deploy/helm/install" }}{{ end }}
 {{- $replica := .Values.replica }}
+{{- $env := deepCopy ($replica.env | default dict) }}
+{{- if $replica.tcpPort }}{{ $_ := set $env "PBFT_CONFIG_TCP__LISTEN" "0.0.0.0:7443" }}{{ end }}
+{{- if $replica.clientTcpPort }}{{ $_ := set $env "PBFT_CONFIG_TCP__LISTEN_CLIENTS" "0.0.0.0:7444" }}{{ end }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -31,6 +34,12 @@ spec:
     - { name: replicas, protocol: UDP, port: {{ $replica.port }} }
     {{- with $replica.clientPort }}
     - { name: clients, protocol: UDP, port: {{ . }} }
+    {{- end }}
+    {{- with $replica.tcpPort }}
+    - { name: replicas-tcp, protocol: TCP, port: {{ . }}, targetPort: 7443 }
+    {{- end }}
+    {{- with $replica.clientTcpPort }}
+    - { name: clients-tcp, protocol: TCP, port: {{ . }}, targetPort: 7444 }
     {{- end }}
 ---
 # The HTTP endpoints have no authentication, so they stay out of the public service.
@@ -79,7 +88,7 @@ spec:
         - name: replica
           {{- include "pbft.container" (list $ "pbftd") | nindent 10 }}
           args: [start, "--http=0.0.0.0:7180"]
-          env: {{- include "pbft.env" $replica.env | indent 12 }}
+          env: {{- include "pbft.env" $env | indent 12 }}
           resources: {{ toJson $replica.resources }}
           ports:
             - { name: http, containerPort: 7180 }
