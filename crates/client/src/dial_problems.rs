@@ -51,7 +51,9 @@ fn cause(link: &MissingLink, chain: &Chain) -> String {
              if the replicas have all been replaced, put a hand-offs file into this home with pbft member export; \
              if the cluster has a successor, adopt that with pbft ceremony adopt"
         }
-        DialProblem::Refused => "this client's transport key is unknown or revoked, or the port is not for clients",
+        DialProblem::Refused => {
+            "this client's transport key is unknown or revoked, the client is suspended, or the port is not for clients"
+        }
         DialProblem::NoRoom => {
             "the connection limit is reached; stop other programs that use this client's keys, give each its own keys, or check \
              limits.client_connections"

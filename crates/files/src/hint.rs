@@ -16,6 +16,10 @@ pub fn for_value(message: &str) -> Option<String> {
         "write true or false, without quotes"
     } else if is_type && message.ends_with("expected a string") {
         "write the value in quotes"
+    } else if message == "invalid type: map, expected a sequence" {
+        "a table that may repeat has two brackets, such as [[routes]]"
+    } else if message.starts_with("unknown field") && message.ends_with("`member`, `to`, `proxy`") {
+        "all lines after [[routes]] belong to that route, so put routes at the end of the file"
     } else if is_type && message.ends_with("expected a sequence") {
         "write a list in square brackets, with commas between its items"
     } else if let Some(list) = ["operators", "clients"].iter().find(|list| message == format!("missing field `{list}`")) {
@@ -40,7 +44,7 @@ pub(crate) fn for_toml_syntax(line: &str) -> Option<String> {
         return Some("comments start with #".to_owned());
     }
     if let Some((name, value)) = line.split_once(": ").filter(|(name, _)| is_name(name)) {
-        return Some(format!("write {name} = {value}"));
+        return Some(format!("write {name} = {}", without_password(value)));
     }
     let (name, value) = assignment(line)?;
     if value.is_empty() || value.contains(['"', '\'', '[', '{']) || toml::de::DeValue::parse(value).is_ok() {
@@ -50,8 +54,13 @@ pub(crate) fn for_toml_syntax(line: &str) -> Option<String> {
     } else if ["true", "false", "yes", "no", "on", "off"].contains(&value.to_ascii_lowercase().as_str()) {
         Some("write true or false, in lower case".to_owned())
     } else {
-        Some(format!("write {name} = \"{value}\""))
+        Some(format!("write {name} = \"{}\"", without_password(value)))
     }
+}
+
+/// A URL with a password must not reach a log.
+fn without_password(value: &str) -> &str {
+    if value.contains("://") && value.contains('@') { "..." } else { value }
 }
 
 /// Splits `name = value`.
@@ -73,5 +82,16 @@ pub fn for_character(found: char) -> Option<String> {
             Some(format!("remove the invisible character U+{:04X}", u32::from(found)))
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_does_not_repeat_a_password() {
+        let hints = ["proxy = http://u:secret@p:1", "proxy: \"http://u:secret@p:1\""].map(|line| for_toml_syntax(line).unwrap());
+        assert_eq!(hints, ["write proxy = \"...\"", "write proxy = ..."]);
     }
 }

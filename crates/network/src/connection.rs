@@ -13,6 +13,7 @@ use crate::{incumbent, tls, transfer};
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use quinn::VarInt;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::SetOnce;
@@ -89,6 +90,12 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     tasks.readers.shutdown().await;
     tasks.others.shutdown().await;
     Ended { was_up: session.finish(&fault).await, fault }
+}
+
+/// The peer's address. A socket for both IPv4 and IPv6 reports the former in the form of the latter.
+pub(crate) fn peer_address(connection: &quinn::Connection) -> SocketAddr {
+    let address = connection.remote_address();
+    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 fn refuse(shared: &Shared, connection: &quinn::Connection, fault: Fault) -> Ended {
@@ -277,7 +284,7 @@ impl Session {
         }
         self.deliver(Inbound::Up { peer, connection: self.link.id, hello }).await?;
         let _ = self.up.set(Instant::now());
-        let address = self.connection.remote_address();
+        let address = peer_address(&self.connection);
         log_by_class!(class, event = "connection_up", ?peer, ?class, connection = %self.link.id, %address, "connection up");
         Ok(())
     }

@@ -10,7 +10,7 @@ use crate::tunnel::{self, Tunnel, TunnelError};
 use crate::{socket, tls};
 use pbft_crypto::PublicKey;
 use quinn::{Connection, ConnectionError};
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::lookup_host;
@@ -113,7 +113,7 @@ impl Dialler {
         let looked_up = timeout(lookup_timeout, lookup_host(self.route.first_hop().to_owned())).await;
         let only_v4 = self.route.is_udp() && self.shared.quinn.local_addr().is_ok_and(|local| local.is_ipv4());
         let found = match looked_up {
-            Ok(Ok(found)) => Ok(found.filter(|found| found.is_ipv4() || !only_v4).collect::<Vec<_>>()),
+            Ok(Ok(found)) => Ok(found.filter(|found| found.is_ipv4() || (!only_v4 && has_route_to(*found))).collect::<Vec<_>>()),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err("the lookup timed out".to_owned()),
         };
@@ -226,6 +226,11 @@ impl From<TunnelError> for DialFailure {
     fn from(error: TunnelError) -> Self {
         Self { problem: error.problem(), detail: Some(error.to_string()) }
     }
+}
+
+/// Whether this machine can send to an IPv6 address. An attempt without a route would only wait for its timeout.
+fn has_route_to(address: SocketAddr) -> bool {
+    UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).and_then(|socket| socket.connect(address)).is_ok()
 }
 
 /// Returns a random duration between half of `backoff` and all of it, so that peers do not reconnect in lockstep.

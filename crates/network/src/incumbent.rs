@@ -7,11 +7,13 @@
 //! Two replicas may also have dialled each other at once. Both then keep the connection of the one that dials first. No process
 //! dials a replica that it is connected to, so this happens once at most: a further attempt comes from a clone.
 
+use crate::connection::peer_address;
 use crate::contest::KEY_USED_TWICE;
 use crate::dial::Turn;
 use crate::fault::Fault;
 use crate::shared::Shared;
 use crate::table::Link;
+use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, VarInt};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -30,12 +32,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Fails if `challenger` must be refused in favour of `incumbent`. Records if that shows a clone.
 pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challenger: &Connection) -> Result<(), Fault> {
-    let (connected, refused) = (incumbent.connection.remote_address(), challenger.remote_address());
+    let (connected, refused) = (peer_address(&incumbent.connection), peer_address(challenger));
     let expected = shared.expected(&incumbent.peer);
     let is_own_dial = challenger.side().is_client();
     let is_crossing = incumbent.connection.side() != challenger.side();
     let dials_first = expected.as_ref().is_some_and(|expected| expected.own_turn == Turn::First);
-    if is_crossing && is_own_dial == dials_first {
+    let may_be_same_process =
+        is_own_dial || incumbent.opened.elapsed() < shared.settings.hello_timeout || is_earlier_release(shared, challenger);
+    if is_crossing && is_own_dial == dials_first && may_be_same_process {
         return Ok(());
     }
     // Two processes cannot share an address.
@@ -63,13 +67,17 @@ pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challeng
     Err(Fault::KeyUsedTwice)
 }
 
+/// Such a peer goes on dialling while it is connected.
+fn is_earlier_release(shared: &Shared, connection: &Connection) -> bool {
+    let agreed = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok()).and_then(|data| data.protocol);
+    agreed.as_ref() != shared.settings.alpn.first()
+}
+
 /// Whether the `host:port` in `name` resolves to `one` and not to `other`.
 async fn names_only(name: &str, one: SocketAddr, other: SocketAddr) -> bool {
     let Ok(Ok(found)) = timeout(LOOKUP_TIMEOUT, lookup_host(name)).await else { return false };
     let found: Vec<SocketAddr> = found.collect();
-    // A dual-stack socket reports IPv4 peers with mapped addresses.
-    let names = |address: SocketAddr| found.contains(&SocketAddr::new(address.ip().to_canonical(), address.port()));
-    names(one) && !names(other)
+    found.contains(&one) && !found.contains(&other)
 }
 
 /// Sends a packet and returns whether the peer acknowledges any in time.

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::Duration;
 use tokio::sync::SetOnce;
+use tokio::time::Instant;
 
 /// Maximum connections per replica key: the one that is up, plus some that await their hello.
 const MAX_CONNECTIONS_PER_REPLICA: usize = 4;
@@ -34,6 +35,7 @@ pub(crate) struct Link {
     pub contest: Contest,
     /// Whether a connection in the other direction has been refused in favour of this one.
     pub was_crossed: AtomicBool,
+    pub opened: Instant,
     /// Set to close the connection.
     pub closing: SetOnce<Fault>,
     /// Set when the connection is gone and its `Down` delivered.
@@ -62,6 +64,7 @@ impl Link {
             counted: Counted::default(),
             contest,
             was_crossed,
+            opened: Instant::now(),
             closing,
             finished,
         }

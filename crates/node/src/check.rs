@@ -9,6 +9,7 @@ use crate::setup::membership::was_admitted;
 use crate::setup::routes::{overruled_addresses, unused_routes};
 use crate::setup::runtime::block_on;
 use crate::setup::tcp;
+use crate::setup::transport::checked_address;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::startup::{check_limits, recover_replica, verification_pool};
 use crate::telemetry::disk_space::disk_space;
@@ -142,14 +143,14 @@ fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), s
 fn check_ports(home: &Home) -> Result<Vec<String>, RunError> {
     let mut warnings = Vec::new();
     for address in [home.config.listen].into_iter().chain(home.config.listen_clients) {
-        match UdpSocket::bind(address) {
+        match UdpSocket::bind(checked_address(address)) {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::AddrInUse => warnings.push(BindError::AddressInUse { address }.to_string()),
             Err(source) => return Err(BindError::Socket { address: Some(address), source }.into()),
         }
     }
     let address = home.config.http_address();
-    match TcpListener::bind(address) {
+    match TcpListener::bind(checked_address(address)) {
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::AddrInUse => warnings.push(HttpError::AddressInUse(address).to_string()),
         Err(source) => return Err(HttpError::Socket { address, source }.into()),

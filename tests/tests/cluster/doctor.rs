@@ -169,16 +169,19 @@ async fn an_address_that_belongs_to_another_replica() {
     let mut addresses: Vec<_> = network.ids().into_iter().map(|id| network.address(id)).collect();
     addresses[2] = addresses[1];
     network.write_addresses(&home, &addresses);
-    wait_for_finding(&home, "WrongKey", Some(replica(2)), &[&format!("{} does not have the transport key", addresses[1])]).await;
+    wait_for_finding(&home, "WrongKey", Some(replica(2)), &[&format!("{} over UDP does not have the transport key", addresses[1])]).await;
     addresses[2] = network.address(replica(2));
     network.write_addresses(&home, &addresses);
     wait_for_no_findings(&home).await;
 
-    network.kill(replica(0));
+    // One right address would be enough for the two.
     let elsewhere = network.address(replica(3)).to_string();
-    rewrite_config(&network, replica(0), |config| config.replicas[1] = elsewhere);
-    network.start(replica(0));
-    let words = ["has for replica 1", "Correct the `replicas` list in config.toml of replica 0"];
+    for (id, other) in [(0, 1), (1, 0)] {
+        network.kill(replica(id));
+        rewrite_config(&network, replica(id), |config| config.replicas[other] = elsewhere.clone());
+        network.start(replica(id));
+    }
+    let words = ["has for replica 1", "Correct `replicas` or [[routes]] in config.toml of replica 0"];
     wait_for_finding(&home, "WrongAddress", Some(replica(0)), &words).await;
 }
 

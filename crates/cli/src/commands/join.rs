@@ -55,6 +55,7 @@ impl HomeFiles {
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
         files.config.retain(|name, _| matches!(name, "replicas" | "network" | "routes"));
+        files.warn_of_routes();
         Ok(files)
     }
 
@@ -81,6 +82,7 @@ impl HomeFiles {
         if let Some(clients) = listen.clients {
             files.set("listen_clients", clients);
         }
+        files.warn_of_routes();
         Ok(files)
     }
 
@@ -89,6 +91,15 @@ impl HomeFiles {
         let genesis = read_bytes(&like.join("genesis.toml"), Limit::GENESIS).map_err(Failure::configuration)?;
         let cluster_file = ClusterFile::of_home(like)?.map(|file| file.text()).transpose()?;
         Ok(Self { genesis, cluster_file, config: read_toml(&like.join("config.toml"), Limit::CONFIG)?, chain })
+    }
+
+    fn warn_of_routes(&self) {
+        if self.config.contains_key("routes") {
+            print_warning(
+                "config.toml has the [[routes]] of the other home, with any proxy's password: check that they suit this one, because \
+                 sites differ, and so may the ports for clients and for replicas",
+            );
+        }
     }
 
     fn set(&mut self, name: &str, address: SocketAddr) {

@@ -40,7 +40,7 @@ impl Web {
 
     async fn serve(&self) -> Result<ExitCode, Failure> {
         let (home, signalled) = (load_client_home(&self.client.home)?, exit_signal()?);
-        let server = Server::bind(self.listen, "--listen").await?;
+        let server = Server::bind(self.listen, "--listen")?;
         let (client, hub) = (connect(&home, self.client.timeout)?, Hub::new());
         match self.client.format {
             Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": server.url() })),

@@ -36,6 +36,9 @@ impl RouteConfig {
     }
 
     fn route(&self) -> Result<Route, String> {
+        if self.member.contains('@') || self.to.contains('@') {
+            return Err("a user and a password belong only in proxy".to_owned());
+        }
         if let Some(mistake) = address_mistake(&self.member).filter(|_| self.member != ANY) {
             return Err(format!("member must be \"*\" or an address that pbft member list shows, but {mistake}"));
         }
@@ -78,6 +81,11 @@ impl Routes {
     pub fn to(&self, member: &str) -> Route {
         let route = self.0.get(&member.to_ascii_lowercase()).or_else(|| self.0.get(ANY));
         route.map_or_else(|| Route::udp(member), |route| route.with_host_of(member))
+    }
+
+    /// Whether a member has a route of its own.
+    pub fn names(&self, member: &str) -> bool {
+        self.0.contains_key(&member.to_ascii_lowercase())
     }
 
     /// A sentence for each route that has no effect, given the addresses of the members.
@@ -127,6 +135,7 @@ mod tests {
             (RouteConfig::new("a:1", "tcp://a"), "in to, \"a\" is not host:port"),
             (RouteConfig::new("a:1", "tcp://*:0"), "has port 0"),
             (RouteConfig::new("*", "tcp://edge:443"), "one host cannot stand for all members"),
+            (RouteConfig::new("a:1", "tcp://u:secret@a:1"), "belong only in proxy"),
             (proxied("a:1", "a:443"), "a proxy carries only TCP"),
             (RouteConfig::new("B:1", "c:1"), "has a route already"),
         ] {

@@ -15,7 +15,7 @@ use tokio_rustls::TlsConnector;
 pub(crate) enum TunnelError {
     #[error("the TCP connection failed: {0}")]
     Connect(io::Error),
-    #[error("nothing listens on that TCP port, or a firewall rejects it; a replica listens only if its config.toml has [tcp]")]
+    #[error("nothing listens on that TCP port: the replica has stopped, its config.toml has no [tcp], or a firewall rejects it")]
     PortClosed,
     #[error("nothing listens on the proxy's port, or a firewall rejects it")]
     ProxyPortClosed,

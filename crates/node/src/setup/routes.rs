@@ -1,7 +1,7 @@
 //! Finds the addresses and routes in `config.toml` that have no effect in the newest epoch.
 
 use pbft_message::{Address, Amendment, Chain};
-use pbft_network::{Route, Routes};
+use pbft_network::Routes;
 
 /// Describes each route that is for no member. `configured` is the list `replicas`.
 pub fn unused_routes(routes: &Routes, configured: &[String], chain: &Chain) -> Vec<String> {
@@ -16,7 +16,7 @@ pub fn overruled_addresses(routes: &Routes, configured: &[String], chain: &Chain
         if let Address::Announced { replicas: announced, .. } = address
             && let Some(entry) = founder.and_then(|founder| configured.get(founder))
             && entry != announced
-            && routes.to(announced) == Route::udp(announced)
+            && !routes.names(announced)
         {
             warnings.push(format!(
                 "{entry:?} in replicas has no effect, because a change gave replica {id} the address {announced:?}. If it has moved \

@@ -2,6 +2,7 @@
 
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
+use crate::setup::transport::checked_address;
 use pbft_files::process::{max_open_files, raise_max_open_files};
 use pbft_network::{Class, Endpoint, MAX_TCP_HANDSHAKES};
 use std::io::{self, ErrorKind};
@@ -29,7 +30,7 @@ pub fn listen(home: &Home, endpoint: &Endpoint, has_client_port: bool) -> Result
 pub fn check(home: &Home) -> Result<Vec<String>, HomeError> {
     let mut warnings = Vec::new();
     for port in ports(home, false)? {
-        match TcpListener::bind(port.address) {
+        match TcpListener::bind(checked_address(port.address)) {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::AddrInUse => warnings.push(port.describe(&error)),
             Err(error) => return Err(refusal(home, port.describe(&error))),

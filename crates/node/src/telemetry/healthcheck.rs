@@ -2,7 +2,7 @@
 
 use crate::telemetry::status_page::StatusPage;
 use std::io::{self, Read, Write};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Timeout for each of connecting, writing and reading.
@@ -32,12 +32,8 @@ pub(super) fn get(address: SocketAddr, path: &str) -> io::Result<(bool, String)>
     Ok((is_ok, body.to_owned()))
 }
 
-/// Replaces a wildcard listen address with the loopback address.
+/// Replaces a wildcard listen address with the loopback address. Either wildcard serves IPv4, which every machine has.
 fn reachable(address: SocketAddr) -> SocketAddr {
-    let ip = match address.ip() {
-        IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
-        IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),
-        ip => ip,
-    };
+    let ip = if address.ip().is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { address.ip() };
     SocketAddr::new(ip, address.port())
 }

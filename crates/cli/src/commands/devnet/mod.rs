@@ -89,7 +89,7 @@ impl Devnet {
                 bind_gateway(config, "--etcd", "run `pbft gateway` for such an address")
             };
             let gateway = self.etcd.map(bind).transpose()?;
-            let server = if self.web { Some(Server::bind(self.web_listen, "--web-listen").await?) } else { None };
+            let server = if self.web { Some(Server::bind(self.web_listen, "--web-listen")?) } else { None };
             let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;
             let ended = tokio::select! {
                 failed = self.start_and_watch(&mut cluster, &liars, gateway, server) => failed,

@@ -286,7 +286,10 @@ fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
         shell.line("put beta/key value --home beta/client");
         shell.line("doctor --home beta/client").text().find("is proven to have lied")
     });
-    network.wait_until_all_hold_the_evidence();
+    eventually("all to hold it", || {
+        let status = shell.line("status --home beta/client -o json").json();
+        (1..4).all(|replica| status["replicas"][replica]["evidence"].as_u64() > Some(0)).then_some(())
+    });
     network.kill(0);
     shell.script("rm -r alpha/replica/data");
     let id = post(&shell, "member restore");

@@ -58,7 +58,7 @@ fn a_member_whose_address_a_change_announced_moves_without_an_edit_at_the_other_
 
 #[test]
 fn a_client_and_a_replica_take_part_over_tcp_alone() {
-    let mut network = Network::start(Some("wrong-replier"));
+    let mut network = Network::start(None);
     let members = [0, 1, 2, 3].map(|replica| address_of(&network, replica));
     let ports = free_ports(5).unwrap();
     network.kill_all();
@@ -70,7 +70,7 @@ fn a_client_and_a_replica_take_part_over_tcp_alone() {
     }
     let refusal = network.line("put a 1 --timeout 1s").stderr;
     assert_contains(&refusal, &format!("0 ({} over TCP)", ports[0]));
-    assert_contains(&refusal, "a replica listens only if its config.toml has [tcp]");
+    assert_contains(&refusal, "its config.toml has no [tcp]");
 
     // Nobody knows this port, so replica 3 has only the tunnels that it dials.
     edit(&network, "replica-3", |config| {

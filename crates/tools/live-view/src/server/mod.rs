@@ -10,6 +10,7 @@ use super::control::Controls;
 use super::hub::Hub;
 use connection::Connection;
 use guard::Token;
+use pbft_network::listen_tcp;
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::print_warning;
@@ -21,6 +22,8 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::task::AbortOnDropHandle;
 
+/// The number of connections that may wait to be accepted.
+const BACKLOG: u16 = 1024;
 const DEFAULT_PORT: u16 = 7080;
 /// Maximum number of open connections. A new one evicts the oldest that has not shown the token.
 const MAX_CONNECTIONS: usize = 64;
@@ -35,11 +38,11 @@ pub struct Server {
 }
 
 impl Server {
-    /// Opens `address`, or by default a loopback port. `option` is the one that sets the address.
-    pub async fn bind(address: Option<SocketAddr>, option: &str) -> Result<Self, Failure> {
+    /// Opens `address`, or by default a loopback port. `option` is the one that sets the address. Needs a tokio runtime.
+    pub fn bind(address: Option<SocketAddr>, option: &str) -> Result<Self, Failure> {
         let wanted = address.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into());
-        let bound = match TcpListener::bind(wanted).await {
-            Err(_) if address.is_none() => TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await,
+        let bound = match listen_tcp(wanted, BACKLOG) {
+            Err(_) if address.is_none() => listen_tcp((Ipv4Addr::LOCALHOST, 0).into(), BACKLOG),
             bound => bound,
         };
         let listener = bound.map_err(|error| {
@@ -48,7 +51,8 @@ impl Server {
         if !wanted.ip().is_loopback() {
             print_warning(&format!("{option} {wanted}: the live view has no TLS, so anyone on the path can read its token"));
         }
-        Ok(Self { address: listener.local_addr().map_err(Failure::io)?, listener, token: Token::generate()? })
+        let address = SocketAddr::new(wanted.ip(), listener.local_addr().map_err(Failure::io)?.port());
+        Ok(Self { address, listener, token: Token::generate()? })
     }
 
     /// The page's URL. The token is in the fragment, which a browser sends to no server.

@@ -32,7 +32,7 @@ fn cut_off(observed: &Observation, id: ReplicaId) -> Finding {
         name_replicas(observed.missing())
     );
     let action = format!(
-        "Check this replica's network, then run pbft doctor with a client's home to ask the other replicas. If it was away while all \
+        "Check this replica's network and any [[routes]]: the events dial_failed and dial_unanswered in its log name the cause. Then run pbft doctor with a client's home to ask the other replicas. If it was away while all \
          others changed their keys, {EXPORT_ADVICE}"
     );
     Finding::warning("CannotJudge", Some(id.0), message, action)
@@ -45,7 +45,7 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
         Some(DialProblem::WrongKey) => warning(
             "WrongKey",
             format!("the server at {address} does not have the transport key that the genesis lists for replica {id}"),
-            "Check the `replicas` list in this client's config.toml, that its genesis.toml is for this cluster, and that the \
+            "Check `replicas` and [[routes]] in this client's config.toml, that its genesis.toml is for this cluster, and that the \
              replica runs with the right home (pbftd check). If all replicas have changed their keys since this home was last used, \
              give it the file from pbft member export",
         ),
@@ -57,7 +57,7 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
         Some(DialProblem::Refused) => warning(
             "RefusesClient",
             format!("replica {id} at {address} refuses this client's transport key"),
-            "Check that both use the same genesis (pbft genesis show), that the client is not revoked (an operator's pbft client list), that no \
+            "Check that both use the same genesis (pbft genesis show), that the client is not revoked or suspended (an operator's pbft client list), that no \
              key rotation is unfinished (pbft key rotate-transport --finish), and that the address is the replica's client port",
         ),
         Some(DialProblem::Version) => warning(
@@ -176,7 +176,7 @@ fn cannot_reach(observed: &Observation) -> Finding {
         observed.reports.len(),
         observed.genesis.replica_count()
     );
-    let action = "Repair this client's network first: see docs/operate/firewalls.md. To learn whether the cluster works, run pbft doctor \
+    let action = "Follow the advice for each replica, and see docs/operate/firewalls.md. To learn whether the cluster works, run pbft doctor \
                   with a replica's home, on its machine";
     Finding::critical("CannotReach", None, message, action)
 }

@@ -176,7 +176,7 @@ mod tests {
         for missing in [&[0, 1, 2, 3][..], &[0, 1, 2]] {
             let advice = advice(&without(missing));
             assert!(!advice.contains("pbft recover") && !advice.contains("ordering has stopped"), "{advice}");
-            assert!(advice.contains("either the others have stopped, or this client cannot reach them"), "{advice}");
+            assert!(advice.contains("If they run, this client has wrong addresses"), "{advice}");
         }
         assert!(advice(&without(&[2, 3])).contains("run pbft recover"));
     }

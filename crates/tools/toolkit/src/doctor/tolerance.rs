@@ -23,17 +23,18 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
     let f = observed.genesis.max_faulty();
     let faulty = observed.genesis.replica_count().saturating_sub(working.len());
     let for_ordering = f.saturating_sub(faulty).saturating_sub(cover_size(gaps.clone()));
-    let for_replies = working.difference(&hidden).count().saturating_sub(observed.genesis.weak_quorum());
-    let tolerated = for_ordering.min(for_replies);
+    let for_client = working.difference(&hidden).count().saturating_sub(observed.genesis.quorum()).min(for_ordering);
 
     let mut causes: Vec<String> = gaps.iter().map(|pair| format!("no known link between {}", name_replicas(*pair))).collect();
     if !hidden.is_empty() {
         causes.push(format!("no link from this client to {}", name_replicas(hidden)));
     }
-    let message =
-        format!("further faults that the cluster tolerates: {tolerated}, of {f} at best; there is {}", causes.join(", and "));
+    let message = format!(
+        "further faults tolerated, of {f} at best: {for_ordering} by the cluster, and {for_client} by this client; there is {}",
+        causes.join(", and ")
+    );
     let action = "Each pair of replicas needs a connection in one direction, and a client needs 2f + 1 replicas: see docs/operate/firewalls.md";
-    let severity = if tolerated < f { Severity::Warning } else { Severity::Ok };
+    let severity = if for_ordering < f { Severity::Warning } else { Severity::Ok };
     vec![Finding { severity, ..Finding::warning("FaultTolerance", None, message, action) }]
 }
 
@@ -67,15 +68,15 @@ mod tests {
     }
 
     #[test]
-    fn one_replica_that_only_dials_out_costs_nothing_and_a_second_gap_costs_the_fault() {
+    fn one_replica_that_only_dials_out_costs_the_cluster_nothing_and_a_second_gap_costs_the_fault() {
         let mut observed = healthy();
         assert_eq!(summary(&observed), []);
         observed.reports.remove(&ReplicaId(3));
-        let words = "further faults that the cluster tolerates: 1, of 1 at best; there is no link from this client to replica 3";
+        let words = "further faults tolerated, of 1 at best: 1 by the cluster, and 0 by this client; there is no link from this client to replica 3";
         assert_eq!(summary(&observed), [(Severity::Ok, words.to_owned())]);
 
         observed.reports.get_mut(&ReplicaId(1)).unwrap().condition.peers.iter_mut().for_each(|peer| peer.up = peer.replica.0 != 3);
-        let words = "further faults that the cluster tolerates: 0, of 1 at best; there is no known link between replicas 1 and 3, and \
+        let words = "further faults tolerated, of 1 at best: 0 by the cluster, and 0 by this client; there is no known link between replicas 1 and 3, and \
                      no link from this client to replica 3";
         assert_eq!(summary(&observed), [(Severity::Warning, words.to_owned())]);
     }

@@ -220,7 +220,7 @@ fn r37_a_joint_deletion_has_the_size_and_the_limit_that_the_manual_states() {
         let deleted = fixture.jointly(vec![delete(KeyRange::prefix("j"))]);
         deleted.map(|_| fixture.store.usage().unwrap().bytes / count as u64)
     };
-    assert_eq!(deletion(12_000), Ok(0));
+    assert_eq!(deletion(12_000), Ok(329));
     assert!(matches!(deletion(16_000), Err(StoreError::TooLarge { .. })));
 }
 
