@@ -169,7 +169,8 @@ async fn an_address_that_belongs_to_another_replica() {
     let mut addresses: Vec<_> = network.ids().into_iter().map(|id| network.address(id)).collect();
     addresses[2] = addresses[1];
     network.write_addresses(&home, &addresses);
-    wait_for_finding(&home, "WrongKey", Some(replica(2)), &[&format!("{} over UDP does not have the transport key", addresses[1])]).await;
+    wait_for_finding(&home, "WrongKey", Some(replica(2)), &[&format!("{} over UDP does not have the transport key", addresses[1])])
+        .await;
     addresses[2] = network.address(replica(2));
     network.write_addresses(&home, &addresses);
     wait_for_no_findings(&home).await;

@@ -150,9 +150,9 @@ mod tests {
     use pbft_storage::FetchedChunks;
 
     /// Default seeds that together reach every situation but the rarest. The example `situations` prints a new list.
-    const COVERING_SEEDS: &[u64] = &[1026, 1093, 1124, 1142, 1145, 1229, 1283];
-    /// These have tests of their own.
-    const RAREST: [Situation; 2] = [Situation::TransferRemovalFails, Situation::LearnerSkipsEpoch];
+    const COVERING_SEEDS: &[u64] = &[1040, 1101, 1192, 1229, 1249, 1283, 1291, 1297, 1342, 1347, 1371];
+    /// This has a test of its own.
+    const RAREST: Situation = Situation::TransferRemovalFails;
 
     /// Runs seeds that must pass, and together reach all of `wanted`.
     fn expect_reached(workload: Workload, seeds: &[u64], wanted: &[Situation]) {
@@ -167,13 +167,13 @@ mod tests {
 
     #[test]
     fn r21_r22_r25_r26_r27_r28_r29_r33_the_invariants_hold_in_every_risky_situation() {
-        let wanted: Vec<Situation> = Situation::ALL.iter().copied().filter(|situation| !RAREST.contains(situation)).collect();
+        let wanted: Vec<Situation> = Situation::ALL.iter().copied().filter(|situation| *situation != RAREST).collect();
         expect_reached(Workload::Any, COVERING_SEEDS, &wanted);
     }
 
     #[test]
     fn r22_a_retired_replica_restarts_with_new_keys() {
-        expect_reached(Workload::Membership, &[3, 14], &[Situation::KeysRotated]);
+        expect_reached(Workload::Membership, &[0, 4], &[Situation::KeysRotated]);
     }
 
     #[test]
@@ -194,12 +194,6 @@ mod tests {
         world.check_liveness();
         assert_eq!(world.verdict.violation(), None);
         assert!(world.situations.reached().contains(&Situation::TransferRemovalFails));
-    }
-
-    #[test]
-    #[ignore = "simulates several runs"]
-    fn a_learner_may_skip_the_epoch_in_which_it_halted_as_a_voter() {
-        expect_reached(Workload::Accounts, &[8], &[Situation::LearnerSkipsEpoch]);
     }
 
     #[test]
