@@ -67,10 +67,13 @@ async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_served_despite_loss_delay_and_reordering() {
-    let network = Network::started(&Plan::of(4).with_links(44)).await;
-    let observer = network.client(OBSERVER);
+    let mut network = Network::new(&Plan::of(4).with_links(44)).await;
     let millis = Duration::from_millis;
+    // A connection that began without delay would keep the congestion control for one site, which takes each loss for congestion.
     links(&network).set_all(Link { loss: 10.0, duplication: 5.0, delay: millis(20), jitter: millis(10), bandwidth: None });
+    network.start_all();
+    network.wait_for_connections().await;
+    let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 44);
     load.wait_for_answers(150).await;
     links(&network).heal();
