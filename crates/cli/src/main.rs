@@ -6,6 +6,7 @@ mod id_prefix;
 mod json;
 mod membership;
 mod public_keys;
+mod replica_key;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use commands::{
@@ -50,6 +51,7 @@ enum Command {
     History(kv::History),
     Joint(kv::JointCommand),
     Register(kv::Register),
+    Secret(commands::secret::SecretCommand),
     Gateway(pbft_gateway_program::Gateway),
     Import(commands::import::Import),
     Request(request::RequestCommand),
@@ -113,6 +115,7 @@ fn main() -> std::process::ExitCode {
         Command::History(command) => command.run(),
         Command::Joint(command) => command.run(),
         Command::Register(command) => command.run(),
+        Command::Secret(command) => command.run(),
         Command::Gateway(command) => command.run(),
         Command::Import(command) => command.run(),
         Command::Request(command) => command.run(),

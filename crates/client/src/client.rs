@@ -28,7 +28,7 @@ use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -69,6 +69,7 @@ pub struct Client {
     floor_queried: Arc<Mutex<Option<Instant>>>,
     fetcher: Arc<Fetcher>,
     routes: Arc<Routes>,
+    pub(crate) home: Option<Arc<Path>>,
 }
 
 impl Client {
@@ -131,7 +132,20 @@ impl Client {
         tokio::spawn(driver.run(commands_receiver, inbound));
         let (last_query, floor_queried) = (Arc::default(), Arc::default());
         let fetcher = Arc::new(Fetcher::new(id, chain.borrow().head().amended()));
-        Ok(Self { id, chain, timeout, endpoint, commands, connected, last_query, clock, floor_queried, fetcher, routes })
+        Ok(Self {
+            id,
+            chain,
+            timeout,
+            endpoint,
+            commands,
+            connected,
+            last_query,
+            clock,
+            floor_queried,
+            fetcher,
+            routes,
+            home: None,
+        })
     }
 
     /// The time for which a call waits for the cluster.
@@ -184,6 +198,12 @@ impl Client {
     #[doc(hidden)]
     pub fn routes(&self) -> &Routes {
         &self.routes
+    }
+
+    /// The home directory that this client was loaded from, if any.
+    #[doc(hidden)]
+    pub fn home(&self) -> Option<&Path> {
+        self.home.as_deref()
     }
 
     /// Whether a quorum refuses this client for a reason that waiting does not cure: its keys, genesis, addresses or version.

@@ -23,7 +23,7 @@ pub struct ClientHome {
     pub routes: Routes,
     chain: Chain,
     signer: Option<ExternalSigner>,
-    genesis_file: PathBuf,
+    path: PathBuf,
     /// The directory of the files that the client writes.
     state_directory: PathBuf,
 }
@@ -91,8 +91,7 @@ impl ClientHome {
                 format!("this folder holds a whole network: pass a client's home, such as {}", path.join("client-0").display());
             return Err(invalid(path, problem));
         }
-        let genesis_file = path.join("genesis.toml");
-        let genesis = read_genesis(&genesis_file)?;
+        let genesis = read_genesis(&path.join("genesis.toml"))?;
         let ConfigFile { replicas, state_directory, network, routes } = read_config(path, &genesis)?;
         let signing_key = match signer {
             Some(_) => SecretKey::generate().map_err(|error| invalid(path, error))?,
@@ -108,7 +107,7 @@ impl ClientHome {
         Ok(Self {
             chain,
             signer,
-            genesis_file,
+            path: path.to_owned(),
             config: ClientConfig::new(genesis, signing_key, transport_key, replicas),
             network,
             routes,
@@ -124,7 +123,9 @@ impl ClientHome {
         let clock = Clock::new(Some(self.state_directory.join("timestamp-floor")));
         let is_own = Arc::ptr_eq(&self.config.genesis, self.chain.head().genesis());
         let stored = is_own.then(|| (self.chain.clone(), Some(self.hand_offs_file())));
-        Client::start(self.config.clone(), self.signer.clone(), self.network, self.routes.clone(), clock, stored)
+        let mut client = Client::start(self.config.clone(), self.signer.clone(), self.network, self.routes.clone(), clock, stored)?;
+        client.home = Some(self.path.as_path().into());
+        Ok(client)
     }
 
     /// The verified hand-offs in the `hand-offs` files of the home and the state directory, when the home was loaded.
@@ -143,7 +144,8 @@ impl ClientHome {
     pub fn save_hand_offs(&self, client: &Client) -> Result<(), SaveError> {
         let chain = client.chain();
         let is_new = chain.cluster_id() == self.chain.cluster_id() && chain.epoch() > self.chain.epoch();
-        let has_moved = || read_genesis(&self.genesis_file).is_ok_and(|genesis| genesis.cluster_id() != chain.cluster_id());
+        let has_moved =
+            || read_genesis(&self.path.join("genesis.toml")).is_ok_and(|genesis| genesis.cluster_id() != chain.cluster_id());
         if is_new && !has_moved() { hand_offs_file::save(&self.hand_offs_file(), &chain) } else { Ok(()) }
     }
 

@@ -1,6 +1,6 @@
 //! Reading and writing secret key files.
 
-use crate::{SecretKey, pem};
+use crate::{SecretKey, agent, pem};
 use pbft_files::{Kind, Limit, ReadError, decode_text, read_bytes};
 use rustix::process::{getegid, geteuid, getgroups};
 use std::os::unix::fs::MetadataExt;
@@ -49,9 +49,14 @@ pub fn key_path(home: &Path, name: &str) -> PathBuf {
     credential.filter(|credential| credential.exists() && !own.exists()).unwrap_or(own)
 }
 
-/// Durably writes a new secret key file with mode 0600; an existing file is never overwritten.
+/// Durably writes a new secret key file with mode 0600; an existing file is never overwritten. For an
+/// [external](SecretKey::is_external) key, it writes the public half in OpenSSH's format.
 pub fn write_secret_key(path: &Path, key: &SecretKey) -> Result<(), KeyFileError> {
-    let line = Zeroizing::new(format!("{PREFIX}{}\n", *Zeroizing::new(hex::encode(key.seed().as_ref()))));
+    let line = Zeroizing::new(if key.is_external() {
+        agent::public_key_line(key.public())
+    } else {
+        format!("{PREFIX}{}\n", *Zeroizing::new(hex::encode(key.seed().as_ref())))
+    });
     KEY_FILE.write(path, line.as_bytes()).map_err(|source| KeyFileError::Io { path: path.to_owned(), source })
 }
 

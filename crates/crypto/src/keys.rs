@@ -1,9 +1,11 @@
 //! Ed25519 public keys, secret keys and signatures.
 
 use crate::Digest;
-use ed25519_dalek::{Signer, SigningKey};
+use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
+use std::panic::RefUnwindSafe;
+use std::sync::Arc;
 use std::{fmt, str::FromStr};
 use zeroize::Zeroizing;
 
@@ -65,6 +67,14 @@ impl PublicKey {
             *byte &= 0x7f;
         }
         !SMALL_ORDER.contains(&y)
+    }
+
+    /// The same point as an X25519 key, to which others can encrypt.
+    #[doc(hidden)]
+    pub fn to_x25519(&self) -> Result<[u8; 32], InvalidPublicKey> {
+        self.check()?;
+        let key = VerifyingKey::from_bytes(&self.0).or(Err(InvalidPublicKey))?;
+        Ok(key.to_montgomery().to_bytes())
     }
 
     /// The first four bytes in hexadecimal, for display.
@@ -135,7 +145,17 @@ impl fmt::Debug for Signature {
 
 /// An Ed25519 secret key. Erased from memory when dropped; never printed.
 #[derive(Clone)]
-pub struct SecretKey(SigningKey);
+pub struct SecretKey {
+    /// A random placeholder if the key is external.
+    local: SigningKey,
+    external: Option<Arc<External>>,
+}
+
+/// A key whose secret half another program holds.
+struct External {
+    public: PublicKey,
+    sign: Box<dyn Fn(&Digest) -> Signature + Send + Sync + RefUnwindSafe>,
+}
 
 impl SecretKey {
     /// Generates a key from the operating system's random source.
@@ -147,12 +167,32 @@ impl SecretKey {
 
     /// Derives the key from a 32-byte seed (RFC 8032).
     pub fn from_seed(seed: &[u8; 32]) -> Self {
-        Self(SigningKey::from_bytes(seed))
+        Self { local: SigningKey::from_bytes(seed), external: None }
     }
 
-    /// The 32-byte seed.
+    /// A key that signs by calling `sign`, which must return a valid signature or not return at all.
+    #[doc(hidden)]
+    pub fn external(
+        public: PublicKey,
+        sign: impl Fn(&Digest) -> Signature + Send + Sync + RefUnwindSafe + 'static,
+    ) -> Result<Self, getrandom::Error> {
+        Ok(Self { external: Some(Arc::new(External { public, sign: Box::new(sign) })), ..Self::generate()? })
+    }
+
+    /// Whether another program, such as `ssh-agent`, holds the key.
+    pub const fn is_external(&self) -> bool {
+        self.external.is_some()
+    }
+
+    /// The X25519 secret that corresponds to [`PublicKey::to_x25519`].
+    #[doc(hidden)]
+    pub fn to_x25519(&self) -> Zeroizing<[u8; 32]> {
+        Zeroizing::new(self.local.to_scalar_bytes())
+    }
+
+    /// The 32-byte seed. That of an [external](Self::is_external) key is unknown, and the result is then unrelated to it.
     pub fn seed(&self) -> Zeroizing<[u8; 32]> {
-        Zeroizing::new(self.0.to_bytes())
+        Zeroizing::new(self.local.to_bytes())
     }
 
     /// Whether this is one of the published development keys, which are derived from guessable seeds.
@@ -162,12 +202,18 @@ impl SecretKey {
 
     /// The matching public key.
     pub fn public(&self) -> PublicKey {
-        PublicKey(self.0.verifying_key().to_bytes())
+        match &self.external {
+            Some(external) => external.public,
+            None => PublicKey(self.local.verifying_key().to_bytes()),
+        }
     }
 
     /// Signs a digest. Deterministic: the same key and digest always give the same bytes.
     pub fn sign(&self, digest: &Digest) -> Signature {
-        Signature(self.0.sign(digest.as_bytes()).to_bytes())
+        match &self.external {
+            Some(external) => (external.sign)(digest),
+            None => Signature(self.local.sign(digest.as_bytes()).to_bytes()),
+        }
     }
 }
 

@@ -3,6 +3,8 @@
 //! Single and batch verification use the same validity rule, ZIP-215 (R20), so two replicas never disagree about a signature
 //! because one of them verified it in a batch.
 
+#[doc(hidden)]
+pub mod agent;
 mod digest;
 mod fixed;
 mod key_file;

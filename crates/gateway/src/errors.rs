@@ -1,7 +1,7 @@
 //! etcd's errors, which clients recognise by their exact code and text, and the mapping of the cluster's errors to them.
 
 use pbft_client::ClientError;
-use pbft_kv::Error;
+use pbft_kv::{Error, SealError};
 use pbft_message::RequestRefusal;
 use pbft_services::kv::{AuthError, Denial, Refusal, StoreError};
 use tonic::{Code, Status};
@@ -109,6 +109,9 @@ pub fn to_status(error: Error) -> Status {
         Error::Store(error) => store_status(&error),
         Error::Client(error) => client_status(&error),
         Error::TemporaryFile(_) => gateway_error(Code::ResourceExhausted, error),
+        Error::Seal(SealError::Moved { .. } | SealError::Damaged { .. }) => gateway_error(Code::DataLoss, error),
+        Error::Seal(SealError::Compared { .. }) => gateway_error(Code::InvalidArgument, error),
+        Error::Seal(_) => gateway_error(Code::FailedPrecondition, error),
         _ => gateway_error(Code::Internal, error),
     }
 }
@@ -125,6 +128,7 @@ fn store_status(error: &StoreError) -> Status {
         StoreError::FutureRevision { .. } => EtcdError::FutureRevision,
         StoreError::NoSpace { .. } => EtcdError::NoSpace,
         StoreError::Busy => EtcdError::TooManyRequests,
+        StoreError::Denied(Denial::Sealed) => return gateway_error(Code::FailedPrecondition, error),
         StoreError::Denied(denial) => (*denial).into(),
         StoreError::Auth(error) => return auth_status(*error),
         // Kubernetes recognises an oversized object by this error.

@@ -6,11 +6,11 @@ use pbft_crypto::Digest;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
 use pbft_services::kv::{
     AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport, RegisterEntry, RegisterPage,
-    RegisterQuery, Response, ResponseBody, Rights, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
+    RegisterQuery, Response, ResponseBody, Rights, SealedRanges, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
 };
 
 impl Store {
-    /// The accounts and guards. Operators may call this too.
+    /// The accounts, guards and sealed ranges. Operators may call this too.
     pub async fn policy(&self) -> Result<PolicyReport, Error> {
         let ResponseBody::Policy(mut report) = self.execute(&Command::Policy).await?.body else {
             return Err(Error::UnexpectedResult);
@@ -21,6 +21,9 @@ impl Store {
             };
             report.policy.set_append_only(keys);
         }
+        if report.policy.revision > 0 {
+            report.policy.sealed = SealedRanges::clone(&*self.current_sealed_ranges().await?);
+        }
         Ok(report)
     }
 
@@ -30,10 +33,12 @@ impl Store {
         Ok(PolicyChange::new(self.client().chain().head(), revision, codec::encode(&edits)))
     }
 
-    /// Makes a change that enough operators have signed.
+    /// Makes a change that enough operators have signed. Other clients follow a new sealed range after
+    /// [`SEALING_DELAY`](crate::SEALING_DELAY).
     pub async fn change_policy(&self, change: PolicyChange, approvals: Vec<Approval>) -> Result<(), Error> {
         let accepted = self.client().request(vec![ClusterOperation::ChangePolicy { change, approvals }.encode()]).await?;
         let result: Option<Result<(), PolicyRefusal>> = accepted.results.first().and_then(|result| codec::decode(result).ok());
+        self.forget_sealed_ranges();
         Ok(result.ok_or(StoreError::Unsupported)??)
     }
 

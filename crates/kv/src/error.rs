@@ -1,5 +1,6 @@
 //! The error type of the store's client, and the reasons for which a lease is lost.
 
+use crate::sealing::SealError;
 use pbft_client::{ClientError, ReceiptError};
 use pbft_message::PolicyRefusal;
 use pbft_services::kv::StoreError;
@@ -29,6 +30,9 @@ pub enum Error {
     /// A large range could not be sorted on this machine's disk.
     #[error("cannot sort the range in a temporary file: {0}; set TMPDIR to a writable directory with space for the range")]
     TemporaryFile(#[source] std::io::Error),
+    /// A value in a sealed range cannot be written, read or compared.
+    #[error(transparent)]
+    Seal(#[from] SealError),
 }
 
 impl From<ReceiptError> for Error {

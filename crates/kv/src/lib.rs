@@ -1,6 +1,7 @@
 //! The typed client of the key-value store: reads, transactions, watches and leases, with etcd's semantics.
 //!
-//! Every result and every event has been stated alike by f + 1 replicas.
+//! Every result and every event has been stated alike by f + 1 replicas. Values in a sealed range are encrypted before they leave, and
+//! decrypted when they return.
 //!
 //! # Example
 //!
@@ -21,6 +22,7 @@ mod pages;
 mod queue;
 mod retry;
 mod scan;
+mod sealing;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -39,6 +41,9 @@ pub use queue::Queue;
 #[doc(hidden)]
 pub use retry::Retries;
 pub use scan::Scan;
+pub use sealing::{Resealed, SEALING_DELAY, SealError, Secret, ValueKey};
+#[doc(hidden)]
+pub use sealing::{has_sealed_value, sealed_values};
 pub use store::Store;
 pub use update::Update;
 pub use watch::Watch;

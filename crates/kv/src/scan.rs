@@ -10,6 +10,8 @@ const PAGE_ENTRIES: u64 = 4096;
 /// A read of any number of keys, in ascending order. Unlike [`Pages`], it never counts the whole range.
 pub struct Scan {
     store: Store,
+    /// All keys of the scan, unless it leaves the values as they are stored.
+    opened: Option<KeyRange>,
     /// The keys that are still to be read.
     rest: Option<Interval>,
     revision: u64,
@@ -23,7 +25,9 @@ impl Store {
     /// Scans `keys` at `revision`. With 0, each entry is as it was at some time during the scan, and no compaction can interfere.
     pub fn scan(&self, keys: Interval, revision: u64) -> Scan {
         // Replicas of earlier releases order the pages, so a long scan exceeds the client's rate of work.
-        Scan { store: self.patient(), rest: Some(keys), revision, pages: None, limit: 0 }
+        let store = self.patient().as_stored();
+        let opened = (!self.is_as_stored).then(|| keys.clone().into_range());
+        Scan { store, opened, rest: Some(keys), revision, pages: None, limit: 0 }
     }
 }
 
@@ -31,7 +35,7 @@ impl Scan {
     /// The next entries, or `None` after the last.
     pub async fn next(&mut self) -> Result<Option<Vec<Entry>>, Error> {
         let Some(rest) = self.rest.clone().filter(|rest| !rest.is_empty()) else { return Ok(None) };
-        let page = loop {
+        let mut page = loop {
             let read = match self.pages.take() {
                 Some(pages) => self.continue_with(pages).await,
                 None => self.begin(rest.clone()).await,
@@ -42,6 +46,12 @@ impl Scan {
                 read => break read?,
             }
         };
+        if let Some(keys) = &self.opened {
+            // After a failure, the next call must read this page again.
+            let pages = self.pages.take();
+            self.store.open_entries(keys, &mut page.entries).await?;
+            self.pages = pages;
+        }
         let last = page.entries.last().filter(|_| page.more);
         self.rest = last.map(|last| Interval { start: [&*last.key, &[0]].concat().into(), end: rest.end });
         Ok(Some(page.entries))

@@ -2,10 +2,11 @@
 
 mod resend;
 
+use crate::sealing::Sealing;
 use crate::{Error, Retries};
 use pbft_client::{Client, Receipt};
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Action, ActionResult, Command, Entry, KeyRange, LeaseId, LeaseInfo, Login, Put, Range, RangeEnd,
+    ACCESS_STORE_VERSION, Action, ActionResult, Command, Denial, Entry, KeyRange, LeaseId, LeaseInfo, Login, Put, Range, RangeEnd,
     RangeResult, Response, ResponseBody, StoreError,
 };
 use std::sync::Arc;
@@ -27,12 +28,14 @@ pub struct Store {
     login: Option<Arc<Login>>,
     /// The turns of commands that wait for a busy store, if they may do so beyond the client's timeout.
     turns: Option<Arc<Semaphore>>,
+    pub(crate) sealing: Sealing,
+    pub(crate) is_as_stored: bool,
 }
 
 impl Store {
     /// Uses a connected client.
     pub const fn new(client: Client) -> Self {
-        Self { client, receipts: None, login: None, turns: None }
+        Self { client, receipts: None, login: None, turns: None, sealing: Sealing::new(), is_as_stored: false }
     }
 
     /// A store on the same connections whose commands wait for as long as the store is busy, for callers with deadlines of their own.
@@ -46,6 +49,13 @@ impl Store {
     #[must_use]
     pub fn with_receipts(&self, keep: impl Fn(Receipt) + Send + Sync + 'static) -> Self {
         Self { receipts: Some(Arc::new(keep)), ..self.clone() }
+    }
+
+    /// A store on the same connections for copying values as the replicas hold them. It does not open the sealed values that it
+    /// reads, and does not seal again those that it writes. It still seals plain ones, and those of an earlier secret that it holds.
+    #[must_use]
+    pub fn as_stored(&self) -> Self {
+        Self { is_as_stored: true, ..self.clone() }
     }
 
     pub(crate) fn without_receipts(&self) -> Self {
@@ -83,7 +93,25 @@ impl Store {
     /// Runs a command, at most once. Concurrent commands share requests. A write is repeated only after a refusal, never after an
     /// unknown outcome. Ranges and read-only transactions are ordered only if they must be (R21). Read large ranges
     /// with [`pages`](Self::pages).
+    ///
+    /// In a sealed range, it seals the values that it writes and opens those that it reads. A read fails if one of its values is
+    /// damaged, or if it lies within a sealed range and a secret is missing. Any other value that does not open stays sealed.
     pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
+        let mut is_first_attempt = true;
+        let mut response = loop {
+            let sealed = self.seal(command).await?;
+            match self.execute_sealed(&sealed).await {
+                // The range has just been given another secret.
+                Err(Error::Store(StoreError::Denied(Denial::Sealed))) if is_first_attempt => is_first_attempt = false,
+                result => break result?,
+            }
+            self.current_sealed_ranges().await?;
+        };
+        self.open_response(command, &mut response).await?;
+        Ok(response)
+    }
+
+    pub(crate) async fn execute_sealed(&self, command: &Command) -> Result<Response, Error> {
         if self.turns.is_some() && deletes_range(command) {
             let client = self.client.with_timeout(self.client.timeout().saturating_mul(DELETION_TIMEOUTS));
             return Self { client, ..self.clone() }.order(command).await;

@@ -1,11 +1,12 @@
 //! [`Watch`], the events of a range of keys.
 
-use crate::{Error, Feed, Store, Update};
+use crate::{Error, Feed, Store, Update, has_sealed_value};
 use pbft_services::kv::{Denial, KeyRange, Revision, Selection, StoreError, Wait};
 use std::collections::VecDeque;
 
 /// The changes of a range of keys, each once and in order. The replicas send only the events of these keys.
 pub struct Watch {
+    store: Store,
     feed: Feed,
     keys: KeyRange,
     ready: VecDeque<Revision>,
@@ -18,7 +19,7 @@ impl Watch {
     pub fn new(store: &Store, keys: KeyRange, revision: u64) -> Self {
         let mut feed = store.feed(revision);
         feed.select(&Selection::of([((&keys).into(), true)]));
-        Self { feed, keys, ready: VecDeque::new(), denial: None }
+        Self { store: store.clone(), feed, keys, ready: VecDeque::new(), denial: None }
     }
 
     /// Spares the replicas from sending the entries that the events replaced.
@@ -36,9 +37,19 @@ impl Watch {
     /// the call loses nothing.
     ///
     /// Fails with [`Compacted`](StoreError::Compacted) if the start is compacted or the range has lost an event, and with
-    /// [`Denied`](StoreError::Denied) if the client may not read the whole range, or loses that right.
+    /// [`Denied`](StoreError::Denied) if the client may not read the whole range, or loses that right. It fails with
+    /// [`Error::Seal`] where a read of the same keys would.
     pub async fn next(&mut self) -> Result<Revision, Error> {
         loop {
+            if let Some(revision) = self.ready.front_mut()
+                && !self.store.is_as_stored
+                && revision.events.iter().any(has_sealed_value)
+            {
+                // A call that fails or is cancelled must leave the events as they were.
+                let mut events = revision.events.clone();
+                self.store.open_events(&self.keys, &mut events).await?;
+                revision.events = events;
+            }
             if let Some(revision) = self.ready.pop_front() {
                 return Ok(revision);
             }

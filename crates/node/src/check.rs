@@ -5,15 +5,18 @@ use crate::epoch::join::{Admission, Search, find_admission};
 use crate::error::RunError;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
+use crate::setup::keys::NEXT_KEY_FILES;
 use crate::setup::membership::was_admitted;
 use crate::setup::routes::{overruled_addresses, unused_routes};
 use crate::setup::runtime::block_on;
+use crate::setup::signer::check_signer;
 use crate::setup::tcp;
 use crate::setup::transport::checked_address;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
 use crate::startup::{check_limits, recover_replica, verification_pool};
 use crate::telemetry::disk_space::disk_space;
 use crate::telemetry::http::HttpError;
+use pbft_crypto::{SecretKey, key_path};
 use pbft_files::size;
 use pbft_message::{Chain, NEWEST_PROTOCOL};
 use pbft_network::BindError;
@@ -58,12 +61,13 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     }
     // A start reads these too, and stops if they are malformed.
     let routes = home.routes()?;
-    let has_next_keys = home.next_keys()?.is_some();
+    let next_keys = home.next_keys()?;
     let (chain, owner) = home.read_membership(home.chain_in_file()?);
     let is_running = matches!(FileDisk::holder(&home.data()), Ok(Some(_)) | Err(LockError::Locked { .. }));
     // Connecting with the keys of a running replica would disturb it.
     let chain = if is_running || was_admitted(&chain, home.signing_key.public()) { chain } else { fetch_admission(home, chain)? };
     let identity = home.identity_in(&chain, owner);
+    check_signers(home, next_keys.as_ref().map(|[signing, _]| signing), &chain)?;
     let mut warnings = Vec::new();
     let replicas = &home.config.replicas;
     let of_config =
@@ -71,7 +75,7 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
     for (file, found) in [(config, of_config.concat()), (home.path.join("genesis.toml"), genesis_warnings(&home.genesis))] {
         warnings.extend(found.into_iter().map(|warning| format!("{}: {warning}", file.display())));
     }
-    if chain.head().replica_with(home.signing_key.public()).is_none() && !has_next_keys {
+    if chain.head().replica_with(home.signing_key.public()).is_none() && next_keys.is_none() {
         warnings.push("this replica is not a member of the newest epoch, so it will stop soon after its start".to_owned());
     }
     if let Some(disk) = disk_space(&home.data()).filter(|disk| disk.free_bytes < MIN_FREE_BYTES) {
@@ -94,6 +98,15 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
         warnings.extend(tcp::check(home)?);
     }
     Ok(warnings)
+}
+
+/// Tries the external signing keys: the present one, and the one that waits for a rotation.
+fn check_signers(home: &Home, next_key: Option<&SecretKey>, chain: &Chain) -> Result<(), HomeError> {
+    let log_window = chain.head().amended().parameters.log_window;
+    let timeout = home.config.timing.timing().base_timeout;
+    let check = |key: &SecretKey, name: &str| check_signer(key, &key_path(&home.path, name), log_window, timeout);
+    check(&home.signing_key, "signing.key")?;
+    next_key.into_iter().try_for_each(|key| check(key, NEXT_KEY_FILES[0]))
 }
 
 /// Asks the members for the change that admits a newcomer, as its first start does. The caller may be inside a runtime, so this

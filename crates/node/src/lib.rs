@@ -45,8 +45,12 @@ pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig
 pub use setup::home::{Home, initialise_data, is_development_key, toml_mistake};
 pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;
+#[doc(hidden)]
+pub use setup::pairing::{check_pairing, pair_journal};
 pub use setup::rejoin::{OperatorError, rejoin, repair};
 pub use setup::runtime::block_on;
+#[doc(hidden)]
+pub use setup::signer::{read_signing_key, try_signer};
 pub use setup::warnings::genesis_warnings;
 pub use telemetry::healthcheck::{fetch_status, healthcheck};
 pub use telemetry::http::HttpError;

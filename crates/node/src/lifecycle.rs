@@ -7,6 +7,7 @@ use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
 use crate::setup::safe_range::make_safe;
+use crate::setup::signer::require_signer;
 use crate::setup::warnings::config_warnings;
 use crate::telemetry::http::HttpError;
 use pbft_crypto::SecretKey;
@@ -108,6 +109,7 @@ async fn run_all_keys<S: Service>(
             path: home.path.join("keys"),
             reason: "the keys have been rotated: start the replica again".to_owned(),
         };
+        require_signer(&home.signing_key);
         let service = new_service().ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
         match run_with_keys(home.clone(), (chain.clone(), identity), service, outbound.take(), damaged_chunks, &stop).await {
             Ok(Ended::Stopped) => return Ok(()),
@@ -165,8 +167,9 @@ async fn admit(home: Home) -> Result<(Home, Chain, Identity), RunError> {
 }
 
 fn promote(home: &Home, keys: [SecretKey; 2]) -> Result<Home, HomeError> {
+    let rest = if home.signing_key.is_external() { "; destroy the old signing key in its HSM" } else { " and erased the old ones" };
     let home = home.promote(keys)?;
-    tracing::info!(event = "keys_rotated", signing_key = %home.signing_key.public(), "switched to the new keys and erased the old ones");
+    tracing::info!(event = "keys_rotated", signing_key = %home.signing_key.public(), "switched to the new keys{rest}");
     Ok(home)
 }
 

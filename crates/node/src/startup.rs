@@ -40,6 +40,7 @@ pub fn recover_replica<D: Disk, S: Service>(
     clock: Clock,
     pool: &ThreadPool,
 ) -> Result<Recovered<D, S>, RunError> {
+    home.check_admitted_keys(&chain)?;
     Journal::bind(&mut disks.0, identity).map_err(|source| RunError::Disk { path: home.data(), source })?;
     let signer = Signer::new(home.config.replica, *chain.head().domain(), home.signing_key.clone());
     let authenticator = Authenticator::for_chain(chain);

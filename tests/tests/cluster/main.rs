@@ -30,6 +30,7 @@ mod ports;
 mod reads;
 mod requests;
 mod rolling;
+mod signer;
 mod stalls;
 mod start;
 mod store;

@@ -2,13 +2,14 @@
 
 use super::replica::home_failure;
 use crate::public_keys::PREDECESSOR_COMMENT;
-use pbft_crypto::{PublicKey, key_path, read_secret_key, write_secret_key};
+use crate::replica_key::{ReplicaKey, used_before};
+use pbft_crypto::{PublicKey, SecretKey, key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
-use pbft_node::{ExitCode, Home, NEXT_KEY_FILES};
+use pbft_node::{ExitCode, Home, NEXT_KEY_FILES, read_signing_key};
 use pbft_toolkit::ceremony::PublicKeys;
-use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home};
+use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home, local_chain};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::testnet::random_key;
 use serde::Serialize;
@@ -36,7 +37,12 @@ enum KeySubcommand {
     #[command(after_help = "Example:\
             \n  pbft key rotate --home net/replica-2 > next.toml\
             \n  pbft member rotate 2 --with next.toml --post --home net/operator")]
-    Rotate(Show),
+    Rotate {
+        #[command(flatten)]
+        show: Show,
+        #[command(flatten)]
+        signing_key: ReplicaKey,
+    },
     RotateTransport(RotateTransport),
 }
 
@@ -96,14 +102,15 @@ impl KeyCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             KeySubcommand::Show(Show { home, output }) => print_keys(output, public_keys(&home, &key_path(&home, "transport.key"))),
-            KeySubcommand::Rotate(Show { home, output }) => {
-                output.format.end(next_replica_keys(&home).map(|keys| (Shown { ok: true, keys }, ExitCode::Yes)), |shown| {
-                    if let Ok(present) = read_secret_key(&key_path(&home, "signing.key")) {
+            KeySubcommand::Rotate { show: Show { home, output }, signing_key } => output.format.end(
+                next_replica_keys(&home, &signing_key).map(|keys| (Shown { ok: true, keys }, ExitCode::Yes)),
+                |shown| {
+                    if let Ok(present) = read_signing_key(&key_path(&home, "signing.key")) {
                         print_text(&format!("{PREDECESSOR_COMMENT}{}", present.public()));
                     }
                     print_text(&shown.keys.to_string());
-                })
-            }
+                },
+            ),
             KeySubcommand::RotateTransport(rotate) => {
                 let format = rotate.client.format;
                 format.end(rotate.rotate().map(|output| (output, ExitCode::Yes)), show)
@@ -117,7 +124,7 @@ fn print_keys(output: FormatOption, keys: Result<PublicKeys, Failure>) -> ExitCo
 }
 
 /// Creates a replica's next keys. Existing ones are reused, because operators may already have signed for them.
-fn next_replica_keys(home: &Path) -> Result<PublicKeys, Failure> {
+fn next_replica_keys(home: &Path, option: &ReplicaKey) -> Result<PublicKeys, Failure> {
     Home::read_config(home).map_err(home_failure)?;
     if !home.join("keys/signing.key").exists() {
         let message = "the replica's keys are not in keys/, so it cannot switch them: replace it instead (pbft member replace)";
@@ -127,16 +134,41 @@ fn next_replica_keys(home: &Path) -> Result<PublicKeys, Failure> {
     if transport.exists() && !signing.exists() {
         return Err(Failure::configuration("the last rotation was interrupted: start the replica to complete it"));
     }
-    let public = |file: &Path| {
+    let given = option.given()?;
+    check_next_signing_key(home, &signing, given.as_ref())?;
+    let public = |file: &Path, key: Option<SecretKey>| {
         if !file.exists() {
-            write_secret_key(file, &random_key()?).map_err(Failure::io)?;
+            write_secret_key(file, &key.map_or_else(random_key, Ok)?).map_err(Failure::io)?;
             // The replica must be able to read the key, also if root has created it.
             let owned = home.join("keys/signing.key").metadata().and_then(|present| lchown(file, Some(present.uid()), None));
             owned.map_err(|error| Failure::io(format!("cannot give {} to the owner of signing.key: {error}", file.display())))?;
         }
-        read_secret_key(file).map(|key| key.public()).map_err(Failure::configuration)
+        read_signing_key(file).map(|key| key.public()).map_err(Failure::configuration)
     };
-    Ok(PublicKeys { signing_key: public(&signing)?, transport_key: public(&transport)? })
+    Ok(PublicKeys { signing_key: public(&signing, given)?, transport_key: public(&transport, None)? })
+}
+
+/// Refuses a `given` key that is not new, or that would be ignored because another one waits in the file `next`.
+fn check_next_signing_key(home: &Path, next: &Path, given: Option<&SecretKey>) -> Result<(), Failure> {
+    let present = read_signing_key(&home.join("keys/signing.key"));
+    let Some(key) = given else {
+        if !next.exists() && present.is_ok_and(|key| key.is_external()) {
+            print_warning(
+                "the present signing key is in ssh-agent, but the next one is a file: to stay in the HSM, see --replica-key",
+            );
+        }
+        return Ok(());
+    };
+    if next.exists() {
+        let message = format!(
+            "another key waits in {}: finish that rotation, or delete both next keys if no operator has approved them",
+            next.display()
+        );
+        let is_same = read_signing_key(next).is_ok_and(|waiting| waiting == *key);
+        return if is_same { Ok(()) } else { Err(Failure::new(ExitCode::Io, "Exists", message)) };
+    }
+    let is_present = present.is_ok_and(|present| present == *key);
+    if is_present || local_chain(home)?.head().has_listed(key.public()) { Err(used_before(key)) } else { Ok(()) }
 }
 
 impl RotateTransport {

@@ -1,8 +1,9 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use super::join::{HomeFiles, Listen};
+use crate::replica_key::{ReplicaKey, used_before};
 use pbft_crypto::{Digest, PublicKey, SecretKey, write_secret_key};
-use pbft_node::{ExitCode, initialise_data, is_development_key};
+use pbft_node::{ExitCode, initialise_data, is_development_key, pair_journal};
 use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
@@ -21,6 +22,7 @@ use std::path::{Path, PathBuf};
         \n  pbft keygen --replica --output replica-home\
         \n  pbft keygen --replica --output new --join net/replica-3\
         \n  pbft keygen --output home -o json")]
+#[command(mut_arg("replica_key", |key| key.requires("replica").conflicts_with("development")))]
 pub struct Keygen {
     /// The directory in which to create keys/signing.key and keys/transport.key.
     #[arg(long, value_name = "DIR")]
@@ -42,6 +44,8 @@ pub struct Keygen {
     #[arg(long, value_name = "NUMBER")]
     development: Option<u32>,
     #[command(flatten)]
+    signing_key: ReplicaKey,
+    #[command(flatten)]
     format: FormatOption,
 }
 
@@ -62,7 +66,7 @@ impl Keygen {
     fn generate(&self) -> Result<Output, Failure> {
         let [signing, transport] = match self.development {
             Some(number) => development_keys(number),
-            None => [random_key()?, random_key()?],
+            None => [self.signing_key.given_or_new()?, random_key()?],
         };
         let folder = self.output.join("keys");
         let files = [folder.join("signing.key"), folder.join("transport.key")];
@@ -79,11 +83,14 @@ impl Keygen {
         let listen = Listen { replicas: self.listen, clients: self.listen_clients };
         let derive = |like| if self.replica { HomeFiles::for_replica(like, listen) } else { HomeFiles::for_client(like) };
         let home = self.join.as_deref().map(derive).transpose()?;
+        if signing.is_external() && home.as_ref().is_some_and(|home| home.chain.head().has_listed(signing.public())) {
+            return Err(used_before(&signing));
+        }
         make_folder(&folder)?;
         home.map(|home| home.write(&self.output)).transpose()?;
         write_keys(&self.output, [&signing, &transport])?;
         if self.replica {
-            create_journal(&self.output, signing.public())?;
+            create_journal_for(&self.output, [&signing, &transport])?;
         }
         let insecure = is_development_key(&signing);
         let keys = PublicKeys { signing_key: signing.public(), transport_key: transport.public() };
@@ -95,6 +102,14 @@ impl Keygen {
 pub fn write_keys(home: &Path, keys: [&SecretKey; 2]) -> Result<(), Failure> {
     let files = ["keys/signing.key", "keys/transport.key"].map(|name| home.join(name));
     files.iter().zip(keys).try_for_each(|(file, key)| write_secret_key(file, key)).map_err(Failure::io)
+}
+
+/// Creates the journal of a replica's new signing key and transport key.
+pub fn create_journal_for(home: &Path, [signing, transport]: [&SecretKey; 2]) -> Result<(), Failure> {
+    if signing.is_external() {
+        pair_journal(home, transport.public()).map_err(Failure::io)?;
+    }
+    create_journal(home, signing.public())
 }
 
 /// Creates an empty journal, which the first start binds to a cluster.

@@ -26,6 +26,7 @@ pub mod receipt;
 pub mod recover;
 pub mod replica;
 pub mod request;
+pub mod secret;
 pub mod sim;
 pub mod snapshot;
 pub mod status;

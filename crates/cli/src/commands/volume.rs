@@ -7,10 +7,10 @@ use super::data::open_to_read;
 use super::keygen::create_journal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use pbft_crypto::{Digest, PublicKey};
+use pbft_crypto::{Digest, PublicKey, key_path, read_secret_key};
 use pbft_files::{Kind, Limit, read_text};
 use pbft_message::Chain;
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, check_pairing};
 use pbft_storage::{FileDisk, Identity, Journal};
 use pbft_toolkit::ceremony::ClusterFile;
 use pbft_toolkit::client_home::{known_chain, read_genesis, read_toml};
@@ -96,9 +96,17 @@ fn parse_id(text: &str) -> Result<String, &'static str> {
 }
 
 /// The contents of the grant file. It is a signature, so that nobody is tempted to write one by hand.
-fn grant_text(key: &SigningKey, volume: &str) -> Result<String, Failure> {
-    let signature = key.sign(&Digest::of("pbft volume grant", &[volume.as_bytes()]))?;
-    Ok(STANDARD.encode(signature.as_bytes()))
+fn grant_text(home: &Path, key: &SigningKey, volume: &str) -> Result<String, Failure> {
+    let digest = match key {
+        SigningKey::Plain(_) => Digest::of("pbft volume grant", &[volume.as_bytes()]),
+        // Anyone can make a second home for a key in an HSM. Its grant must not work beside the first one's transport key.
+        SigningKey::OpenSsh(_) => Digest::of("pbft paired volume grant", &[volume.as_bytes(), transport_key(home)?.as_bytes()]),
+    };
+    Ok(STANDARD.encode(key.sign(&digest)?.as_bytes()))
+}
+
+fn transport_key(home: &Path) -> Result<PublicKey, Failure> {
+    read_secret_key(&key_path(home, "transport.key")).map(|key| key.public()).map_err(Failure::configuration)
 }
 
 fn prepare(home: &Path) -> Result<(), Failure> {
@@ -139,7 +147,7 @@ fn claim_journal(home: &Path) -> Result<(), Failure> {
     let key = SigningKey::of_home(home)?;
     let (volume, journal) = waiting_journal(home, key.public())?;
     let action = match read_text(&home.join(GRANT_FILE), Limit::KEY) {
-        Ok(grant) if grant.trim() == grant_text(&key, &volume)? => return rename(&journal, &home.join("data")),
+        Ok(grant) if grant.trim() == grant_text(home, &key, &volume)? => return rename(&journal, &home.join("data")),
         Ok(_) => {
             "its key's journal is on another volume. Mount that one; if it is lost, replace the replica with pbft member restore"
                 .to_owned()
@@ -180,6 +188,9 @@ fn grant(home: &Path, volume: &str) -> Result<PathBuf, Failure> {
                 "has no journal to give, and a key never gets a second one: replace the replica with pbft member restore",
             );
         }
+        if matches!(key, SigningKey::OpenSsh(_)) {
+            check_pairing(home, transport_key(home)?).map_err(Failure::configuration)?;
+        }
         let locked = open_to_read(&data)?;
         let journal = Journal::read(locked.share(), |_, _| {}).map_err(Failure::configuration)?;
         if journal.records > 0 || journal.identity != (Identity { cluster: Digest::ZERO, owner: key.public() }) {
@@ -190,5 +201,5 @@ fn grant(home: &Path, volume: &str) -> Result<PathBuf, Failure> {
         rename(&data, &moved)?;
     }
     let file = home.join(GRANT_FILE);
-    write_file(FILE, &file, grant_text(&key, volume)? + "\n").map(|()| file)
+    write_file(FILE, &file, grant_text(home, &key, volume)? + "\n").map(|()| file)
 }

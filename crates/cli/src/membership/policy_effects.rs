@@ -5,7 +5,7 @@
 use super::signers::{Consent, Signers};
 use pbft_files::size;
 use pbft_message::ClientId;
-use pbft_services::kv::{Account, AccountKey, DEFAULT_ACCOUNT, Guard, Interval, KeySet, Policy, Right};
+use pbft_services::kv::{Account, AccountKey, DEFAULT_ACCOUNT, Guard, Interval, KeySet, Policy, Right, SealedRange};
 
 /// A longer list of ranges is cut short.
 const MAX_LISTED_RANGES: usize = 4;
@@ -52,6 +52,8 @@ pub fn effects_between<'a>(before: &'a Policy, after: &'a Policy, signers: &Sign
     }
     before.guards.iter().for_each(|guard| comparison.compare_old_guard(guard));
     after.guards.iter().for_each(|guard| comparison.compare_new_guard(guard));
+    before.sealed.all().iter().for_each(|range| comparison.compare_old_seal(range));
+    after.sealed.all().iter().filter(|range| !before.sealed.all().contains(range)).for_each(|range| comparison.add_new_seal(range));
     comparison.effects
 }
 
@@ -205,11 +207,34 @@ impl<'a> Comparison<'a, '_> {
         if !self.after.accounts.iter().any(|account| account.write.overlaps(keys)) {
             self.add(format!("no account may write {keys}, so the guard protects nothing yet: check its spelling"), Vec::new());
         }
+        self.check_spelling("guard's", keys);
+    }
+
+    /// Finds the keys whose new values are no longer encrypted.
+    fn compare_old_seal(&mut self, old: &SealedRange) {
+        let exposed = single(&old.keys).without(&self.after.sealed.all().iter().map(|range| range.keys.clone()).collect());
+        if !exposed.intervals().is_empty() {
+            self.add(format!("whoever runs a replica can then read the new values of {}", list_ranges(&exposed)), Vec::new());
+        }
+    }
+
+    /// Finds the accounts that need a secret to go on.
+    fn add_new_seal(&mut self, SealedRange { keys, secret, .. }: &SealedRange) {
+        let users = self.accounts_at_any_time(|account| account.read.overlaps(keys) || account.write.overlaps(keys));
+        let subject = if users.is_empty() { "clients".to_owned() } else { list_names(&users) };
+        self.add(format!("{subject} can then use the values of {keys} only with the secret {secret}"), users);
+        if !self.after.accounts.iter().any(|account| account.write.overlaps(keys)) {
+            self.add(format!("no account may write {keys}, so the seal protects nothing yet: check its spelling"), Vec::new());
+        }
+        self.check_spelling("sealed", keys);
+    }
+
+    fn check_spelling(&mut self, kind: &str, keys: &Interval) {
         if let Some(bound) =
             keys.end.iter().chain([&keys.start]).filter_map(|bound| str::from_utf8(bound).ok()).rfind(|bound| !bound.is_ascii())
         {
             let text = format!(
-                "the guard's range has characters that are not ASCII, and may only look like another: \"{}\"",
+                "the {kind} range has characters that are not ASCII, and may only look like another: \"{}\"",
                 bound.escape_default()
             );
             self.add(text, Vec::new());

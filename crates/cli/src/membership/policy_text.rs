@@ -2,7 +2,7 @@
 
 use pbft_files::size;
 use pbft_message::{PolicyChange, codec};
-use pbft_services::kv::{AccountEdit, Guard, PolicyEdit};
+use pbft_services::kv::{AccountEdit, Guard, PolicyEdit, SealedRange};
 use pbft_toolkit::failure::Failure;
 
 pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Failure> {
@@ -17,8 +17,14 @@ pub fn edit_text(edit: &PolicyEdit) -> String {
             format!("Require {}, except to add a new key, in place of any earlier guard on these keys.", guard_text(guard))
         }
         PolicyEdit::Unguard(keys) => format!("Stop requiring approvals for {keys}."),
+        PolicyEdit::Seal(range) => format!("Have clients seal {}.", sealed_text(range)),
+        PolicyEdit::Unseal(keys) => format!("Stop sealing {keys}."),
         other => format!("{other:?}"),
     }
+}
+
+pub fn sealed_text(SealedRange { keys, secret, contact }: &SealedRange) -> String {
+    format!("{keys} with the secret {secret}, for which to ask {contact:?}")
 }
 
 pub fn guard_text(Guard { keys, accounts, threshold }: &Guard) -> String {

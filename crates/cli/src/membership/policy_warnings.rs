@@ -99,6 +99,7 @@ fn of_edit(edit: &PolicyEdit) -> Option<String> {
             )
         }
         PolicyEdit::Unguard(keys) => format!("without a guard, any account that may write {keys} can do so alone"),
+        PolicyEdit::Unseal(keys) => format!("whoever runs a replica can then read the new values of {keys}"),
         _ => return None,
     })
 }

@@ -268,7 +268,11 @@ fn without_a_quorum_the_outcome_is_unknown(network: &mut Network) {
     });
     assert_error(network.json(&["status", "--home", path(&network.home(2))]), 5, "Unreachable");
     network.kill(3);
-    let (code, found) = network.json(&["put", "two", "are not", "--timeout", "5s"]);
+    // A value is not sent while the sealed ranges are unknown (R38).
+    let (code, found) = network.json(&["put", "two", "are not", "--timeout", "2s"]);
+    assert_eq!((code, &found["error"]["code"]), (5, &json!("NoQuorum")));
+    assert!(!found["error"]["message"].as_str().unwrap().contains("request status"), "{found}");
+    let (code, found) = network.json(&["del", "two", "--timeout", "5s"]);
     assert_eq!((code, &found["ok"], &found["error"]["code"]), (5, &json!(false), &json!("NoQuorum")));
     let message = found["error"]["message"].as_str().unwrap();
     assert!(

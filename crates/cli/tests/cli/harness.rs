@@ -336,6 +336,15 @@ impl Network {
         self.cluster.start(id(replica)).unwrap();
     }
 
+    /// Like [`Self::restart`], with the variables of a shell.
+    pub fn restart_in(&mut self, shell: &Shell, replica: usize) {
+        self.kill(replica);
+        let mut command = command();
+        command.args(["replica", "--home"]).arg(self.cluster.home(id(replica))).envs(shell.variables.clone());
+        let log = tempfile::NamedTempFile::new_in(self.folder()).unwrap().keep().unwrap().1;
+        self.cluster.adopt(id(replica), pbft_localnet::Process::spawn(&mut command, log).unwrap());
+    }
+
     /// Restarts the four replicas of the genesis, and waits until they are connected.
     pub fn restart_all(&mut self) {
         (0..4).for_each(|replica| self.restart(replica));

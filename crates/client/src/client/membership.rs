@@ -27,6 +27,13 @@ impl Client {
 
     /// Asks for newer hand-offs until a quorum, or every connected replica, has none. Returns the chain, after `time` at most.
     pub async fn refresh_chain(&self, time: Duration) -> Chain {
+        self.confirm_chain(time).await;
+        self.chain()
+    }
+
+    /// Like [`refresh_chain`](Self::refresh_chain). Returns whether a quorum has answered, so that no completed change is missing.
+    #[doc(hidden)]
+    pub async fn confirm_chain(&self, time: Duration) -> bool {
         let deadline = Instant::now().checked_add(time);
         loop {
             let (known, quorum) = (self.chain().epoch(), self.members().quorum());
@@ -39,7 +46,7 @@ impl Client {
                 answered.insert(replica);
             }
             if self.chain().epoch() == known {
-                return self.chain();
+                return answered.len() >= quorum;
             }
         }
     }

@@ -23,6 +23,12 @@ impl Client {
         }
     }
 
+    /// Like [`read`](Self::read), but returns `None` if the operation must be ordered.
+    #[doc(hidden)]
+    pub async fn try_read(&self, operation: impl Into<Blob>) -> Option<Blob> {
+        self.read_unordered(operation.into(), None).await.map(|(result, _)| result)
+    }
+
     /// Like [`read`](Self::read), with a revision of the service at which the result held, not below that of any completed
     /// write. Returns `None` if the operation must be ordered, which is left to the caller.
     pub async fn try_read_with_revision(&self, operation: impl Into<Blob>) -> Option<(Blob, u64)> {

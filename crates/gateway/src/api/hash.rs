@@ -13,7 +13,8 @@ impl Api {
         Ok(HashResponse { compact_revision: 0, ..self.hash_keys(HashRequest::default()).await? })
     }
 
-    /// The checksum of the entries that the caller may read, as of one revision. It does not depend on the history.
+    /// The checksum of the entries that the caller may read, as of one revision. It depends neither on the history nor on the
+    /// secrets that this gateway holds.
     pub async fn hash_keys(&self, request: HashRequest) -> Result<HashResponse, Status> {
         let (_permit, readable) = self.begin_scan().await?;
         let status = self.store_status().await?;
@@ -26,7 +27,7 @@ impl Api {
         // Clients take 0 for a missing hash.
         let mut hash = crc32c(b"key");
         for keys in readable.intervals() {
-            let mut scan = self.store.scan(keys.clone(), revision);
+            let mut scan = self.store.as_stored().scan(keys.clone(), revision);
             while let Some(entries) = scan.next().await.map_err(to_status)? {
                 let encoded = entries.into_iter().map(|entry| key_value(entry).encode_length_delimited_to_vec());
                 hash = encoded.fold(hash, |hash, entry| crc32c_append(hash, &entry));

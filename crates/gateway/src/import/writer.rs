@@ -7,8 +7,8 @@ use futures_util::future::try_join_all;
 use pbft_kv::{Error, Store, Waves};
 use pbft_message::{Blob, codec};
 use pbft_services::kv::{
-    Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, StoreError, Transaction,
-    max_command_value_bytes,
+    Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, SEALING_OVERHEAD, SealedRanges,
+    SecretId, StoreError, Transaction, max_command_value_bytes,
 };
 use std::collections::BTreeMap;
 
@@ -21,8 +21,8 @@ const MAX_PAGE_KEYS: usize = 4096;
 const REQUEST_OVERHEAD_BYTES: usize = 256;
 
 /// The store's side of an import.
-pub struct Writer<'a> {
-    store: &'a Store,
+pub struct Writer {
+    store: Store,
     waves: Waves,
     max_request_bytes: usize,
     max_value_bytes: usize,
@@ -32,9 +32,9 @@ pub struct Writer<'a> {
     pub summary: Summary,
 }
 
-impl<'a> Writer<'a> {
+impl Writer {
     /// Begins or resumes an import that keeps the revisions, if the store allows that.
-    pub async fn begin(store: &'a Store, prefix: &[u8], overwrite: bool) -> Result<Self, ImportError> {
+    pub async fn begin(store: &Store, prefix: &[u8], overwrite: bool) -> Result<Self, ImportError> {
         if matches!(store.rights().await?.check_read(&KeyRange::prefix(prefix)), Err(Denial::Account | Denial::User)) {
             return Err(ImportError::OutsideRights);
         }
@@ -59,7 +59,8 @@ impl<'a> Writer<'a> {
         }
         let genesis = store.client().chain().head().amended().clone();
         Ok(Self {
-            store,
+            // A snapshot from a gateway without the secret holds sealed values.
+            store: store.as_stored(),
             waves: Waves::new(store.client()),
             max_request_bytes: genesis.parameters.max_request_bytes,
             max_value_bytes: max_command_value_bytes(&genesis.service),
@@ -75,7 +76,8 @@ impl<'a> Writer<'a> {
             let start = key.iter().take(SHOWN_KEY_BYTES).flat_map(|byte| byte.escape_ascii()).map(char::from).collect();
             return Err(ImportError::KeyTooLong { start, bytes: key.len(), maximum: self.max_key_bytes });
         }
-        page.iter().try_for_each(|entry| self.check_value(entry))?;
+        let sealed = self.store.sealed_ranges().await?;
+        page.iter().try_for_each(|entry| self.check_value(entry, &sealed))?;
         let mut entries: BTreeMap<Vec<u8>, Entry> = page.into_iter().map(|entry| (entry.key.to_vec(), convert(entry))).collect();
         let (keys, bytes) = (entries.len() as u64, entries.values().map(size).sum::<usize>() as u64);
         if let Some((unchecked, (last, _))) = self.unchecked.as_mut().zip(entries.last_key_value()) {
@@ -102,9 +104,10 @@ impl<'a> Writer<'a> {
         Command::Transaction(vec![Transaction { success: entries.into_iter().map(put).collect(), ..Transaction::default() }])
     }
 
-    fn check_value(&self, KeyValue { key, value, .. }: &KeyValue) -> Result<(), ImportError> {
+    fn check_value(&self, KeyValue { key, value, .. }: &KeyValue, sealed: &SealedRanges) -> Result<(), ImportError> {
         let in_request = self.max_request_bytes.saturating_sub(REQUEST_OVERHEAD_BYTES).saturating_sub(key.len());
-        let maximum = self.max_value_bytes.min(in_request);
+        let will_grow = sealed.around(key).is_some() && SecretId::of_value(value).is_none();
+        let maximum = self.max_value_bytes.min(in_request).saturating_sub(if will_grow { SEALING_OVERHEAD } else { 0 });
         if value.len() > maximum {
             return Err(ImportError::ValueTooLarge { key: key.escape_ascii().to_string(), bytes: value.len(), maximum });
         }

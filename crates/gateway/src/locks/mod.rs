@@ -17,6 +17,7 @@ use pbft_kv::Queue;
 use pbft_message::Blob;
 use pbft_services::kv::{Action, Command, Entry, Operand, Put};
 use place::{Place, delete, run_if};
+use std::slice;
 use std::sync::Arc;
 use tonic::Status;
 
@@ -93,7 +94,8 @@ impl Locks {
             'term: while let Some(events) = watch.next().await? {
                 // In an empty queue, the first contender leads.
                 for event in events.into_iter().filter(|event| *key.get_or_insert_with(|| event.key.clone()) == event.key) {
-                    let Some(entry) = event.entry else { break 'term };
+                    let Some(mut entry) = event.entry else { break 'term };
+                    self.api.store().open_entries(&queue.keys(), slice::from_mut(&mut entry)).await.map_err(to_status)?;
                     reported = entry.mod_revision;
                     outbound.send(&self.report(event.revision, entry)).await?;
                 }

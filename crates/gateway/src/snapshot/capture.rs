@@ -62,8 +62,9 @@ pub async fn capture(api: &Api, readable: &KeySet, records: mpsc::Sender<Vec<Rec
 impl Capture<'_> {
     async fn scan(&self, start: u64) -> Result<(), Status> {
         for keys in self.readable.intervals() {
-            let mut scan = self.store.scan(keys.clone(), 0);
-            while let Some(entries) = scan.next().await.map_err(to_status)? {
+            let mut scan = self.store.as_stored().scan(keys.clone(), 0);
+            while let Some(mut entries) = scan.next().await.map_err(to_status)? {
+                self.store.open_where_possible(&mut entries);
                 self.send(entries.into_iter().filter(|entry| entry.mod_revision < start).map(|entry| self.put(entry)).collect())
                     .await?;
             }

@@ -12,10 +12,12 @@ use crate::metrics::GaugeGuard;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
 use crate::transport::{Encoding, Inbound, Outbound};
-use pbft_services::kv::{Denial, KeyRange, RangeEnd, Rights};
+use pbft_kv::{Error, has_sealed_value};
+use pbft_services::kv::{Denial, Event, KeyRange, RangeEnd, Revision, Rights};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -293,10 +295,31 @@ impl WatchStream {
             Err(Obstacle::Compacted { oldest, .. }) => return self.cancel(id, oldest).await.map(|()| true),
             Err(Obstacle::Failed(status)) => return Err(status),
         };
+        let batch = match self.opened(watcher, batch).await {
+            Ok(batch) => batch,
+            Err(error @ Error::Seal(_)) => {
+                let response = WatchResponse { cancel_reason: to_status(error).message().to_owned(), ..self.remove(id) };
+                return self.outbound.send(&response).await.map(|()| true);
+            }
+            Err(error) => return Err(to_status(error)),
+        };
         let has_sent = self.send_batch(id, watcher, &batch).await?;
         self.watchers.entry(id).and_modify(|registered| registered.is_quiet &= !has_sent);
         self.subscription.advance(id, batch.end);
         Ok(batch.end == missing.end)
+    }
+
+    /// Opens a watcher's sealed values. The shared ring keeps them sealed, because only some watchers must fail on one that does not open.
+    async fn opened(&self, watcher: &Watcher, mut batch: Batch) -> Result<Batch, Error> {
+        for revision in &mut batch.revisions {
+            let selected = || watcher.select(slice::from_ref(revision));
+            if selected().any(has_sealed_value) {
+                let mut events: Vec<Event> = selected().cloned().collect();
+                self.api.store().open_events(&watcher.keys, &mut events).await?;
+                *revision = Arc::new(Revision { revision: revision.revision, events });
+            }
+        }
+        Ok(batch)
     }
 
     /// Sends a watcher its events in a batch. Returns whether there were any.

@@ -73,10 +73,11 @@ impl Feed {
 
     /// Waits, through outages too, for at least one more revision. Cancelling the call loses nothing.
     ///
-    /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position.
+    /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position. A sealed value that this client
+    /// cannot open stays sealed.
     pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
         loop {
-            match self.step(Wait::ForEvent).await? {
+            match self.opened_step(Wait::ForEvent).await? {
                 Update::Revisions(revisions) if !revisions.is_empty() => return Ok(revisions),
                 _ => {}
             }
@@ -87,7 +88,7 @@ impl Feed {
     pub async fn advance(&mut self) -> Result<Update, Error> {
         let start = self.position().max(FIRST_CHANGE);
         loop {
-            let update = self.step(Wait::ForRevision).await?;
+            let update = self.opened_step(Wait::ForRevision).await?;
             let Update::Revisions(found) = update else { return Ok(update) };
             if self.position() > start {
                 let mut found = found.into_iter().peekable();
@@ -102,7 +103,18 @@ impl Feed {
     #[doc(hidden)]
     pub async fn advance_within(&mut self, ranges: &[KeyRange]) -> Result<Update, Error> {
         self.select(&Selection::of(ranges.iter().map(|keys| (keys.into(), false))));
-        self.step(Wait::ForRevision).await
+        self.opened_step(Wait::ForRevision).await
+    }
+
+    async fn opened_step(&mut self, wait: Wait) -> Result<Update, Error> {
+        let mut update = self.step(wait).await?;
+        if let Update::Revisions(revisions) = &mut update
+            && !self.store.is_as_stored
+        {
+            let events = revisions.iter_mut().flat_map(|revision| &mut revision.events);
+            self.store.open_where_possible(events.flat_map(|event| event.entry.iter_mut().chain(&mut event.previous)));
+        }
+        Ok(update)
     }
 
     /// Changes the keys from the position on.
@@ -126,8 +138,8 @@ impl Feed {
         self.has_lost_all
     }
 
-    /// The next revisions with selected events. There may be none, and the position may advance all the same. Cancelling the call
-    /// loses nothing.
+    /// The next revisions with selected events, whose values are as they are stored. There may be none, and the position may advance
+    /// all the same. Cancelling the call loses nothing.
     #[doc(hidden)]
     pub async fn step(&mut self, wait: Wait) -> Result<Update, Error> {
         let start = self.position();

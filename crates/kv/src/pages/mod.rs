@@ -6,15 +6,21 @@ mod pinned;
 mod sorted;
 mod sorter;
 
+use crate::sealing::sorts_by_value;
 use crate::{Error, Store};
 use key_order::KeyOrder;
-use pbft_services::kv::{Range, RangeEnd, RangeResult, Sort, SortField};
+use pbft_services::kv::{KeyRange, Range, RangeEnd, RangeResult, SecretId, Sort, SortField};
 use pinned::page_of;
 use sorted::Sorted;
 
 /// A read of a range in pages of at most `max_result_bytes`.
 pub struct Pages {
+    /// The sources read the values as they are stored, and each page is opened last.
     store: Store,
+    /// All keys of the read, unless it leaves the values as they are stored.
+    opened: Option<KeyRange>,
+    /// A page whose opening has failed or was cancelled. The source has moved past it.
+    unopened: Option<RangeResult>,
     next: Option<Range>,
     /// The store's revision and the count, as the first page reported them.
     first: Option<(u64, u64)>,
@@ -42,7 +48,8 @@ impl Store {
                 Source::KeyOrder(Box::new(KeyOrder::reading_ahead()))
             }
         };
-        Pages { store: self.clone(), next: Some(range), first: None, source }
+        let opened = (!self.is_as_stored).then(|| range.keys.clone());
+        Pages { store: self.as_stored(), opened, unopened: None, next: Some(range), first: None, source }
     }
 }
 
@@ -59,28 +66,42 @@ impl Pages {
     /// between, the read fails with [`Compacted`](pbft_services::kv::StoreError::Compacted).
     pub async fn next(&mut self) -> Result<Option<RangeResult>, Error> {
         let Some(range) = self.next.clone() else { return Ok(None) };
+        self.check_order(&range).await?;
         // The boxes keep the future of a simple get small.
         let page = match &mut self.source {
+            _ if let Some(page) = self.unopened.take() => page,
             Source::Commands => page_of(self.store.execute(&range.clone().into()).await?)?,
             Source::KeyOrder(source) => Box::pin(source.read(&self.store, &range)).await?,
             Source::Sorted(source) => Box::pin(source.read(&self.store, &range)).await?,
         };
-        Ok(Some(self.advance(range, page)))
+        self.advance(range, page).await.map(Some)
     }
 
     /// Reads the first page, unless this client must sort the range, which takes memory and a temporary file. In that case
     /// [`next`](Self::next) does so.
     #[doc(hidden)]
     pub async fn first_unless_sorting(&mut self) -> Result<Option<RangeResult>, Error> {
-        let (Source::Sorted(source), Some(range)) = (&mut self.source, &self.next) else { return self.next().await };
-        let range = range.clone();
-        let page = Box::pin(source.begin(&self.store, &range)).await?;
-        Ok(page.map(|page| self.advance(range, page)))
+        let Some(range) = self.next.clone() else { return Ok(None) };
+        self.check_order(&range).await?;
+        let Source::Sorted(source) = &mut self.source else { return self.next().await };
+        let Some(page) = Box::pin(source.begin(&self.store, &range)).await? else { return Ok(None) };
+        self.advance(range, page).await.map(Some)
     }
 
-    fn advance(&mut self, range: Range, page: RangeResult) -> RangeResult {
+    async fn check_order(&self, range: &Range) -> Result<(), Error> {
+        if self.first.is_none() && sorts_by_value(range) { self.store.check_comparable(&range.keys).await } else { Ok(()) }
+    }
+
+    async fn advance(&mut self, range: Range, mut page: RangeResult) -> Result<RangeResult, Error> {
+        if let Some(keys) = &self.opened
+            && page.entries.iter().any(|entry| SecretId::of_value(&entry.value).is_some())
+        {
+            self.unopened = Some(page.clone());
+            self.store.open_entries(keys, &mut page.entries).await?;
+            self.unopened = None;
+        }
         let (revision, count) = *self.first.get_or_insert((page.revision, page.count));
         self.next = page.is_partial.then(|| range.after(&page));
-        RangeResult { revision, count, ..page }
+        Ok(RangeResult { revision, count, ..page })
     }
 }

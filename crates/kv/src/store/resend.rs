@@ -10,8 +10,8 @@ impl Store {
     /// Runs a write at most once, through outages too. Returns `None` if the replicas no longer know its result: it may have
     /// taken effect, but cannot do so any more.
     pub(crate) async fn write_until_answered(&self, command: &Command) -> Result<Option<Response>, Error> {
-        // The encoding depends on the store's version, which may change between two attempts.
-        let operation = self.encode(command);
+        // All attempts must have the same bytes, but each sealing differs, and the encoding depends on the store's version.
+        let operation = self.encode(&*self.seal_until_answered(command).await?);
         // The timestamp of the request whose outcome is unknown.
         let mut pending = None;
         let mut retries = Retries::until_answered();
@@ -21,7 +21,7 @@ impl Store {
                 None => self.send(operation.clone(), true).await,
             };
             pending = match result {
-                Ok(response) => return Ok(Some(response)),
+                Ok(mut response) => return self.open_response(command, &mut response).await.map(|()| Some(response)),
                 Err(error) if retries.wait_after_error(&error, command).await => {
                     pending = None;
                     continue;

@@ -34,7 +34,7 @@ impl BusyStore {
     }
 }
 
-fn reply(request: &Signed<Request>, domain: Domain, results: &[Vec<u8>]) -> ReplicaMessage {
+pub fn reply(request: &Signed<Request>, domain: Domain, results: &[Vec<u8>]) -> ReplicaMessage {
     ReplicaMessage::Replies(vec![Reply {
         epoch: Epoch(0),
         view: View(0),

@@ -1,4 +1,4 @@
-//! Tests the feed, the lock and resent writes against replicas that follow a script.
+//! Tests the feed, the lock, sealing and resent writes against replicas that follow a script.
 #![allow(clippy::arithmetic_side_effects)]
 
 mod backlog;
@@ -7,3 +7,4 @@ mod feed;
 mod lock;
 mod resend;
 mod script;
+mod sealing;

@@ -3,6 +3,7 @@
 use crate::setup::config::{PrimaryConfig, ReplicaConfig, StorageConfig};
 use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
+use crate::setup::pairing::check_pairing;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_files::{Limit, Overrides, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::Genesis;
@@ -22,7 +23,7 @@ pub struct Home {
     pub config: ReplicaConfig,
     /// The definition of the cluster.
     pub genesis: Arc<Genesis>,
-    /// Signs votes.
+    /// Signs votes. If it is [external](SecretKey::is_external), a failure to sign ends the process.
     pub signing_key: SecretKey,
     /// Authenticates connections.
     pub transport_key: SecretKey,
@@ -122,7 +123,7 @@ impl Home {
                 file.map_err(|error| unreadable(&entry.path(), error))?;
             }
         }
-        if found { Ok(()) } else { Err(HomeError::NoJournal { path }) }
+        if found { check_pairing(&self.path, self.transport_key.public()) } else { Err(HomeError::NoJournal { path }) }
     }
 
     /// The cluster and the signing key.

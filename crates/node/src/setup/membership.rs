@@ -2,7 +2,7 @@
 
 use crate::setup::home::Home;
 use crate::setup::home_error::{HomeError, read_error};
-use crate::setup::keys::is_listed;
+use crate::setup::keys::{is_listed, reused_signing_key};
 use pbft_crypto::{PublicKey, key_path};
 use pbft_message::{Chain, ReplicaId};
 use pbft_protocol::service::Service;
@@ -72,6 +72,16 @@ impl Home {
             config.replicas.truncate(self.genesis.replica_count());
         }
         config.problem(&self.genesis)
+    }
+
+    /// Refuses an external signing key that a change admitted with another transport key.
+    pub(crate) fn check_admitted_keys(&self, chain: &Chain) -> Result<(), HomeError> {
+        let members = &chain.head().amended().replicas;
+        let own = members.iter().find(|entry| entry.signing_key == self.signing_key.public());
+        if self.signing_key.is_external() && own.is_some_and(|entry| entry.transport_key != self.transport_key.public()) {
+            return Err(reused_signing_key(key_path(&self.path, "signing.key")));
+        }
+        Ok(())
     }
 
     /// The error for keys that no known epoch lists.

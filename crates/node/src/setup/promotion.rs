@@ -2,7 +2,9 @@
 
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
-use crate::setup::keys::{KEY_FILES, NEXT_KEY_FILES, read_key};
+use crate::setup::keys::{KEY_FILES, NEXT_KEY_FILES, admit_key, read_key};
+use crate::setup::pairing::end_pairing;
+use crate::setup::signer::read_signing_key;
 use pbft_crypto::{SecretKey, read_secret_key};
 use pbft_files::sync_directory;
 use std::fs;
@@ -15,11 +17,12 @@ impl Home {
         if !signing.exists() || !transport.exists() {
             return Ok(None);
         }
-        Ok(Some([read_key(&signing, &self.genesis)?, read_key(&transport, &self.genesis)?]))
+        Ok(Some([admit_key(read_signing_key(&signing)?, &signing, &self.genesis)?, read_key(&transport, &self.genesis)?]))
     }
 
-    /// Overwrites the key files with the next ones. The old signing key is thereby erased.
+    /// Overwrites the key files with the next ones. The old signing key is thereby erased, unless it is external.
     pub(crate) fn promote(&self, [signing_key, transport_key]: [SecretKey; 2]) -> Result<Self, HomeError> {
+        end_pairing(&self.path)?;
         let folder = self.path.join("keys");
         for (next, current) in NEXT_KEY_FILES.into_iter().zip(KEY_FILES) {
             match fs::rename(folder.join(next), folder.join(current)).and_then(|()| sync_directory(&folder)) {

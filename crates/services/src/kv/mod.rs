@@ -15,7 +15,7 @@
 //! Version 3 has the commands of version 2. Its `table` of entries can be on disk, it limits the rate of each client's `work`, and
 //! its leases recover from wrong clocks. It adds `access` control: a [`Policy`] of accounts, users within them, and joint writes.
 //! In version 4, logins, guards and leases follow a change of that policy, and the `history` is kept by zone.
-//! Version 5 keeps a permanent `register` of what was approved.
+//! Version 5 keeps a permanent `register` of what was approved, and has [`SealedRange`]s.
 //!
 //! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, and
 //! the evaluation of operations.
@@ -58,7 +58,7 @@ mod work;
 
 pub use access::{
     Account, AccountEdit, AccountId, AccountKey, DEFAULT_ACCOUNT, Exposure, Guard, Interval, KeySet, MAX_USER_NAME_BYTES, Move,
-    Policy, PolicyEdit, PolicyError, Right, Transition,
+    Policy, PolicyEdit, PolicyError, Right, SEALED_MARKER, SEALING_OVERHEAD, SealedRange, SealedRanges, SecretId, Transition,
 };
 pub use command::{
     AccountStatus, AccountUsage, Action, ActionResult, ApprovedAction, AuthCommand, AuthError, AuthResult, Author, ChangedKey,
@@ -89,7 +89,8 @@ pub use result::{Entry, KvError, KvResult, StepResult};
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
 pub use version::{
-    ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, REGISTER_STORE_VERSION, STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION,
+    ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, REGISTER_STORE_VERSION, SEALING_STORE_VERSION, STRICT_POLICY_STORE_VERSION,
+    ZONES_STORE_VERSION,
 };
 #[doc(hidden)]
 pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};

@@ -121,6 +121,9 @@ released_texts! {
         The number of such requests",
     Denied(Lease) => "permission denied: only its own account may use a lease or withdraw a joint write, which cannot be \
         renewed. The number of such requests",
+    Denied(Sealed) => "permission denied: the key is in a sealed range, whose values are encrypted and cannot be compared. This \
+        value was not sealed with the range's secret, and the replicas have seen it; use a newer client that holds the secret. The \
+        number of such requests",
 }
 
 /// A refusal with the value of its limit. It converts to the error of a command or of an operation.

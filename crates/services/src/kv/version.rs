@@ -13,6 +13,8 @@ pub const STRICT_POLICY_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 pub const ZONES_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 /// The version that adds the register, and from which a suspended key's joint writes and approvals end.
 pub const REGISTER_STORE_VERSION: u32 = StoreVersion::V5 as u32;
+/// The version that adds sealed ranges.
+pub const SEALING_STORE_VERSION: u32 = StoreVersion::V5 as u32;
 
 /// A version of the store. It decides the layout of snapshots and the [`Rules`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

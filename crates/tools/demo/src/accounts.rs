@@ -1,7 +1,8 @@
 //! Act 7: two organisations get accounts. Neither can delete the other's data, and their registry changes only if both agree.
 
 use super::context::{Context, WAIT_TIMEOUT};
-use pbft_kv::{Error, Store};
+use super::sealing;
+use pbft_kv::{Error, Secret, Store};
 use pbft_message::{Approval, ClientEntry, ReplicaId};
 use pbft_services::kv::{
     AccountEdit, Action, Command, DEFAULT_ACCOUNT, Denial, Guard, Interval, JointState, KeyRange, PolicyEdit, Put, Right,
@@ -19,27 +20,30 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
     let (alpha, beta) = (Store::new(context.client(0)?.clone()), Store::new(context.client(1)?.clone()));
     let operator = load_client_home(&context.cluster.home(ReplicaId(0)).with_file_name("operator"))?;
     alpha.client().refresh_chain(WAIT_TIMEOUT).await;
-    let change = alpha.draft_policy(&policy(&context.cluster.genesis.clients)).await.map_err(Failure::io)?;
+    let secret = Secret::generate().map_err(Failure::io)?;
+    let change = alpha.draft_policy(&policy(&context.cluster.genesis.clients, &secret)).await.map_err(Failure::io)?;
     let approval = Approval::sign(&change.digest(), &operator.config.signing_key);
     alpha.change_policy(change, vec![approval]).await.map_err(Failure::io)?;
-    context.narrator.print("  the operator gives alpha and beta a range each, and a registry that needs both");
+    context.narrator.print("  the operator gives alpha and beta a range each, a registry that needs both, and a sealed range");
     context.check("foreign_delete_refused", foreign_delete(&alpha, &beta).await.map_err(Failure::io)?, None);
     context.check("joint_write_needs_approval", joint_write(&alpha, &beta).await.map_err(Failure::io)?, None);
+    context.check("sealed_value_hidden", sealing::sealed_value(&alpha, &beta, secret).await.map_err(Failure::io)?, None);
     Ok(())
 }
 
-fn policy(clients: &[ClientEntry]) -> Vec<PolicyEdit> {
+fn policy(clients: &[ClientEntry], secret: &Secret) -> Vec<PolicyEdit> {
     let registry = Interval::prefix("registry/");
     let mut edits = vec![PolicyEdit::Account(DEFAULT_ACCOUNT.to_owned(), AccountEdit::RevokeAll)];
     for (name, keys) in NAMES.into_iter().zip(clients.iter().cloned()) {
         let basics =
             [AccountEdit::Create, AccountEdit::AddKey { keys, user: None }, AccountEdit::Quota(1 << 20), AccountEdit::Leases(10)];
-        let ranges = [Interval::prefix(format!("{name}/")), registry.clone()];
+        let ranges = [Interval::prefix(format!("{name}/")), registry.clone(), Interval::prefix(sealing::PREFIX)];
         let grants =
             ranges.iter().flat_map(|keys| [Right::Read, Right::Write].map(|right| AccountEdit::Grant(right, keys.clone())));
         edits.extend(basics.into_iter().chain(grants).map(|edit| PolicyEdit::Account(name.to_owned(), edit)));
     }
     edits.push(PolicyEdit::Guard(Guard { keys: registry, accounts: NAMES.map(str::to_owned).into(), threshold: 2 }));
+    edits.push(sealing::edit(secret));
     edits
 }
 

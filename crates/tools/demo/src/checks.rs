@@ -4,7 +4,7 @@ use serde::Serialize;
 use std::time::Duration;
 
 /// The names of all checks, in the order of the acts. Programs rely on these names.
-pub const NAMES: [&str; 15] = [
+pub const NAMES: [&str; 16] = [
     "normal",
     "primary_killed",
     "restarted_replica_caught_up",
@@ -20,6 +20,7 @@ pub const NAMES: [&str; 15] = [
     "answers_match_model",
     "foreign_delete_refused",
     "joint_write_needs_approval",
+    "sealed_value_hidden",
 ];
 
 /// The result of one check.

@@ -23,6 +23,7 @@ mod lying_primary;
 mod narrator;
 mod normal;
 mod refusals;
+mod sealing;
 mod workload;
 
 pub use command::Demo;

@@ -1,8 +1,8 @@
 //! `pbft account list` and `show`: print the policy.
 
 use crate::commands::client::suspended_keys;
-use crate::commands::kv::{guard_json, interval_json, require_store, store_failure};
-use crate::membership::policy_text::guard_text;
+use crate::commands::kv::{guard_json, interval_json, require_store, sealed_range_json, store_failure};
+use crate::membership::policy_text::{guard_text, sealed_text};
 use pbft_files::size;
 use pbft_kv::Store;
 use pbft_message::ClientId;
@@ -62,7 +62,8 @@ pub fn list(options: &ClientOptions) -> ExitCode {
     };
     let accounts: Vec<Value> = policy.accounts.iter().zip(&usage).map(account_json).collect();
     let guards: Vec<Value> = policy.guards.iter().map(|guard| listed_guard_json(&policy, guard)).collect();
-    let output = json!({ "ok": true, "revision": policy.revision, "accounts": accounts, "guards": guards });
+    let sealed: Vec<Value> = policy.sealed.all().iter().map(sealed_range_json).collect();
+    let output = json!({ "ok": true, "revision": policy.revision, "accounts": accounts, "guards": guards, "sealed": sealed });
     options.format.end(Ok((output, ExitCode::Yes)), |_| {
         print_table(
             &["account", "clients", "reads", "writes", "space", "leases", "compacts"],
@@ -72,6 +73,7 @@ pub fn list(options: &ClientOptions) -> ExitCode {
             let exception = if policy.is_append_only(guard) { ", except to add a new key" } else { "" };
             print_text(&format!("A guard requires {}{exception}.", guard_text(guard)));
         }
+        policy.sealed.all().iter().for_each(|range| print_text(&format!("Clients seal {}.", sealed_text(range))));
     })
 }
 

@@ -7,14 +7,15 @@ mod password;
 mod propose;
 mod suspend;
 
+pub use arguments::parse_range;
 pub use propose::{CurrentPolicy, approve_policy, report_if_done, submit_policy};
 
-use arguments::{Keys, Rights, parse_range};
+use arguments::{Keys, Rights};
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::ClientId;
 use pbft_node::ExitCode;
-use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit};
+use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit, SealedRange, SecretId};
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use propose::PolicyOptions;
@@ -38,7 +39,9 @@ enum AccountSubcommand {
     Quota(Quota),
     Guard(AddGuard),
     Unguard(Unguard),
-    /// List the accounts with their usage, and the guards.
+    Seal(Seal),
+    Unseal(Unseal),
+    /// List the accounts with their usage, the guards and the sealed ranges.
     #[command(after_help = "Example:\n  pbft account list --home net/client-0")]
     List(ClientOptions),
     Show(list::Show),
@@ -144,6 +147,36 @@ struct Unguard {
     options: PolicyOptions,
 }
 
+/// Let a range hold only encrypted values, or give a sealed range another secret; see `pbft secret`.
+///
+/// Share the secret with everyone who uses the range first. Values that exist already stay as they are until `pbft secret reseal`.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft account seal deals/ --secret ID --contact alpha --post --home net/operator")]
+struct Seal {
+    /// A prefix, =KEY for one key, or START..END.
+    #[arg(value_parser = parse_range)]
+    range: Interval,
+    /// The ID that `pbft secret create` printed.
+    #[arg(long, value_name = "ID")]
+    secret: SecretId,
+    /// Whom a client without the secret should ask for it: an organisation or an e-mail address.
+    #[arg(long, value_name = "NAME")]
+    contact: String,
+    #[command(flatten)]
+    options: PolicyOptions,
+}
+
+/// Stop encrypting the new values of a range. Holders of the secret can still read the old ones.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft account unseal deals/ --post --home net/operator")]
+struct Unseal {
+    /// The sealed range, exactly.
+    #[arg(value_parser = parse_range)]
+    range: Interval,
+    #[command(flatten)]
+    options: PolicyOptions,
+}
+
 impl AccountCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
@@ -163,6 +196,10 @@ impl AccountCommand {
                 options.run(vec![if append { PolicyEdit::AppendOnly(guard) } else { PolicyEdit::Guard(guard) }])
             }
             AccountSubcommand::Unguard(Unguard { range, options }) => options.run(vec![PolicyEdit::Unguard(range)]),
+            AccountSubcommand::Seal(Seal { range, secret, contact, options }) => {
+                options.run(vec![PolicyEdit::Seal(SealedRange { keys: range, secret, contact })])
+            }
+            AccountSubcommand::Unseal(Unseal { range, options }) => options.run(vec![PolicyEdit::Unseal(range)]),
             AccountSubcommand::List(options) => list::list(&options),
             AccountSubcommand::Suspend(suspend) => suspend.run(),
             AccountSubcommand::Show(show) => show.run(),

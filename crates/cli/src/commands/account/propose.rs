@@ -10,12 +10,12 @@ use crate::membership::proposal::{Proposal, Subject, operators_of};
 use crate::membership::propose::print_next_steps;
 use crate::membership::signers::Signers;
 use pbft_crypto::Digest;
-use pbft_kv::Store;
+use pbft_kv::{SEALING_DELAY, Store};
 use pbft_message::{Approval, Chain, Configuration, PolicyChange, PostedChange, codec};
 use pbft_node::ExitCode;
 use pbft_services::kv::{
     ACCESS_STORE_VERSION, ApprovedAction, Policy, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, StoreError,
-    Transition, ZONES_STORE_VERSION,
+    Transition,
 };
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
@@ -178,7 +178,12 @@ async fn overtaken(cluster: &Cluster, change: &PolicyChange) -> Failure {
 
 async fn submit(cluster: &Cluster, change: &PolicyChange, approvals: Vec<Approval>) -> Result<(), Failure> {
     let store = Store::new(cluster.client.clone());
-    store.change_policy(change.clone(), approvals).await.map_err(|error| store_failure(&store, error))
+    store.change_policy(change.clone(), approvals).await.map_err(|error| store_failure(&store, error))?;
+    // "Done" must mean that no running client sends another plain value.
+    if edits_of(change)?.iter().any(|edit| matches!(edit, PolicyEdit::Seal(_))) {
+        sleep(SEALING_DELAY).await;
+    }
+    Ok(())
 }
 
 impl CurrentPolicy {
@@ -236,8 +241,7 @@ impl Outcome {
     ) -> Result<Self, Failure> {
         let configuration = chain.head();
         let (members, settings) = (configuration.amended(), configuration.service_settings());
-        let appends = edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_)));
-        let needed_version = if appends { ZONES_STORE_VERSION } else { ACCESS_STORE_VERSION };
+        let needed_version = edits.iter().map(PolicyEdit::first_store_version).max().unwrap_or(ACCESS_STORE_VERSION);
         if settings.version < needed_version {
             return Err(invalid(StoreError::Unsupported));
         }

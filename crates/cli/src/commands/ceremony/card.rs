@@ -2,9 +2,10 @@
 
 use crate::commands::data::open_to_read;
 use crate::commands::key::public_keys;
-use crate::commands::keygen::{create_journal, write_keys};
+use crate::commands::keygen::{create_journal_for, write_keys};
 use crate::commands::member::parse_address;
-use pbft_crypto::write_secret_key;
+use crate::replica_key::{ReplicaKey, used_before};
+use pbft_crypto::{SecretKey, write_secret_key};
 use pbft_files::Kind;
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{Card, Role, parse_name};
@@ -28,6 +29,7 @@ const KEY: Kind = Kind { name: "a key", private: true, replaces: None };
         \n  pbft ceremony card alpha --address alpha.example.org:7100\
         \n  pbft ceremony card alpha --address alpha.example.org:7100 --operator-key ~/.ssh/pbft.pub\
         \n  pbft ceremony card shop --roles client")]
+#[command(mut_arg("replica_key", |key| key.requires("address")))]
 pub struct MakeCard {
     /// The organisation's name: up to 32 lower-case letters, digits and hyphens.
     #[arg(value_parser = parse_name)]
@@ -44,6 +46,8 @@ pub struct MakeCard {
     /// An OpenSSH Ed25519 key for the operator: a private key, or the public half of a key that ssh-agent holds.
     #[arg(long, value_name = "FILE")]
     operator_key: Option<PathBuf>,
+    #[command(flatten)]
+    signing_key: ReplicaKey,
     /// Give the replica new keys for a successor, and rename its old home. For a lost disk, use `pbft member restore`.
     #[arg(long, requires = "address")]
     new_replica: bool,
@@ -90,6 +94,8 @@ impl MakeCard {
         let file = self.directory().join(format!("{}.card", self.name));
         self.check_roles(&file)?;
         self.operator_key.iter().try_for_each(|key| self.check_operator_key(key))?;
+        let replica_key = self.signing_key.given()?;
+        replica_key.iter().try_for_each(|key| self.check_replica_key(key, &file))?;
         make_folder(self.directory())?;
         if self.new_replica {
             set_replica_aside(&self.home(Role::Replica))?;
@@ -101,7 +107,7 @@ impl MakeCard {
             if home.exists() {
                 kept.push(home.clone());
             } else {
-                self.create_home(role)?;
+                self.create_home(role, replica_key.as_ref())?;
                 created.push(home.clone());
             }
             keys.insert(role, public_keys(&home, &home.join("keys/transport.key"))?);
@@ -145,10 +151,27 @@ impl MakeCard {
         key.unlock()
     }
 
+    /// Refuses a key that would get a second journal, or that would be ignored.
+    fn check_replica_key(&self, key: &SecretKey, card: &Path) -> Result<(), Failure> {
+        let home = self.home(Role::Replica);
+        let is_in_home = SigningKey::of_home(&home).is_ok_and(|present| present.public() == key.public());
+        if home.exists() && !self.new_replica {
+            let message = format!("{} has another key, and keys are never overwritten: see pbft key rotate", home.display());
+            return if is_in_home { Ok(()) } else { Err(Failure::new(ExitCode::Io, "Exists", message)) };
+        }
+        let is_on_card = Card::read(card).is_ok_and(|card| card.role_of(key.public()).is_some());
+        if is_in_home || is_on_card { Err(used_before(key)) } else { Ok(()) }
+    }
+
     /// The home appears whole or not at all, so a replica's key never lacks its journal.
-    fn create_home(&self, role: Role) -> Result<(), Failure> {
+    fn create_home(&self, role: Role, replica_key: Option<&SecretKey>) -> Result<(), Failure> {
         let unfinished = temporary_directory(self.directory())?;
-        let (home, signing, transport) = (unfinished.path(), random_key()?, random_key()?);
+        let home = unfinished.path();
+        let signing = match replica_key {
+            Some(key) if role == Role::Replica => key.clone(),
+            _ => random_key()?,
+        };
+        let transport = random_key()?;
         make_folder(&home.join("keys"))?;
         if let (Role::Operator, Some(key)) = (role, &self.operator_key) {
             copy_file(KEY, key, &home.join("keys/signing.key"))?;
@@ -157,7 +180,7 @@ impl MakeCard {
             write_keys(home, [&signing, &transport])?;
         }
         if role == Role::Replica {
-            create_journal(home, signing.public())?;
+            create_journal_for(home, [&signing, &transport])?;
         }
         rename(home, &self.home(role))
     }

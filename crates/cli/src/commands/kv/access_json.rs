@@ -2,7 +2,7 @@
 
 use super::describe::proposed_text;
 use super::text::{EntryJson, KeyJson, lease_hex, time_text};
-use pbft_services::kv::{Guard, Interval, JointState, JointWrite, KeyVersion};
+use pbft_services::kv::{Guard, Interval, JointState, JointWrite, KeyVersion, SealedRange};
 use serde_json::{Value, json};
 
 pub fn interval_json(keys: &Interval) -> Value {
@@ -32,4 +32,8 @@ pub fn joint_json(write: &JointWrite) -> Value {
         "transaction": proposed_text(&write.transaction),
         "guards": write.guards.iter().map(guard_json).collect::<Vec<Value>>(),
     })
+}
+
+pub fn sealed_range_json(SealedRange { keys, secret, contact }: &SealedRange) -> Value {
+    json!({ "keys": interval_json(keys), "secret": secret.to_string(), "contact": contact })
 }

@@ -4,7 +4,7 @@ use super::command_result_json;
 use super::errors::unexpected;
 use super::receipt_file::{ReceiptOption, receipt_failure};
 use pbft_client::ReceiptError;
-use pbft_kv::{Error, Loss, Store};
+use pbft_kv::{Error, Loss, SealError, Store};
 use pbft_message::PolicyRefusal;
 use pbft_node::ExitCode;
 use pbft_services::kv::StoreError;
@@ -128,8 +128,19 @@ pub fn failure(store: &Store, error: Error) -> Failure {
             Failure::new(ExitCode::Refused, code, format!("{refusal}. Nothing was changed"))
         }
         Error::TemporaryFile(_) => Failure::io(error.to_string()),
+        Error::Seal(error) => seal_failure(&error),
         _ => unexpected(),
     }
+}
+
+/// The failure for a value in a sealed range that cannot be written, read or compared.
+pub fn seal_failure(error: &SealError) -> Failure {
+    let exit = match error {
+        SealError::NoSecret { .. } | SealError::File { .. } => ExitCode::Configuration,
+        SealError::NoRandomness(_) => ExitCode::Io,
+        _ => ExitCode::Refused,
+    };
+    Failure::new(exit, error.name(), error)
 }
 
 /// The start of a result, which holds a new lease's ID or a revision.

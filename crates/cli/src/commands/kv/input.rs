@@ -15,7 +15,7 @@ const VALUE_LIMIT: Limit = Limit { name: "a value", bytes: 8 << 20 };
 const TEXT_LIMIT: Limit = Limit { name: "a request as text", bytes: 32 << 20 };
 
 /// The bytes of an argument, decoded from base64 if requested. `name` is used in the error message.
-pub(super) fn bytes(name: &str, text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
+pub fn bytes(name: &str, text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
     if !is_base64 {
         return Ok(text.as_bytes().to_vec());
     }

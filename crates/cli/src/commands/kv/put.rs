@@ -6,8 +6,9 @@ use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::{EntryJson, parse_lease};
+use pbft_kv::Store;
 use pbft_node::ExitCode;
-use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, StepResult};
+use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, SEALING_OVERHEAD, StepResult};
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::store_access::has_commands;
@@ -76,7 +77,7 @@ impl Put {
         let has_options = self.lease.is_some() || self.ignore_lease || self.prev_kv;
         let lease = (!self.ignore_lease).then(|| self.lease.unwrap_or(0));
         self.options.run(async |cluster, receipts| match value {
-            Some(value) if !has_options && !needs_command(cluster, &value) => {
+            Some(value) if !has_options && !needs_command(cluster, &key, value.len()).await => {
                 self.put_plain(cluster, receipts, Operation::put(key, value)).await
             }
             // `previous_revision` needs the replaced entry too.
@@ -120,8 +121,12 @@ impl Put {
 
 /// Whether a value is too large for an operation, and the store has commands, which take larger ones. An operation is preferred,
 /// because it reports the replaced revision without reading the replaced value, which would also end up in a receipt.
-fn needs_command(cluster: &Cluster, value: &[u8]) -> bool {
-    value.len() > cluster.genesis.service.max_value_bytes && has_commands(&cluster.client)
+async fn needs_command(cluster: &Cluster, key: &[u8], bytes: usize) -> bool {
+    let limit = cluster.genesis.service.max_value_bytes;
+    if bytes.saturating_add(SEALING_OVERHEAD) <= limit || !has_commands(&cluster.client) {
+        return false;
+    }
+    bytes > limit || Store::new(cluster.client.clone()).sealed_ranges().await.is_ok_and(|ranges| ranges.around(key).is_some())
 }
 
 fn show(output: &Output) {

@@ -4,7 +4,7 @@ use super::connection;
 use super::errors::{error_message, error_name, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
-use pbft_kv::Retries;
+use pbft_kv::{Retries, Store};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
 use pbft_node::ExitCode;
 use pbft_services::kv::{
@@ -62,12 +62,18 @@ impl RequestOptions {
     ) -> Result<(ActionResult, Position), Failure> {
         let is_deletion = matches!(action, Action::Delete { .. });
         let command = Command::Action(action);
+        let store = data_store(cluster)?;
+        let sealed = store.seal(&command).await.map_err(|error| connection::failure(&store, error))?;
         let mut retries = Retries::within(cluster.timeout);
         loop {
-            let (result, position) = Self::send(cluster, receipts, command.encode(), self.timestamp, command.is_read()).await?;
-            match Response::decode(&result).map(|response| response.body) {
-                Ok(ResponseBody::Actions(mut results)) => return Ok((results.pop().ok_or_else(unexpected)?, position)),
-                Ok(_) => return Err(unexpected()),
+            let sent = Self::send(cluster, receipts, sealed.encode(), self.timestamp, command.is_read()).await;
+            let (result, position) = sent.map_err(|failure| explain_reuse(failure, *sealed != command))?;
+            match Response::decode(&result) {
+                Ok(mut response) => {
+                    store.open_response(&command, &mut response).await.map_err(|error| connection::failure(&store, error))?;
+                    let ResponseBody::Actions(mut results) = response.body else { return Err(unexpected()) };
+                    return Ok((results.pop().ok_or_else(unexpected)?, position));
+                }
                 Err(StoreError::Busy) if self.timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
                 Err(error) if is_deletion && error.refusal() == Some(Refusal::Work) => {
                     let mut failure = connection::refusal(&error);
@@ -87,26 +93,31 @@ impl RequestOptions {
         timestamp: Option<u64>,
     ) -> Result<(KvResult, Position), Failure> {
         let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
+        let store = data_store(cluster)?;
+        let sealed = store.seal_operation(operation).await.map_err(|error| connection::failure(&store, error))?;
         let mut retries = Retries::within(cluster.timeout);
         loop {
-            let (result, position) = Self::send(cluster, receipts, operation.encode(), timestamp, is_range).await?;
+            let sent = Self::send(cluster, receipts, sealed.encode(), timestamp, is_range).await;
+            let (result, position) = sent.map_err(|failure| explain_reuse(failure, sealed != *operation))?;
             match KvResult::decode(&result).map_err(|_| unexpected())? {
                 KvResult::Error(error) if error.is_busy() && timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
                 KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error_message(&error))),
-                result => return Ok((result, position)),
+                mut result => {
+                    store.open_result(operation, &mut result).await.map_err(|error| connection::failure(&store, error))?;
+                    return Ok((result, position));
+                }
             }
         }
     }
 
     /// Sends an encoded operation as a new request, or retries the request with `timestamp`.
-    pub(super) async fn send(
+    async fn send(
         cluster: &Cluster,
         receipts: Option<&ReceiptFile>,
         operation: Vec<u8>,
         timestamp: Option<u64>,
         is_range: bool,
     ) -> Result<(Blob, Position), Failure> {
-        require_data_access(&cluster.client)?;
         let submitted = submit(cluster, receipts, operation, timestamp.map(Timestamp)).await;
         require_data_access(&cluster.client)?;
         let accepted = submitted.map_err(|error| {
@@ -128,6 +139,22 @@ impl RequestOptions {
         let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
         Ok((accepted.results.into_iter().next().ok_or_else(unexpected)?, position))
     }
+}
+
+/// The store that seals and opens a request's values.
+fn data_store(cluster: &Cluster) -> Result<Store, Failure> {
+    require_data_access(&cluster.client)?;
+    Ok(Store::new(cluster.client.clone()))
+}
+
+/// Each sealing gives other bytes, so the retry of a sealed write that has run looks like another request.
+fn explain_reuse(mut failure: Failure, is_sealed: bool) -> Failure {
+    if is_sealed && failure.code == RequestRefusal::TimestampReused.name() {
+        failure.message.push_str(
+            "; a sealed value has other bytes in each attempt, so that request may be your earlier attempt: see `pbft request status`",
+        );
+    }
+    failure
 }
 
 /// Whether replicas can give this refusal to the retry of a request that they have executed.

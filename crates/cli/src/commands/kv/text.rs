@@ -4,7 +4,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use humantime_serde::re::humantime::format_rfc3339_micros;
 use pbft_node::escape;
-use pbft_services::kv::{Author, Entry, LeaseId, StepResult};
+use pbft_services::kv::{Author, Entry, LeaseId, SecretId, StepResult};
 use serde::Serialize;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -154,7 +154,11 @@ pub fn step_line(result: &StepResult) -> String {
 
 /// Keys and values are quoted, so that they cannot pose as our text.
 pub fn quote(bytes: &[u8]) -> String {
-    str::from_utf8(bytes).map_or_else(|_| format!("base64:{}", BASE64.encode(bytes)), |text| format!("{text:?}"))
+    let quoted = str::from_utf8(bytes).map_or_else(|_| format!("base64:{}", BASE64.encode(bytes)), |text| format!("{text:?}"));
+    match SecretId::of_value(bytes) {
+        Some(secret) => format!("{quoted} (sealed with the secret {secret})"),
+        None => quoted,
+    }
 }
 
 /// An agreed time as a date in UTC.

@@ -2,8 +2,8 @@
 
 use super::new_home::ADMISSION_FILE;
 use crate::commands::ceremony::check_stopped;
-use crate::commands::keygen::create_journal;
-use pbft_crypto::PublicKey;
+use crate::commands::keygen::create_journal_for;
+use pbft_crypto::SecretKey;
 use pbft_files::{Kind, parent_directory};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{copy_file, path_failure, rename, temporary_directory};
@@ -40,7 +40,7 @@ pub fn is_ignored(name: &OsStr) -> bool {
 }
 
 /// Moves the files in `new` into the home, with a new journal. If this is interrupted, the command can be repeated.
-pub fn replace_contents(home: &Path, new: &Path, signing_key: PublicKey) -> Result<(), Failure> {
+pub fn replace_contents(home: &Path, new: &Path, keys: [&SecretKey; 2]) -> Result<(), Failure> {
     check_stopped(home)?;
     let data = home.join("data");
     if !data.exists() {
@@ -48,7 +48,7 @@ pub fn replace_contents(home: &Path, new: &Path, signing_key: PublicKey) -> Resu
     }
     // Files cannot be renamed from one disk to another.
     let journal = temporary_directory(&data)?;
-    create_journal(journal.path(), signing_key)?;
+    create_journal_for(journal.path(), keys)?;
 
     // The old keys leave before their journal.
     set_aside(home, &["data"])?;

@@ -5,10 +5,11 @@ use crate::commands::backup::STAGING_DIRECTORY;
 use crate::commands::ceremony::{listen_settings, set_replica_aside, settings};
 use crate::commands::genesis::finalised;
 use crate::commands::join::HomeFiles;
-use crate::commands::keygen::{create_journal, write_keys};
+use crate::commands::keygen::{create_journal_for, write_keys};
 use crate::commands::volume::is_unused_journal;
 use crate::membership::proposal::{Proposal, Subject};
-use pbft_crypto::Digest;
+use crate::replica_key::used_before;
+use pbft_crypto::{Digest, SecretKey};
 use pbft_files::{Limit, parent_directory};
 use pbft_message::{Address, Amendment, Chain, Change, ChangeError, ReplicaEntry, ReplicaId};
 use pbft_node::ExitCode;
@@ -62,11 +63,13 @@ pub fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
 
 impl NewHome<'_> {
     /// Returns the amendment that admits the home. Unless it has a disk of its own, it appears whole or not at all.
-    pub fn create(&self) -> Result<Amendment, Failure> {
+    pub fn create(&self, signing: SecretKey) -> Result<Amendment, Failure> {
         let old_settings = self.old_settings();
         self.check_remains(old_settings.as_ref())?;
         let files = self.files(old_settings)?;
-        let signing = random_key()?;
+        if files.chain.head().has_listed(signing.public()) {
+            return Err(used_before(&signing));
+        }
         let transport = random_key()?;
         let keys = ReplicaEntry { signing_key: signing.public(), transport_key: transport.public() };
         let amendment = Amendment::ReplaceReplica { replica: self.replica, keys, address: self.address.clone() };
@@ -80,10 +83,10 @@ impl NewHome<'_> {
         files.write(unfinished.path())?;
         proposal.create(&unfinished.path().join(ADMISSION_FILE))?;
         if stays_in_place {
-            mounted::replace_contents(self.path, unfinished.path(), signing.public())?;
+            mounted::replace_contents(self.path, unfinished.path(), [&signing, &transport])?;
             return Ok(amendment);
         }
-        create_journal(unfinished.path(), signing.public())?;
+        create_journal_for(unfinished.path(), [&signing, &transport])?;
         set_replica_aside(self.path)?;
         rename(unfinished.path(), self.path)?;
         Ok(amendment)

@@ -6,16 +6,18 @@ use super::target::{ReplicaArgument, Target};
 use crate::commands::ceremony::current_cluster_file;
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Intent;
+use crate::replica_key::ReplicaKey;
 use pbft_crypto::PublicKey;
 use pbft_files::parent_directory;
 use pbft_message::{Amendment, Change, ChangeError, ClientId, ReplicaId};
-use pbft_node::ExitCode;
+use pbft_node::{ExitCode, read_signing_key};
 use pbft_toolkit::ceremony::{ClusterFile, Names};
 use pbft_toolkit::doctor::observation::is_voting;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{escape_path, print_stderr};
+use pbft_toolkit::output::{escape_path, print_stderr, print_warning};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
+use pbft_toolkit::testnet::random_key;
 use std::path::{Path, PathBuf};
 
 /// Bring back your replica after it has lost its disk or its journal.
@@ -37,6 +39,8 @@ pub struct Restore {
     /// The replica's home. What is left of it is renamed, and its settings are kept. The default is `replica` beside --home.
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
+    #[command(flatten)]
+    signing_key: ReplicaKey,
     #[command(flatten)]
     place: Place,
     #[command(flatten)]
@@ -95,6 +99,7 @@ impl Restore {
         }
         let address = self.place.address(chain.head(), &file.addresses.for_replicas, Some(replica))?;
         let new_home = NewHome { path: home, file, replica, address };
+        let given_key = self.signing_key.given()?;
         if let Some(Change { epoch, amendment: Amendment::ReplaceReplica { replica: then, keys, address }, .. }) =
             earlier_proposal(home, chain)
         {
@@ -102,11 +107,17 @@ impl Restore {
             if meant.is_some_and(|meant| meant != replica) {
                 return Err(new_home.not_its_home());
             }
-            if meant.is_some() && (new_home.address.is_none() || new_home.address == address) {
+            let has_same_key = given_key.as_ref().is_none_or(|key| key.public() == keys.signing_key);
+            if meant.is_some() && has_same_key && (new_home.address.is_none() || new_home.address == address) {
                 return Ok(Intent::of(Amendment::ReplaceReplica { replica, keys, address }, chain));
             }
         }
-        new_home.create().map(Intent::Make)
+        if given_key.is_none() && read_signing_key(&home.join("keys/signing.key")).is_ok_and(|old| old.is_external()) {
+            print_warning(
+                "the old signing key was in ssh-agent, but the new one is a file: to use the HSM, repeat this with --replica-key",
+            );
+        }
+        new_home.create(given_key.map_or_else(random_key, Ok)?).map(Intent::Make)
     }
 
     fn target(&self, own_key: PublicKey, file: &ClusterFile) -> Result<Target, Failure> {

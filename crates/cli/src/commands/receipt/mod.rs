@@ -2,6 +2,8 @@
 
 mod verify;
 
+pub use verify::{decode as decode_receipts, sealed_values_of};
+
 use pbft_node::ExitCode;
 
 /// Verify proofs that a request was executed.

@@ -1,12 +1,13 @@
 //! `pbft receipt verify`: checks a receipt file offline against a genesis.
 
 use crate::commands::kv::RECEIPT_LIMIT;
-use crate::commands::kv::{command_result_json, describe, result_json};
+use crate::commands::kv::{KeyJson, ValueJson, command_result_json, describe, quote, result_json};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_crypto::Digest;
 use pbft_files::{ReadError, decode_text_lossy};
-use pbft_message::{ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
+use pbft_kv::{ValueKey, sealed_values};
+use pbft_message::{Blob, ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
 use pbft_services::kv::Command;
 use pbft_toolkit::client_home::find_genesis;
@@ -16,6 +17,7 @@ use pbft_toolkit::files::{input_name, read_input};
 use pbft_toolkit::output::{FormatOption, by_ok, print_text};
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -32,6 +34,9 @@ pub struct Verify {
     /// Refuse a receipt that was signed before this epoch. Retired keys could forge a receipt of their own epoch.
     #[arg(long, value_name = "N", default_value_t = 0)]
     min_epoch: u64,
+    /// Decrypt the one sealed value for which a holder has revealed this key with `pbft secret reveal`.
+    #[arg(long, value_name = "DIGITS")]
+    value_key: Option<String>,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -43,6 +48,19 @@ struct Output {
     reason: Option<String>,
     /// Empty unless all are valid.
     receipts: Vec<Proven>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    revealed: Option<Revealed>,
+}
+
+/// A sealed value of a valid receipt, decrypted.
+#[derive(Serialize)]
+struct Revealed {
+    #[serde(flatten)]
+    key: KeyJson,
+    #[serde(flatten)]
+    value: ValueJson,
+    #[serde(skip)]
+    text: String,
 }
 
 /// The facts that a valid receipt proves.
@@ -72,15 +90,20 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = Arc::new(find_genesis(self.genesis.as_deref(), self.home.as_deref())?);
+        let value_key = self.value_key.as_deref().map(str::parse::<ValueKey>).transpose();
+        let value_key = value_key.map_err(|problem| Failure::new(ExitCode::Usage, "Usage", problem))?;
         let receipts = match read_input(&self.file, RECEIPT_LIMIT) {
             Ok(bytes) => decode(&bytes),
             Err(ReadError::Io(error)) => return Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Err(InvalidReceipt::Malformed(error.to_string())),
         };
-        Ok(match receipts.map_err(|error| error.to_string()).and_then(|receipts| self.verify_all(receipts, &genesis)) {
-            Ok(receipts) => Output { ok: true, reason: None, receipts },
-            Err(reason) => Output { ok: false, reason: Some(reason), receipts: Vec::new() },
-        })
+        let check = |receipts: Vec<Receipt>| {
+            let revealed = value_key.map(|value_key| reveal(&receipts, &value_key));
+            let receipts = self.verify_all(receipts, &genesis)?;
+            Ok(Output { ok: true, reason: None, receipts, revealed: revealed.transpose()? })
+        };
+        let checked = receipts.map_err(|error| error.to_string()).and_then(check);
+        Ok(checked.unwrap_or_else(|reason| Output { ok: false, reason: Some(reason), receipts: Vec::new(), revealed: None }))
     }
 
     fn verify_all(&self, receipts: Vec<Receipt>, genesis: &Arc<Genesis>) -> Result<Vec<Proven>, String> {
@@ -94,7 +117,19 @@ impl Verify {
     }
 }
 
-fn decode(bytes: &[u8]) -> Result<Vec<Receipt>, InvalidReceipt> {
+fn reveal(receipts: &[Receipt], value_key: &ValueKey) -> Result<Revealed, String> {
+    let opened = sealed_values_of(receipts).into_iter().find_map(|(key, sealed)| Some((value_key.open(&key, &sealed)?, key)));
+    let (value, key) = opened.ok_or("the receipt is valid, but the value's key opens none of its sealed values")?;
+    Ok(Revealed { key: (&*key).into(), value: (&*value).into(), text: format!("{} = {}", quote(&key), quote(&value)) })
+}
+
+/// The keys and sealed values in some receipts, each once.
+pub fn sealed_values_of(receipts: &[Receipt]) -> BTreeSet<(Blob, Blob)> {
+    let pairs = receipts.iter().flat_map(|receipt| receipt.request.operations.each().zip(receipt.results.each()));
+    pairs.flat_map(|(request, result)| sealed_values(request, result)).collect()
+}
+
+pub fn decode(bytes: &[u8]) -> Result<Vec<Receipt>, InvalidReceipt> {
     let text = decode_text_lossy(bytes).map_err(|error| InvalidReceipt::Malformed(error.to_string()));
     text.and_then(|text| Receipt::all_from_text(&text)).map_err(|error| match is_evidence(bytes) {
         true => InvalidReceipt::Malformed("it is evidence, so use `pbft evidence verify`".to_owned()),
@@ -137,5 +172,8 @@ fn show(output: &Output) {
         }
         let signers: Vec<String> = signers.iter().map(u32::to_string).collect();
         print_text(&format!("  signed:  by replicas {} in epoch {epoch}", signers.join(", ")));
+    }
+    if let Some(revealed) = &output.revealed {
+        print_text(&format!("revealed: {}", revealed.text));
     }
 }

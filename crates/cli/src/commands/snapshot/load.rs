@@ -2,10 +2,10 @@
 
 use super::backup_file::{invalid, open};
 use crate::commands::data::chunk_files;
-use crate::commands::kv::require_data_access;
+use crate::commands::kv::{require_data_access, store_failure};
 use futures_util::future::try_join_all;
 use pbft_backup::FetchOptions;
-use pbft_kv::{Retries, Waves};
+use pbft_kv::{Retries, Store, Waves};
 use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters, codec};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
@@ -137,6 +137,7 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
     // A change may have lowered the limits of the genesis.
     let chain = cluster.current_chain().await?;
     require_data_access(&cluster.client)?;
+    let destination = Store::new(cluster.client.clone()).as_stored();
     let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
     let mut waves = Waves::new(&cluster.client);
@@ -146,7 +147,8 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
         {
             let (entries, following) = page(&mut store, &start, lost)?;
             next = following;
-            let (entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
+            let (mut entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
+            destination.seal_entries(&mut entries).await.map_err(|error| store_failure(&destination, error))?;
             output.leased = output.leased.saturating_add(leased.len() as u64);
             waiting.extend(pack_requests(entries, chain.head().amended(), chain.head().service_version()));
         }

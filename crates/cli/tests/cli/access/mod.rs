@@ -4,6 +4,7 @@ mod accounts;
 mod history;
 mod joint;
 mod register;
+mod sealed;
 mod users;
 
 use crate::harness::Network;

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod files;
+mod hardware;
 mod lifetime;
 mod ssh;
 mod volume;

@@ -6,10 +6,10 @@ use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
 
 /// An agent that refuses whenever it would have to ask for confirmation.
-struct Agent(Child);
+pub struct Agent(Child);
 
 impl Agent {
-    fn start(shell: &Shell) -> (Self, Shell) {
+    pub fn start(shell: &Shell) -> (Self, Shell) {
         let (socket, mut command) = (shell.path("agent"), Command::new("ssh-agent"));
         command.args(["-D", "-a"]).arg(&socket).envs([("SSH_ASKPASS", "false"), ("SSH_ASKPASS_REQUIRE", "force")]);
         let agent = Self(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());

@@ -2,10 +2,14 @@
 
 use super::key_set::{Interval, KeySet};
 use super::policy::{Account, AccountId, Right};
+use super::sealed::SealedRanges;
 use super::users::Users;
 use super::writer::Writer;
 use crate::kv::work::{Task, Work};
-use crate::kv::{Action, AuthCommand, Denial, Login, Operation, ROOT, RangeEnd, RoleCommand, Step, Transaction, UserCommand};
+use crate::kv::{
+    Action, AuthCommand, Compare, Condition, Denial, Expected, Login, Operand, Operation, Put, ROOT, RangeEnd, RoleCommand, Step,
+    Target, Transaction, UserCommand,
+};
 use pbft_message::{Blob, ClientId};
 use std::collections::BTreeSet;
 
@@ -24,6 +28,7 @@ pub(in crate::kv) struct Caller<'a> {
     pub guarded: &'a KeySet,
     /// The guarded keys that it may create. The store checks after the evaluation that they are new.
     pub(super) append_only: &'a KeySet,
+    pub sealed: &'a SealedRanges,
 }
 
 impl<'a> Caller<'a> {
@@ -87,11 +92,14 @@ impl<'a> Caller<'a> {
     /// Checks every branch, so that a refusal reveals nothing about the store's contents.
     pub fn check_transactions(&self, all: &[Transaction], work: &Work) -> Result<(), Denial> {
         all.iter().try_for_each(|one| {
-            one.conditions
-                .iter()
-                .try_for_each(|condition| self.check(Right::Read, &condition.keys.start, &condition.keys.end, work))?;
+            one.conditions.iter().try_for_each(|condition| self.check_condition(condition, work))?;
             one.actions().try_for_each(|action| self.check_action(action, work))
         })
+    }
+
+    fn check_condition(&self, Condition { keys, operand, .. }: &Condition, work: &Work) -> Result<(), Denial> {
+        self.check(Right::Read, &keys.start, &keys.end, work)?;
+        if matches!(operand, Operand::Value(_)) { self.sealed.check_comparison(|| keys.into()) } else { Ok(()) }
     }
 
     pub fn check_action(&self, action: &Action, work: &Work) -> Result<(), Denial> {
@@ -107,25 +115,42 @@ impl<'a> Caller<'a> {
         } else {
             self.check(Right::Write, start, end, work)?;
         }
+        if let Action::Put(Put { key, value: Some(value), .. }) = action {
+            self.sealed.check_value(key, value)?;
+        }
         if returns_previous { self.check(Right::Read, start, end, work) } else { Ok(()) }
     }
 
     pub fn check_operation(&self, operation: &Operation, work: &Work) -> Result<(), Denial> {
         let check_one = |right: Right, key: &[u8]| self.check(right, key, &RangeEnd::Start, work);
-        let check_put = |key: &[u8]| {
-            if self.append_only.contains(key) { self.check_key(Right::Write, key, work) } else { check_one(Right::Write, key) }
+        let check_put = |key: &[u8], value: &[u8]| {
+            if self.append_only.contains(key) {
+                self.check_key(Right::Write, key, work)?;
+            } else {
+                check_one(Right::Write, key)?;
+            }
+            self.sealed.check_value(key, value)
+        };
+        let check_compare = |key: &[u8], is_of_value: bool| {
+            check_one(Right::Read, key)?;
+            if is_of_value { self.sealed.check_comparison(|| Interval::new(key, &RangeEnd::Start)) } else { Ok(()) }
         };
         let check_step = |step: &Step| match step {
-            Step::Put { key, .. } => check_put(key),
+            Step::Put { key, value } => check_put(key, value),
             Step::Delete { key } => check_one(Right::Write, key),
             Step::Get { key } => check_one(Right::Read, key),
             Step::Range { start, end, .. } => self.check(Right::Read, start, end, work),
         };
         match operation {
             Operation::Step(step) => check_step(step),
-            Operation::CompareAndSwap { key, .. } => check_one(Right::Read, key).and_then(|()| check_put(key)),
+            Operation::CompareAndSwap { key, expected, value } => {
+                check_compare(key, matches!(expected, Expected::Value(_)))?;
+                check_put(key, value)
+            }
             Operation::Transaction { compare, success, failure } => {
-                compare.iter().try_for_each(|compare| check_one(Right::Read, &compare.key))?;
+                compare
+                    .iter()
+                    .try_for_each(|Compare { key, target, .. }| check_compare(key, matches!(target, Target::Value(_))))?;
                 success.iter().chain(failure).try_for_each(check_step)
             }
         }

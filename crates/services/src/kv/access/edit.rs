@@ -2,6 +2,8 @@
 
 use super::key_set::{Interval, KeySet};
 use super::policy::{Account, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_ACCOUNTS, MAX_LEASES, MAX_USER_NAME_BYTES, Policy, Right};
+use super::sealed::SealedRange;
+use crate::kv::version::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, ZONES_STORE_VERSION};
 use pbft_message::{ClientEntry, ClientId, ClientRole, ClusterAction, MembershipOperation, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -10,6 +12,9 @@ use std::collections::BTreeSet;
 const MAX_KEYS_PER_ACCOUNT: usize = 64;
 const MAX_GUARDS: usize = 256;
 const MAX_GUARD_ACCOUNTS: usize = 32;
+const MAX_SEALED_RANGES: usize = 256;
+/// Every client that writes reads the sealed ranges again and again, so they must stay small.
+const MAX_SEALED_BYTES: usize = 64 << 10;
 const MAX_POLICY_BYTES: usize = 2 << 20;
 
 /// One step of a change to the policy.
@@ -24,6 +29,10 @@ pub enum PolicyEdit {
     Unguard(Interval),
     /// Like [`Guard`](Self::Guard), but the range's writers may add new keys without approvals. It needs store version 4.
     AppendOnly(Guard),
+    /// Seals a range, or gives the one with exactly the same keys another secret. This and the next need store version 5.
+    Seal(SealedRange),
+    /// Lets new values in the sealed range with exactly these keys be plain.
+    Unseal(Interval),
 }
 
 /// A change to one account.
@@ -69,6 +78,16 @@ fn require_keys(keys: &Interval) -> Result<(), PolicyError> {
 }
 
 impl PolicyEdit {
+    /// The first version of the store that accepts the edit.
+    #[doc(hidden)]
+    pub const fn first_store_version(&self) -> u32 {
+        match self {
+            Self::Account(..) | Self::Guard(_) | Self::Unguard(_) => ACCESS_STORE_VERSION,
+            Self::AppendOnly(_) => ZONES_STORE_VERSION,
+            Self::Seal(_) | Self::Unseal(_) => SEALING_STORE_VERSION,
+        }
+    }
+
     /// The change to the cluster's clients that belongs to this edit.
     pub(in crate::kv) fn membership_operation(&self) -> Option<MembershipOperation> {
         match self {
@@ -120,7 +139,31 @@ impl Policy {
                 let removed = self.guards.extract_if(.., |guard| guard.keys == *keys).count();
                 require(removed > 0, || format!("there is no guard on exactly {keys}: see pbft account list"))
             }
+            PolicyEdit::Seal(range) => self.seal(range),
+            PolicyEdit::Unseal(keys) => {
+                require(self.sealed.remove(keys), || format!("there is no sealed range of exactly {keys}: see pbft account list"))
+            }
         }
+    }
+
+    fn seal(&mut self, range: &SealedRange) -> Result<(), PolicyError> {
+        let SealedRange { keys, contact, .. } = range;
+        require_keys(keys)?;
+        require(ClusterAction::is_valid_name(contact), || {
+            format!("{contact:?} is not a valid contact: use up to 64 ASCII letters, digits and characters from -_.@")
+        })?;
+        self.sealed.remove(keys);
+        if let Some(other) = self.sealed.overlapping(keys) {
+            return Err(PolicyError(format!(
+                "the range ({keys}) overlaps the sealed range of {}: choose one that does not",
+                other.keys
+            )));
+        }
+        self.sealed.insert(range.clone());
+        let fits = self.sealed.all().len() <= MAX_SEALED_RANGES && codec::encoded_size(&self.sealed) <= MAX_SEALED_BYTES;
+        require(fits, || {
+            format!("a store has at most {MAX_SEALED_RANGES} sealed ranges, of {MAX_SEALED_BYTES} bytes together: join some")
+        })
     }
 
     fn account_mut(&mut self, name: &str) -> Result<&mut Account, PolicyError> {

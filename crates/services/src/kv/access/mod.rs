@@ -1,7 +1,8 @@
 //! Access control, from store version 3 on (R28).
 //!
 //! It has two levels. The operators' `policy` gives ranges of keys to accounts, and each account divides its own among its `users`.
-//! A `caller` may do only what both levels allow. Keys under a guard change only by a `joint` write.
+//! A `caller` may do only what both levels allow. Keys under a guard change only by a `joint` write, and the values
+//! of a `sealed` range must be encrypted.
 
 mod caller;
 mod edit;
@@ -10,6 +11,7 @@ mod founders;
 mod joint;
 mod key_set;
 mod policy;
+mod sealed;
 mod state;
 mod transition;
 mod users;
@@ -23,6 +25,7 @@ pub(super) use joint::Proposal;
 pub use key_set::{Interval, KeySet};
 pub use policy::{Account, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_USER_NAME_BYTES, Policy, Right};
 pub(super) use policy::{DEFAULT_ID, MAX_LEASES};
+pub use sealed::{SEALED_MARKER, SEALING_OVERHEAD, SealedRange, SealedRanges, SecretId};
 pub(super) use state::{ACCESS_CHUNKS, Access, AccessChunks};
 pub use transition::{Move, Transition};
 pub(super) use writer::{EncodedStamp, Stamp, Writer};

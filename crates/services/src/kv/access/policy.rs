@@ -1,6 +1,7 @@
 //! The policy: the accounts and guards that the operators have agreed on.
 
 use super::key_set::{Interval, KeySet};
+use super::sealed::SealedRanges;
 use pbft_message::{Blob, ClientId};
 use serde::{Deserialize, Serialize};
 
@@ -29,6 +30,9 @@ pub struct Policy {
     /// The ranges of the guards that admit new keys. Released programs decode a policy, so this is stored and sent apart from it.
     #[serde(skip)]
     pub(in crate::kv) append_only: KeySet,
+    /// The ranges whose values are encrypted. They too are stored and sent apart.
+    #[serde(skip)]
+    pub sealed: SealedRanges,
 }
 
 /// The clients of one organisation, and their rights.
@@ -84,12 +88,18 @@ impl Policy {
     /// The policy of a new store, under which every client may do everything.
     pub fn open() -> Self {
         let default = Account { read: KeySet::all(), write: KeySet::all(), may_compact: true, ..Account::named(DEFAULT_ACCOUNT) };
-        Self { revision: 0, accounts: vec![default], guards: Vec::new(), append_only: KeySet::default() }
+        Self { revision: 0, accounts: vec![default], ..Self::closed() }
     }
 
     /// The first policy of a cluster that [starts with accounts](pbft_message::Genesis::has_accounts). No client has any right.
     pub fn closed() -> Self {
-        Self { revision: 1, accounts: vec![Account::named(DEFAULT_ACCOUNT)], guards: Vec::new(), append_only: KeySet::default() }
+        Self {
+            revision: 1,
+            accounts: vec![Account::named(DEFAULT_ACCOUNT)],
+            guards: Vec::new(),
+            append_only: KeySet::default(),
+            sealed: SealedRanges::default(),
+        }
     }
 
     /// The accounts that may write every key.

@@ -48,6 +48,9 @@ pub(in crate::kv) struct AccessChunks {
 impl AccessChunks {
     pub fn chunk(&self, index: u32) -> Vec<u8> {
         match index {
+            POLICY_CHUNK if !self.policy.sealed.all().is_empty() => {
+                codec::encode(&(&*self.policy, &self.policy.append_only, &self.policy.sealed))
+            }
             POLICY_CHUNK if self.policy.append_only.intervals().is_empty() => codec::encode(&*self.policy),
             POLICY_CHUNK => codec::encode(&(&*self.policy, &self.policy.append_only)),
             id => self.accounts.get(id as usize).map(|data| codec::encode(&**data)).unwrap_or_default(),
@@ -91,9 +94,12 @@ impl Access {
 
     pub fn restore(mut chunks: Vec<Vec<u8>>) -> Result<Self, codec::DecodeError> {
         let bytes = chunks.pop().unwrap_or_default();
-        let policy = match codec::decode(&bytes) {
-            Ok((policy, append_only)) => Policy { append_only, ..policy },
-            Err(_) => codec::decode(&bytes)?,
+        let policy = if let Ok((policy, append_only, sealed)) = codec::decode(&bytes) {
+            Policy { append_only, sealed, ..policy }
+        } else if let Ok((policy, append_only)) = codec::decode(&bytes) {
+            Policy { append_only, ..policy }
+        } else {
+            codec::decode(&bytes)?
         };
         let accounts = chunks.iter().take(policy.accounts.len()).map(|chunk| codec::decode(chunk).map(Arc::new));
         Ok(Self { changed: BTreeSet::new(), ..Self::new(policy, accounts.collect::<Result<_, _>>()?) })
@@ -166,6 +172,7 @@ impl Access {
             roles: None,
             guarded: &self.guarded,
             append_only: &self.policy().append_only,
+            sealed: &self.policy().sealed,
         })
     }
 

@@ -19,4 +19,8 @@ pub enum Denial {
     Guarded,
     #[error("permission denied: only its own account may use a lease or withdraw a joint write, which cannot be renewed")]
     Lease,
+    #[error(
+        "permission denied: a value in a sealed range must be sealed with its current secret, and cannot be compared; see `pbft secret list`"
+    )]
+    Sealed,
 }

@@ -114,6 +114,8 @@ pub enum Command {
     Zones,
     /// Lists a page of the register (R37). It needs store version 5.
     Register(RegisterQuery),
+    /// Reports the sealed ranges (R38). It needs store version 5, and every client and operator may send it.
+    SealedRanges,
 }
 
 /// A read or write, alone or in a transaction.
@@ -279,13 +281,19 @@ impl Command {
             }
             Self::Propose { .. } | Self::Approve { .. } | Self::JointWrite { .. } | Self::JointWrites => StoreVersion::V3,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => StoreVersion::V4,
-            Self::Register(_) => StoreVersion::V5,
+            Self::Register(_) | Self::SealedRanges => StoreVersion::V5,
         }
     }
 
     /// Whether the command reveals only the policy or the configuration, which every client and operator may read.
     pub(in crate::kv) const fn reads_only_policy(&self) -> bool {
-        matches!(self, Self::Policy | Self::AppendOnly | Self::Register(RegisterQuery { scope: RegisterScope::Cluster, .. }))
+        matches!(
+            self,
+            Self::Policy
+                | Self::AppendOnly
+                | Self::SealedRanges
+                | Self::Register(RegisterQuery { scope: RegisterScope::Cluster, .. })
+        )
     }
 
     /// Whether the command is read-only in every state of the store.
@@ -296,7 +304,7 @@ impl Command {
             Self::Transaction(all) => all.iter().flat_map(Transaction::actions).all(is_read),
             Self::TimeToLive { .. } | Self::Leases | Self::LeasesByExpiry | Self::Status => true,
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
-            Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones | Self::Register(_) => true,
+            Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones | Self::Register(_) | Self::SealedRanges => true,
             Self::Auth(command) => command.is_read(),
             Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,

@@ -1,7 +1,7 @@
 //! The results of commands.
 
 use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, RegisterPage, Rights, StoreError, TimedHistory};
-use crate::kv::{Entry, KeySet, Zones};
+use crate::kv::{Entry, KeySet, SealedRanges, Zones};
 use pbft_message::{Blob, codec};
 use pbft_protocol::service::Usage;
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,8 @@ pub enum ResponseBody {
     Zones(Zones),
     /// A page of the register.
     Register(RegisterPage),
+    /// The sealed ranges.
+    SealedRanges(SealedRanges),
 }
 
 /// The result of an action. `revision` is the store's revision after that action.

@@ -28,7 +28,7 @@ impl KeyValueStore {
             Some(founders) => founding_edits(&founders, self.state.quota).or(Err(PolicyRefusal::Edits))?,
             None => codec::decode(edits).or(Err(PolicyRefusal::Edits))?,
         };
-        if !self.state.rules().has_audit_trail && edits.iter().any(|edit| matches!(edit, PolicyEdit::AppendOnly(_))) {
+        if edits.iter().any(|edit| edit.first_store_version() > self.state.version as u32) {
             return Err(PolicyRefusal::Edits);
         }
         let before = self.state.access.policy();

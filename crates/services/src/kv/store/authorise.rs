@@ -3,7 +3,9 @@
 use crate::kv::access::{Caller, Right};
 use crate::kv::state::State;
 use crate::kv::work::{Task, Work};
-use crate::kv::{Action, AuthCommand, Command, Denial, LeaseId, Login, Put, RegisterQuery, RegisterScope, StoreError, Transaction};
+use crate::kv::{
+    Action, AuthCommand, Command, Denial, LeaseId, Login, Put, RegisterQuery, RegisterScope, SecretId, StoreError, Transaction,
+};
 use pbft_message::ClientId;
 use std::collections::BTreeSet;
 
@@ -45,6 +47,10 @@ impl State {
             Command::Import(page) => {
                 caller.check_root()?;
                 page.keys().try_for_each(|key| caller.check_write(key, work))?;
+                // A copy of a store may hold values that earlier secrets have sealed.
+                for entry in page.entries.iter().filter(|entry| SecretId::of_value(&entry.value).is_none()) {
+                    caller.sealed.check_value(&entry.key, &entry.value)?;
+                }
                 let mut leases = page.entries.iter().map(|entry| entry.lease).filter(|id| *id != 0);
                 leases.try_for_each(|id| self.check_lease_use(caller, id, work))
             }
@@ -75,6 +81,7 @@ impl State {
             Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),
             Command::Grant { .. } | Command::Leases | Command::LeasesByExpiry => Ok(()),
             Command::Status | Command::Policy | Command::Rights | Command::AppendOnly | Command::Zones => Ok(()),
+            Command::SealedRanges => Ok(()),
         }
     }
 

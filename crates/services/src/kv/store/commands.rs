@@ -109,6 +109,7 @@ impl KeyValueStore {
             }
             Command::TimedHistory { ref key, through } => state.key_history(call, key, through).map(ResponseBody::TimedHistory),
             Command::AppendOnly => call.deliver(&state.access.policy().append_only).cloned().map(ResponseBody::AppendOnly),
+            Command::SealedRanges => call.deliver(&state.access.policy().sealed).cloned().map(ResponseBody::SealedRanges),
             Command::Zones => {
                 work.pay(Task::List(state.history.zones().iter().count()))?;
                 call.deliver(state.history.zones()).cloned().map(ResponseBody::Zones)

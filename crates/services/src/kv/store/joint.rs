@@ -67,7 +67,7 @@ impl State {
             return Ok(report);
         }
         self.check_proposer(&proposal.proposer, &report.transaction, call.work).map_err(|error| match error {
-            StoreError::Denied(_) => JointError::ProposerDenied.into(),
+            StoreError::Denied(denial) if denial != Denial::Sealed => JointError::ProposerDenied.into(),
             error => error,
         })?;
         let report = self.run_joint(&proposal, report, call.work)?;

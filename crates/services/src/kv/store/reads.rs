@@ -4,7 +4,7 @@ use super::KeyValueStore;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::legacy::draft::Draft;
-use crate::kv::work::Work;
+use crate::kv::work::{Task, Work};
 use crate::kv::{Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
 use pbft_message::{Blobs, ClientId, codec};
 use pbft_protocol::service::Readout;
@@ -47,9 +47,15 @@ impl KeyValueStore {
         (!may_be_short).then(|| result.encode())
     }
 
-    /// Leases and the status change without a new revision, so only ranges and transactions are read.
+    /// Leases and the status change without a new revision, so they are not read.
     fn read_command(&self, command: &Command, work: &Work, remaining: usize) -> Option<Vec<u8>> {
         command.check(&self.limits).ok().filter(|()| command.is_read())?;
+        if *command == Command::SealedRanges {
+            let sealed = &self.state.access.policy().sealed;
+            work.pay(Task::Return(codec::encoded_size(sealed))).ok()?;
+            let response = Response { revision: 0, body: ResponseBody::SealedRanges(sealed.clone()) };
+            return Some(codec::encode(&Ok::<_, StoreError>(response)));
+        }
         let evaluation = Evaluation::new(&self.state, work, remaining.checked_sub(RESPONSE_BYTES)?);
         let (outcomes, _) = match command {
             Command::Action(action) => evaluation.action(action).ok()?,

@@ -1,6 +1,7 @@
 //! Tests the limits and formats of access control. The simulator compares its decisions with a model.
 
 mod register;
+mod sealed;
 mod trail;
 mod transitions;
 mod zones;

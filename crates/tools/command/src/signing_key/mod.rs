@@ -1,6 +1,5 @@
 //! The signing key of an operator or client: a plain key file, an OpenSSH key, or a key that `ssh-agent` holds.
 
-mod agent;
 mod openssh;
 
 pub use openssh::OpenSshKey;

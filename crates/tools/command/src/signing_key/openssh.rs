@@ -1,8 +1,8 @@
 //! Reads Ed25519 keys in OpenSSH's formats, and signs with them through the agent or with their passphrase.
 
-use super::agent;
 use crate::failure::Failure;
 use crate::output::escape_path;
+use pbft_crypto::agent::Agent;
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, check_key_permissions};
 use pbft_files::{Limit, read_text};
 use pbft_process::ExitCode;
@@ -12,9 +12,13 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
 use zeroize::Zeroizing;
 
 const PASSPHRASE: Limit = Limit { name: "a passphrase", bytes: 4 << 10 };
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
+/// Long enough to enter a PIN or to touch a smart card.
+const SIGN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A command may load its home several times, but should ask for the passphrase only once.
 static DECRYPTED: Mutex<BTreeMap<PublicKey, SecretKey>> = Mutex::new(BTreeMap::new());
@@ -56,7 +60,7 @@ impl OpenSshKey {
     pub fn sign(&self, digest: &Digest) -> Result<Signature, Failure> {
         match self.secret()? {
             Some(key) => Ok(key.sign(digest)),
-            None => agent::sign(self.public, digest).map_err(|problem| self.unavailable(problem)),
+            None => Agent::from_environment(SIGN_TIMEOUT).sign(self.public, digest).map_err(|problem| self.unavailable(problem)),
         }
     }
 
@@ -66,10 +70,11 @@ impl OpenSshKey {
         if let Some(key) = decrypted.get(&self.public) {
             return Ok(Some(key.clone()));
         }
+        let agent = Agent::from_environment(LIST_TIMEOUT);
         let private = match &self.private {
-            None => return agent::check_has_key(self.public).map(|()| None).map_err(|problem| self.unavailable(problem)),
+            None => return agent.check_has_key(self.public).map(|()| None).map_err(|problem| self.unavailable(problem)),
             Some(private) if !private.is_encrypted() => private.clone(),
-            Some(_) if agent::check_has_key(self.public).is_ok() => return Ok(None),
+            Some(_) if agent.check_has_key(self.public).is_ok() => return Ok(None),
             Some(private) => {
                 private.decrypt(self.passphrase()?.as_bytes()).map_err(|_| self.unavailable("the passphrase is wrong"))?
             }

@@ -12,4 +12,5 @@ mod suspension;
 mod version_2;
 mod version_3;
 mod version_4;
+mod version_5;
 mod workloads;

@@ -3,7 +3,7 @@
 use super::limits;
 use super::recording::Recording;
 use super::workloads::{bulk_writes, migrated, with_accounts, without_accounts};
-use crate::kv::Refusal;
+use crate::kv::{Denial, Refusal};
 use pbft_chunkmap::Sizes;
 
 /// The recording of release 0.1.2.
@@ -27,7 +27,7 @@ fn version_3_gives_the_results_and_state_roots_of_its_release() {
 }
 
 #[test]
-fn the_recording_has_every_refusal_but_those_of_earlier_versions() {
+fn the_recording_has_every_refusal_but_those_of_other_versions() {
     let is_recorded = |text: &&str| RELEASED.lines().any(|line| line.ends_with(&format!(": {text}")));
     let others: Vec<&str> = Refusal::ALL.iter().map(|refusal| refusal.text()).filter(|text| !is_recorded(text)).collect();
     let of_earlier_versions = [
@@ -35,5 +35,6 @@ fn the_recording_has_every_refusal_but_those_of_earlier_versions() {
         "the average size in bytes of a bucket",
         "the work of one command (1 per key counted, 33 per key read, 129 per key deleted)",
     ];
-    assert_eq!(others, of_earlier_versions);
+    let of_later_versions = [Refusal::Denied(Denial::Sealed).text()];
+    assert_eq!(others, [&of_earlier_versions[..], &of_later_versions].concat());
 }

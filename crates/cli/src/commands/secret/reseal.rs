@@ -1,0 +1,75 @@
+//! `pbft secret reseal`: seals the existing values of a range with its current secret.
+
+use crate::commands::account::parse_range;
+use crate::commands::kv::{quote, require_data_access, store_failure};
+use pbft_kv::Store;
+use pbft_node::ExitCode;
+use pbft_services::kv::{Interval, KeySet, SealedRange};
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::{by_ok, print_text, print_warning};
+use serde::Serialize;
+
+/// Seal the values of a range that are still plain, or that an earlier secret has sealed.
+///
+/// Others may keep writing, and none of their writes is lost. Each rewritten key gets a new revision. If the command is interrupted,
+/// repeat it. The exit code is 1 if it had to skip a key, such as a guarded one.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft secret reseal deals/ --home alpha/client")]
+pub struct Reseal {
+    /// A sealed range or a part of one: a prefix, =KEY for one key, or START..END.
+    #[arg(value_parser = parse_range)]
+    range: Interval,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(Serialize)]
+struct Output {
+    ok: bool,
+    secret: String,
+    rewritten: u64,
+    current: u64,
+    skipped: u64,
+    /// The first skipped key, and the cause.
+    problem: Option<String>,
+}
+
+impl Reseal {
+    pub fn run(self) -> ExitCode {
+        let output = self.client.run(|cluster| self.reseal(cluster));
+        self.client.format.end(output.map(|output| by_ok(output.ok, output)), show)
+    }
+
+    async fn reseal(&self, cluster: Cluster) -> Result<Output, Failure> {
+        require_data_access(&cluster.client)?;
+        let store = Store::new(cluster.client);
+        let ranges = store.sealed_ranges().await.map_err(|error| store_failure(&store, error))?;
+        let covers = |range: &&SealedRange| KeySet::from_iter([range.keys.clone()]).covers(&self.range);
+        let Some(sealed) = ranges.all().iter().find(covers) else {
+            let message = format!("no sealed range holds all of {}: see pbft secret list", self.range);
+            return Err(Failure::new(ExitCode::Refused, "NotSealed", message));
+        };
+        let part = SealedRange { keys: self.range.clone(), ..sealed.clone() };
+        let report = store.reseal(&part).await.map_err(|error| {
+            let mut failure = store_failure(&store, error);
+            failure.message.push_str("; no value is lost, and it is safe to repeat this command");
+            failure
+        })?;
+        Ok(Output {
+            ok: report.skipped == 0,
+            secret: part.secret.to_string(),
+            rewritten: report.rewritten,
+            current: report.current,
+            skipped: report.skipped,
+            problem: report.first_skipped.map(|(key, error)| format!("{}: {error}", quote(&key))),
+        })
+    }
+}
+
+fn show(Output { secret, rewritten, current, skipped, problem, .. }: &Output) {
+    print_text(&format!("sealed {rewritten} value(s) with the secret {secret}; {current} needed no change"));
+    if let Some(problem) = problem {
+        print_warning(&format!("{skipped} value(s) stay as they were. The first is {problem}"));
+    }
+}

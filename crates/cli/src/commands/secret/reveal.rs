@@ -1,0 +1,69 @@
+//! `pbft secret reveal`: prints the key of one sealed value in a receipt.
+
+use super::{HomeOptions, held_secret};
+use crate::commands::kv::{RECEIPT_LIMIT, argument_bytes, quote, seal_failure};
+use crate::commands::receipt::{decode_receipts, sealed_values_of};
+use pbft_kv::SealError;
+use pbft_message::Blob;
+use pbft_node::ExitCode;
+use pbft_services::kv::SecretId;
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::files::{input_name, read_input};
+use pbft_toolkit::output::{print_stderr, print_text};
+use serde::Serialize;
+use std::path::PathBuf;
+
+/// Print the key that decrypts one sealed value in a receipt, and no other value.
+///
+/// Give it and the receipt to an arbiter, who checks both with `pbft receipt verify --value-key`.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\
+        \n  pbft get deals/7 --receipt deal.receipt --home alpha/client\
+        \n  pbft secret reveal deal.receipt deals/7 --home alpha/client")]
+pub struct Reveal {
+    /// A file written by `--receipt`; `-` reads standard input.
+    receipt: PathBuf,
+    /// The key whose value is to be revealed.
+    key: String,
+    /// Decode KEY from base64.
+    #[arg(long)]
+    key_base64: bool,
+    #[command(flatten)]
+    options: HomeOptions,
+}
+
+#[derive(Serialize)]
+struct Output {
+    ok: bool,
+    value_key: String,
+}
+
+impl Reveal {
+    pub fn run(self) -> ExitCode {
+        self.options.output.format.end(self.reveal().map(|output| (output, ExitCode::Yes)), |output| {
+            print_text(&output.value_key);
+            print_stderr("Whoever has this key can read that one value, in the receipt and at any replica.");
+        })
+    }
+
+    fn reveal(&self) -> Result<Output, Failure> {
+        let key = Blob::from(argument_bytes("KEY", &self.key, self.key_base64)?);
+        let sealed = self.find_value(&key)?;
+        let damaged = || seal_failure(&SealError::Damaged { key: key.clone() });
+        let secret = held_secret(&self.options.home, SecretId::of_value(&sealed).ok_or_else(damaged)?)?;
+        let value_key = secret.value_key(&key, &sealed).ok_or_else(damaged)?;
+        Ok(Output { ok: true, value_key: value_key.to_string() })
+    }
+
+    fn find_value(&self, key: &Blob) -> Result<Blob, Failure> {
+        let invalid = |problem: String| Failure::new(ExitCode::No, "Invalid", format!("{}: {problem}", input_name(&self.receipt)));
+        let bytes = read_input(&self.receipt, RECEIPT_LIMIT).map_err(|error| invalid(error.to_string()))?;
+        let receipts = decode_receipts(&bytes).map_err(|error| invalid(error.to_string()))?;
+        let mut values = sealed_values_of(&receipts).into_iter().filter(|(found, _)| found == key).map(|(_, value)| value);
+        match (values.next(), values.next()) {
+            (Some(value), None) => Ok(value),
+            (None, _) => Err(invalid(format!("it holds no sealed value of {}", quote(key)))),
+            _ => Err(invalid(format!("it holds several values of {}: get a receipt for one with pbft get --rev", quote(key)))),
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The option that gives a replica a signing key in an HSM instead of a new key file.
+
+use pbft_crypto::SecretKey;
+use pbft_node::{ExitCode, read_signing_key, try_signer};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::testnet::random_key;
+use std::path::PathBuf;
+
+#[derive(Clone, clap::Args)]
+pub struct ReplicaKey {
+    /// Sign with a key that ssh-agent holds, such as one in an HSM. FILE is its line from `ssh-add -L`. The key must be new: one that
+    /// has had a journal never votes again.
+    #[arg(long, value_name = "FILE")]
+    pub replica_key: Option<PathBuf>,
+}
+
+impl ReplicaKey {
+    /// The key that the option names, once it has shown that it can sign.
+    pub fn given(&self) -> Result<Option<SecretKey>, Failure> {
+        let Some(path) = &self.replica_key else { return Ok(None) };
+        let key = read_signing_key(path).map_err(Failure::configuration)?;
+        if !key.is_external() {
+            let message =
+                format!("{} holds a secret key: give the line that ssh-add -L prints for a key in the agent", path.display());
+            return Err(Failure::configuration(message));
+        }
+        try_signer(key.public()).map_err(|problem| {
+            Failure::new(ExitCode::Configuration, "KeyUnavailable", format!("cannot sign with {}: {problem}", path.display()))
+        })?;
+        Ok(Some(key))
+    }
+
+    /// That key, or else a new one for a file.
+    pub fn given_or_new(&self) -> Result<SecretKey, Failure> {
+        self.given()?.map_or_else(random_key, Ok)
+    }
+}
+
+/// The failure for an external key that a home or the cluster has used before (R16).
+pub fn used_before(key: &SecretKey) -> Failure {
+    let message = format!(
+        "the key {} has been used before, and a replica's key must be new: create another in the HSM. Nothing was changed",
+        key.public().short()
+    );
+    Failure::new(ExitCode::Refused, "KeyUsedBefore", message)
+}

@@ -1,0 +1,238 @@
+//! Seals what a store sends, and opens what it receives.
+
+use super::cipher::Flaw;
+use super::values::{Sent, Slot, asked_by_command, asked_by_operation, concerns_values, in_response, in_result};
+use super::{SealError, Secret};
+use crate::{Error, Retries, Store};
+use pbft_client::ClientError;
+use pbft_message::Blob;
+use pbft_services::kv::{
+    Command, Entry, Event, Interval, KeyRange, KvResult, Operation, Response, SealedRange, SealedRanges, SecretId, Setback,
+};
+use std::borrow::Cow;
+use std::slice;
+use std::sync::Arc;
+
+/// A value that has the form of a sealed one, and does not open.
+struct Unopened {
+    key: Blob,
+    cause: Cause,
+}
+
+enum Cause {
+    NoSecret(SecretId),
+    Flaw(Flaw),
+    File(SealError),
+}
+
+impl Store {
+    /// Gives this store and its clones a secret. A client that was loaded from a home also finds the secrets in its `keys/`.
+    pub fn add_secret(&self, secret: Secret) {
+        self.sealing.shared().keyring.add(secret);
+    }
+
+    /// The sealed ranges, as they were at most [`SEALING_DELAY`](crate::SEALING_DELAY) before the call.
+    pub async fn sealed_ranges(&self) -> Result<Arc<SealedRanges>, Error> {
+        match self.sealing.shared().ranges.recent() {
+            Some(ranges) => Ok(ranges),
+            None => self.current_sealed_ranges().await,
+        }
+    }
+
+    pub(crate) async fn current_sealed_ranges(&self) -> Result<Arc<SealedRanges>, Error> {
+        // The box keeps the future of every write small.
+        Box::pin(self.sealing.shared().ranges.fetch(self.client())).await
+    }
+
+    /// Waits, through outages too, until the sealed ranges are known.
+    pub(crate) async fn await_sealed_ranges(&self) -> Result<Arc<SealedRanges>, Error> {
+        let mut retries = Retries::until_answered();
+        loop {
+            match self.sealed_ranges().await {
+                Err(Error::Client(ClientError::NoQuorum { .. } | ClientError::NoAgreement | ClientError::NotSent)) => {}
+                result => return result,
+            }
+            retries.wait_after(Setback::Outage).await;
+        }
+    }
+
+    pub(crate) fn forget_sealed_ranges(&self) {
+        self.sealing.shared().ranges.forget();
+    }
+
+    fn secret(&self, id: SecretId) -> Result<Option<Arc<Secret>>, SealError> {
+        self.sealing.shared().keyring.find(id, self.client().home())
+    }
+
+    pub(super) fn secret_of(&self, range: &SealedRange, key: &Blob) -> Result<Arc<Secret>, SealError> {
+        let missing = || SealError::NoSecret { key: key.clone(), secret: range.secret, contact: range.contact.clone() };
+        self.secret(range.secret)?.ok_or_else(missing)
+    }
+
+    /// The command as it may be sent. Only for callers that send it themselves.
+    #[doc(hidden)]
+    pub async fn seal<'a>(&self, command: &'a Command) -> Result<Cow<'a, Command>, Error> {
+        if !concerns_values(command) {
+            return Ok(Cow::Borrowed(command));
+        }
+        self.seal_for(command, &*self.sealed_ranges().await?)
+    }
+
+    /// Like [`seal`](Self::seal), but waits through outages.
+    pub(crate) async fn seal_until_answered<'a>(&self, command: &'a Command) -> Result<Cow<'a, Command>, Error> {
+        if concerns_values(command) {
+            self.seal_for(command, &*self.await_sealed_ranges().await?)
+        } else {
+            Ok(Cow::Borrowed(command))
+        }
+    }
+
+    fn seal_for<'a>(&self, command: &'a Command, ranges: &SealedRanges) -> Result<Cow<'a, Command>, Error> {
+        if ranges.all().is_empty() {
+            return Ok(Cow::Borrowed(command));
+        }
+        let mut sealed = command.clone();
+        self.seal_all(Sent::of_command(&mut sealed), ranges)?;
+        Ok(Cow::Owned(sealed))
+    }
+
+    /// The same for an operation.
+    #[doc(hidden)]
+    pub async fn seal_operation(&self, operation: &Operation) -> Result<Operation, Error> {
+        let mut sealed = operation.clone();
+        let sent = Sent::of_operation(&mut sealed);
+        if !sent.written.is_empty() || !sent.compared.is_empty() {
+            self.seal_all(sent, &*self.sealed_ranges().await?)?;
+        }
+        Ok(sealed)
+    }
+
+    /// The same for entries that are to be written.
+    #[doc(hidden)]
+    pub async fn seal_entries(&self, entries: &mut [Entry]) -> Result<(), Error> {
+        let sent = Sent { written: entries.iter_mut().map(Slot::from).collect(), compared: Vec::new() };
+        Ok(self.seal_all(sent, &*self.sealed_ranges().await?)?)
+    }
+
+    /// Fails if any of these keys is sealed.
+    pub(crate) async fn check_comparable(&self, keys: &KeyRange) -> Result<(), Error> {
+        let sent = Sent { written: Vec::new(), compared: vec![keys.into()] };
+        Ok(self.seal_all(sent, &*self.sealed_ranges().await?)?)
+    }
+
+    fn seal_all(&self, Sent { written, compared }: Sent<'_>, ranges: &SealedRanges) -> Result<(), SealError> {
+        for keys in compared {
+            if let Some(range) = ranges.overlapping(&keys) {
+                return Err(SealError::Compared { key: keys.start.max(range.keys.start.clone()) });
+            }
+        }
+        for Slot { key, value } in written {
+            let Some(range) = ranges.around(key) else { continue };
+            if let Some(plain) = self.value_to_seal(range, key, value) {
+                *value = self.secret_of(range, key)?.seal(key, &plain)?.into();
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns `None` for a value that is to be sent as it is.
+    fn value_to_seal(&self, range: &SealedRange, key: &[u8], value: &Blob) -> Option<Blob> {
+        match SecretId::of_value(value) {
+            _ if value.is_empty() => None,
+            Some(id) if self.is_as_stored && id == range.secret => None,
+            // The copy is from before a rotation.
+            Some(id) if self.is_as_stored => self.open(id, key, value).ok().map(Blob::from),
+            _ => Some(value.clone()),
+        }
+    }
+
+    /// Opens the values in the response to a command that the caller has sent itself.
+    #[doc(hidden)]
+    pub async fn open_response(&self, command: &Command, response: &mut Response) -> Result<(), Error> {
+        if self.is_as_stored {
+            return Ok(());
+        }
+        let unopened = self.open_all(in_response(&mut response.body));
+        if unopened.is_empty() {
+            return Ok(());
+        }
+        self.report(unopened, &asked_by_command(command, &response.body)).await
+    }
+
+    /// The same for an operation.
+    #[doc(hidden)]
+    pub async fn open_result(&self, operation: &Operation, result: &mut KvResult) -> Result<(), Error> {
+        let unopened = self.open_all(in_result(result));
+        self.report(unopened, &asked_by_operation(operation, result)).await
+    }
+
+    /// Opens the entries that a read of `keys` has returned.
+    #[doc(hidden)]
+    pub async fn open_entries(&self, keys: &KeyRange, entries: &mut [Entry]) -> Result<(), Error> {
+        let unopened = self.open_all(entries.iter_mut().map(Slot::from));
+        self.report(unopened, slice::from_ref(keys)).await
+    }
+
+    /// Opens the events of a watch of `keys`. A replaced value that does not open stays sealed, so that its deletion ends no watch.
+    #[doc(hidden)]
+    pub async fn open_events(&self, keys: &KeyRange, events: &mut [Event]) -> Result<(), Error> {
+        self.open_where_possible(events.iter_mut().flat_map(|event| &mut event.previous));
+        let unopened = self.open_all(events.iter_mut().flat_map(|event| &mut event.entry).map(Slot::from));
+        if unopened.is_empty() {
+            return Ok(());
+        }
+        Ok(first_failure(unopened, slice::from_ref(keys), &*self.await_sealed_ranges().await?)?)
+    }
+
+    /// Opens those entries that this client can open.
+    #[doc(hidden)]
+    pub fn open_where_possible<'a>(&self, entries: impl IntoIterator<Item = &'a mut Entry>) {
+        self.open_all(entries.into_iter().map(Slot::from));
+    }
+
+    fn open_all<'a>(&self, slots: impl IntoIterator<Item = Slot<'a>>) -> Vec<Unopened> {
+        let mut unopened = Vec::new();
+        for Slot { key, value } in slots {
+            let Some(id) = SecretId::of_value(value) else { continue };
+            match self.open(id, key, value) {
+                Ok(plain) => *value = plain.into(),
+                Err(cause) => unopened.push(Unopened { key: key.clone(), cause }),
+            }
+        }
+        unopened
+    }
+
+    fn open(&self, id: SecretId, key: &[u8], sealed: &[u8]) -> Result<Vec<u8>, Cause> {
+        let secret = self.secret(id).map_err(Cause::File)?.ok_or(Cause::NoSecret(id))?;
+        secret.open(key, sealed).map_err(Cause::Flaw)
+    }
+
+    async fn report(&self, unopened: Vec<Unopened>, asked: &[KeyRange]) -> Result<(), Error> {
+        if unopened.is_empty() || asked.is_empty() {
+            return Ok(());
+        }
+        Ok(first_failure(unopened, asked, &*self.sealed_ranges().await?)?)
+    }
+}
+
+/// Fails for the first value that the caller has `asked` for, and must not take for a plain one.
+fn first_failure(unopened: Vec<Unopened>, asked: &[KeyRange], ranges: &SealedRanges) -> Result<(), SealError> {
+    for Unopened { key, cause } in unopened {
+        // Elsewhere, any bytes are a plain value.
+        let Some(range) = ranges.around(&key) else { continue };
+        let is_asked_within = |keys: &KeyRange| keys.contains(&key) && lies_within(&keys.into(), &range.keys);
+        return Err(match cause {
+            // A wider read must still serve its other keys.
+            Cause::NoSecret(_) | Cause::File(_) if !asked.iter().any(is_asked_within) => continue,
+            Cause::NoSecret(secret) => SealError::NoSecret { key, secret, contact: range.contact.clone() },
+            Cause::File(error) => error,
+            Cause::Flaw(Flaw::Moved) => SealError::Moved { key },
+            Cause::Flaw(Flaw::Damaged) => SealError::Damaged { key },
+        });
+    }
+    Ok(())
+}
+
+fn lies_within(inner: &Interval, outer: &Interval) -> bool {
+    outer.start <= inner.start && outer.reaches_end_of(inner)
+}

@@ -1,0 +1,139 @@
+//! A client's copy of the sealed ranges.
+//!
+//! A plain value reaches the replicas' journals even if they refuse it, so a client must know of a seal before it writes. Asking before
+//! every write would cost a round trip. A copy is therefore trusted for a short time, and renewed in the background while it is in use.
+
+use crate::Error;
+use pbft_client::{Client, ClientError};
+use pbft_services::kv::{Command, Response, ResponseBody, SEALING_STORE_VERSION, SealedRanges, StoreError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+use tokio_util::task::AbortOnDropHandle;
+
+/// Every write that begins this long after a change of the sealed ranges follows that change.
+pub const SEALING_DELAY: Duration = Duration::from_secs(2);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+/// A copy that has not been used for this long is no longer renewed.
+const IDLE_TIME: Duration = Duration::from_secs(300);
+/// The longest wait for a quorum of connections or answers, without which the question must be ordered.
+const QUORUM_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct KnownRanges {
+    latest: Arc<Latest>,
+    renewal: Mutex<Option<AbortOnDropHandle<()>>>,
+}
+
+#[derive(Default)]
+struct Latest(Mutex<Option<Answer>>);
+
+struct Answer {
+    ranges: Arc<SealedRanges>,
+    /// The time of the question. The answer reflects every change that was complete by then.
+    asked_at: Instant,
+    used_at: Instant,
+}
+
+impl KnownRanges {
+    /// The copy, if it is still trusted.
+    pub fn recent(&self) -> Option<Arc<SealedRanges>> {
+        let now = Instant::now();
+        let mut latest = self.latest.lock();
+        let copy = latest.as_mut().filter(|copy| now.duration_since(copy.asked_at) < SEALING_DELAY)?;
+        copy.used_at = now;
+        Some(copy.ranges.clone())
+    }
+
+    /// Stops trusting the copy.
+    pub fn forget(&self) {
+        *self.renewal.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.latest.lock() = None;
+    }
+
+    /// Asks the cluster.
+    pub async fn fetch(&self, client: &Client) -> Result<Arc<SealedRanges>, Error> {
+        if self.latest.lock().is_none() {
+            let _ = client.wait_for_quorum(client.timeout().min(QUORUM_WAIT)).await;
+        }
+        let asked_at = Instant::now();
+        let ranges = match ask(client).await? {
+            Some(ranges) => ranges,
+            None => decode(&client.operation(Command::SealedRanges.encode()).await.map_err(without_timestamp)?.result)?,
+        };
+        let ranges = self.latest.update(ranges, asked_at);
+        self.latest.lock().iter_mut().for_each(|copy| copy.used_at = Instant::now());
+        let mut renewal = self.renewal.lock().unwrap_or_else(PoisonError::into_inner);
+        if renewal.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
+            *renewal = Some(AbortOnDropHandle::new(tokio::spawn(renew(client.clone(), self.latest.clone()))));
+        }
+        Ok(ranges)
+    }
+}
+
+impl Latest {
+    fn lock(&self) -> MutexGuard<'_, Option<Answer>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the answer to the later question, and returns it.
+    fn update(&self, ranges: SealedRanges, asked_at: Instant) -> Arc<SealedRanges> {
+        let ranges = Arc::new(ranges);
+        let mut latest = self.lock();
+        let copy = latest.get_or_insert_with(|| Answer { ranges: ranges.clone(), asked_at, used_at: asked_at });
+        if copy.asked_at < asked_at {
+            copy.ranges = ranges;
+            copy.asked_at = asked_at;
+        }
+        copy.ranges.clone()
+    }
+}
+
+/// Never orders a request, so that an idle cluster writes nothing.
+async fn renew(client: Client, latest: Arc<Latest>) {
+    loop {
+        sleep(RENEWAL_INTERVAL).await;
+        if latest.lock().as_ref().is_none_or(|copy| copy.used_at.elapsed() >= IDLE_TIME) {
+            return;
+        }
+        let asked_at = Instant::now();
+        match ask(&client).await {
+            Ok(Some(ranges)) => drop(latest.update(ranges, asked_at)),
+            Err(Error::Client(ClientError::Closed)) => return,
+            _ => {}
+        }
+    }
+}
+
+/// Returns `None` if the question must be ordered.
+async fn ask(client: &Client) -> Result<Option<SealedRanges>, Error> {
+    let has_ranges = || client.chain().head().service_version() >= SEALING_STORE_VERSION;
+    // The cluster may have switched its version since this client last heard from it.
+    if !has_ranges() && !client.confirm_chain(client.timeout().min(QUORUM_WAIT)).await {
+        return Ok(None);
+    }
+    if !has_ranges() {
+        return Ok(Some(SealedRanges::default()));
+    }
+    client.try_read(Command::SealedRanges.encode()).await.map(|result| decode(&result)).transpose()
+}
+
+fn decode(result: &[u8]) -> Result<SealedRanges, Error> {
+    match Response::decode(result).map(|response| response.body) {
+        Ok(ResponseBody::SealedRanges(ranges)) => Ok(ranges),
+        Ok(_) => Err(Error::UnexpectedResult),
+        Err(StoreError::Unsupported) => Ok(SealedRanges::default()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The caller would take the question's timestamp for that of its own write, which has not been sent.
+fn without_timestamp(error: ClientError) -> ClientError {
+    match error {
+        ClientError::NoQuorum { connected, quorum, refused, .. } => {
+            ClientError::NoQuorum { timestamp: None, connected, quorum, refused }
+        }
+        ClientError::OutcomeUnknown { .. } | ClientError::ResultGone(_) => ClientError::NoAgreement,
+        error => error,
+    }
+}

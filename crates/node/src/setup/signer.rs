@@ -1,0 +1,95 @@
+//! A signing key that an SSH agent holds, usually in an HSM. The key file then has only the public half.
+
+use crate::setup::home_error::HomeError;
+use pbft_crypto::agent::{Agent, parse_public_key};
+use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
+use pbft_files::{Limit, read_text};
+use pbft_process::{ExitCode, NonBlockingLog, escape};
+use std::io;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// A signer that takes longer counts as hung.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// The signatures with which a signer is timed. Their median ignores a pause of the machine.
+const SAMPLES: usize = 15;
+
+/// Reads a replica's signing key. This does not contact the agent.
+pub fn read_signing_key(path: &Path) -> Result<SecretKey, KeyFileError> {
+    let text = read_text(path, Limit::KEY).unwrap_or_default();
+    if !text.trim_start().starts_with("ssh-") {
+        return read_secret_key(path);
+    }
+    let malformed = "expected one line with an Ed25519 public key, as ssh-add -L prints it";
+    let public = parse_public_key(&text).ok_or_else(|| unusable(path, malformed))?;
+    let agent = Agent::from_environment(TIMEOUT);
+    let sign = move |digest: &Digest| agent.sign(public, digest).unwrap_or_else(|problem| stop(public, &problem));
+    SecretKey::external(public, sign).map_err(|error| unusable(path, &error.to_string()))
+}
+
+/// Ends the process like a crash, from which the journal recovers. The core cannot continue without the signature that it asked for.
+fn stop(key: PublicKey, problem: &str) -> ! {
+    let log = NonBlockingLog::begin();
+    tracing::error!(event = "signer_failed", signing_key = %key, "the replica stops because its signer failed: {}", escape(problem));
+    drop(log);
+    std::process::exit(ExitCode::Io as i32)
+}
+
+/// Stops the process unless an external key can sign. The agent may be back at the next start, so this is no error of configuration.
+pub(crate) fn require_signer(key: &SecretKey) {
+    if key.is_external()
+        && let Err(problem) = try_signer(key.public())
+    {
+        stop(key.public(), &problem);
+    }
+}
+
+/// Checks that the agent holds a key, and that it signs as RFC 8032 says.
+pub fn try_signer(key: PublicKey) -> Result<(), String> {
+    let agent = Agent::from_environment(TIMEOUT);
+    agent.check_has_key(key)?;
+    // A restarted replica signs some messages again, and they must have the same bytes.
+    if agent.sign(key, &probe())? != agent.sign(key, &probe())? {
+        return Err("the signer gives two signatures for one message: it must sign deterministically, as RFC 8032 says".to_owned());
+    }
+    Ok(())
+}
+
+/// Refuses a signer that cannot sign the `log_window` headers of a new view in half of the `timeout`.
+pub(crate) fn check_signer(key: &SecretKey, path: &Path, log_window: u64, timeout: Duration) -> Result<(), HomeError> {
+    if !key.is_external() {
+        return Ok(());
+    }
+    let median = try_signer(key.public()).and_then(|()| median_time(key.public())).map_err(|problem| unusable(path, &problem))?;
+    let needed = median.saturating_mul(u32::try_from(log_window).unwrap_or(u32::MAX));
+    if needed.saturating_mul(2) > timeout {
+        let problem = format!(
+            "the signer is too slow for a view change: one signature takes {median:.1?}, so the {log_window} of a new primary take \
+             {needed:.1?}, which is more than half of the timeout of {timeout:?}. Use a faster signer, or raise timing.base_timeout \
+             at every replica"
+        );
+        return Err(unusable(path, &problem).into());
+    }
+    Ok(())
+}
+
+fn median_time(key: PublicKey) -> Result<Duration, String> {
+    let agent = Agent::from_environment(TIMEOUT);
+    let mut times = Vec::new();
+    for _ in 0..SAMPLES {
+        let began = Instant::now();
+        agent.sign(key, &probe())?;
+        times.push(began.elapsed());
+    }
+    times.sort_unstable();
+    Ok(times.get(SAMPLES / 2).copied().unwrap_or_default())
+}
+
+/// A digest that no message has.
+fn probe() -> Digest {
+    Digest::of("pbft signer test", &[])
+}
+
+fn unusable(path: &Path, problem: &str) -> KeyFileError {
+    KeyFileError::Io { path: path.to_owned(), source: io::Error::other(problem.to_owned()) }
+}
