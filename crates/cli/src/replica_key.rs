@@ -1,9 +1,12 @@
 //! The option that gives a replica a signing key in an HSM instead of a new key file.
 
 use pbft_crypto::SecretKey;
+use pbft_crypto::agent::parse_public_key;
+use pbft_files::{Limit, read_text};
 use pbft_node::{ExitCode, read_signing_key, try_signer};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::testnet::random_key;
+use std::fmt::Display;
 use std::path::PathBuf;
 
 #[derive(Clone, clap::Args)]
@@ -18,12 +21,12 @@ impl ReplicaKey {
     /// The key that the option names, once it has shown that it can sign.
     pub fn given(&self) -> Result<Option<SecretKey>, Failure> {
         let Some(path) = &self.replica_key else { return Ok(None) };
-        let key = read_signing_key(path).map_err(Failure::configuration)?;
-        if !key.is_external() {
-            let message =
-                format!("{} holds a secret key: give the line that ssh-add -L prints for a key in the agent", path.display());
-            return Err(Failure::configuration(message));
+        let invalid = |problem: &dyn Display| Failure::configuration(format!("{}: {problem}", path.display()));
+        let text = read_text(path, Limit::KEY).map_err(|error| invalid(&error))?;
+        if parse_public_key(&text).is_none() {
+            return Err(invalid(&"expected one line that begins with ssh-ed25519, as ssh-add -L prints it"));
         }
+        let key = read_signing_key(path).map_err(Failure::configuration)?;
         try_signer(key.public()).map_err(|problem| {
             Failure::new(ExitCode::Configuration, "KeyUnavailable", format!("cannot sign with {}: {problem}", path.display()))
         })?;

@@ -78,7 +78,7 @@ fn r16_the_ceremony_takes_a_key_from_the_agent_only_once() {
     let folder = tempfile::tempdir().unwrap();
     let (_agent, shell) = agent_with_keys(&Shell::new(folder.path()));
     let card = |options: &str| format!("ceremony card alpha --address 127.0.0.1:1 --replica-key {options}");
-    assert_contains(shell.fail(&card("one"), 3, "Configuration"), "OpenSSH private key");
+    assert_contains(shell.fail(&card("one"), 3, "Configuration"), "expected one line that begins with ssh-ed25519");
     assert_eq!(shell.succeed(&card("one.pub"))["created"].as_array().unwrap().len(), 3);
     assert_eq!(shell.script("cut -d' ' -f1,2 one.pub"), shell.read("alpha/replica/keys/signing.key").trim());
     assert_contains(shell.read("alpha/alpha.card"), &signing_key(&shell, "alpha/replica"));
