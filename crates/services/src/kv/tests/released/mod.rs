@@ -5,6 +5,7 @@
 
 mod accounts;
 mod data;
+mod forged_events;
 mod limits;
 mod recorder;
 mod recording;
