@@ -52,7 +52,7 @@ impl Store {
     }
 
     /// A store on the same connections for copying values as the replicas hold them. It does not open the sealed values that it
-    /// reads, and does not seal again those that it writes. It still seals plain ones, and those of an earlier secret that it holds.
+    /// reads, and does not seal again those that it writes. It still seals plain ones, and those of an earlier secret.
     #[must_use]
     pub fn as_stored(&self) -> Self {
         Self { is_as_stored: true, ..self.clone() }

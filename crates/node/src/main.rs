@@ -79,6 +79,9 @@ fn check(arguments: &HomeArguments) -> Outcome {
         }
         None => format!("a new replica of cluster {cluster}: its first start fetches the change that admitted it"),
     })?;
+    if home.signing_key.is_external() {
+        print("ssh-agent holds the signing key, and signs quickly enough for a view change")?;
+    }
     let verdict = if warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
     print(&format!("{} {verdict}", home.path.display()))?;
     Ok(ExitCode::Yes)

@@ -136,6 +136,11 @@ fn next_replica_keys(home: &Path, option: &ReplicaKey) -> Result<PublicKeys, Fai
     }
     let given = option.given()?;
     check_next_signing_key(home, &signing, given.as_ref())?;
+    if given.is_some() {
+        print_stderr(
+            "Before the operators approve, make sure that the replica runs with this agent's SSH_AUTH_SOCK. Otherwise it will stop.",
+        );
+    }
     let public = |file: &Path, key: Option<SecretKey>| {
         if !file.exists() {
             write_secret_key(file, &key.map_or_else(random_key, Ok)?).map_err(Failure::io)?;

@@ -298,6 +298,8 @@ impl WatchStream {
         let batch = match self.opened(watcher, batch).await {
             Ok(batch) => batch,
             Err(error @ Error::Seal(_)) => {
+                // etcdctl does not show the reason.
+                tracing::warn!(event = "watcher_cancelled", %error, "a watcher has met a sealed value that does not open");
                 let response = WatchResponse { cancel_reason: to_status(error).message().to_owned(), ..self.remove(id) };
                 return self.outbound.send(&response).await.map(|()| true);
             }

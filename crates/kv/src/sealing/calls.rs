@@ -25,6 +25,17 @@ enum Cause {
     File(SealError),
 }
 
+impl Cause {
+    fn into_error(self, key: Blob, range: &SealedRange) -> SealError {
+        match self {
+            Self::NoSecret(secret) => SealError::NoSecret { key, secret, contact: range.contact.clone() },
+            Self::File(error) => error,
+            Self::Flaw(Flaw::Moved) => SealError::Moved { key },
+            Self::Flaw(Flaw::Damaged) => SealError::Damaged { key },
+        }
+    }
+}
+
 impl Store {
     /// Gives this store and its clones a secret. A client that was loaded from a home also finds the secrets in its `keys/`.
     pub fn add_secret(&self, secret: Secret) {
@@ -110,17 +121,17 @@ impl Store {
     /// The same for entries that are to be written.
     #[doc(hidden)]
     pub async fn seal_entries(&self, entries: &mut [Entry]) -> Result<(), Error> {
-        let sent = Sent { written: entries.iter_mut().map(Slot::from).collect(), compared: Vec::new() };
+        let sent = Sent { written: entries.iter_mut().map(Slot::from).collect(), ..Sent::default() };
         Ok(self.seal_all(sent, &*self.sealed_ranges().await?)?)
     }
 
     /// Fails if any of these keys is sealed.
     pub(crate) async fn check_comparable(&self, keys: &KeyRange) -> Result<(), Error> {
-        let sent = Sent { written: Vec::new(), compared: vec![keys.into()] };
+        let sent = Sent { compared: vec![keys.into()], ..Sent::default() };
         Ok(self.seal_all(sent, &*self.sealed_ranges().await?)?)
     }
 
-    fn seal_all(&self, Sent { written, compared }: Sent<'_>, ranges: &SealedRanges) -> Result<(), SealError> {
+    fn seal_all(&self, Sent { written, compared, is_import }: Sent<'_>, ranges: &SealedRanges) -> Result<(), SealError> {
         for keys in compared {
             if let Some(range) = ranges.overlapping(&keys) {
                 return Err(SealError::Compared { key: keys.start.max(range.keys.start.clone()) });
@@ -128,22 +139,16 @@ impl Store {
         }
         for Slot { key, value } in written {
             let Some(range) = ranges.around(key) else { continue };
-            if let Some(plain) = self.value_to_seal(range, key, value) {
-                *value = self.secret_of(range, key)?.seal(key, &plain)?.into();
-            }
+            let plain = match SecretId::of_value(value).filter(|_| self.is_as_stored) {
+                None if value.is_empty() => continue,
+                None => value.clone(),
+                Some(id) if id == range.secret || is_import => continue,
+                // The copy is from before a rotation.
+                Some(id) => self.open(id, key, value).map_err(|cause| cause.into_error(key.clone(), range))?.into(),
+            };
+            *value = self.secret_of(range, key)?.seal(key, &plain)?.into();
         }
         Ok(())
-    }
-
-    /// Returns `None` for a value that is to be sent as it is.
-    fn value_to_seal(&self, range: &SealedRange, key: &[u8], value: &Blob) -> Option<Blob> {
-        match SecretId::of_value(value) {
-            _ if value.is_empty() => None,
-            Some(id) if self.is_as_stored && id == range.secret => None,
-            // The copy is from before a rotation.
-            Some(id) if self.is_as_stored => self.open(id, key, value).ok().map(Blob::from),
-            _ => Some(value.clone()),
-        }
     }
 
     /// Opens the values in the response to a command that the caller has sent itself.
@@ -221,14 +226,10 @@ fn first_failure(unopened: Vec<Unopened>, asked: &[KeyRange], ranges: &SealedRan
         // Elsewhere, any bytes are a plain value.
         let Some(range) = ranges.around(&key) else { continue };
         let is_asked_within = |keys: &KeyRange| keys.contains(&key) && lies_within(&keys.into(), &range.keys);
-        return Err(match cause {
-            // A wider read must still serve its other keys.
-            Cause::NoSecret(_) | Cause::File(_) if !asked.iter().any(is_asked_within) => continue,
-            Cause::NoSecret(secret) => SealError::NoSecret { key, secret, contact: range.contact.clone() },
-            Cause::File(error) => error,
-            Cause::Flaw(Flaw::Moved) => SealError::Moved { key },
-            Cause::Flaw(Flaw::Damaged) => SealError::Damaged { key },
-        });
+        // A wider read must still serve its other keys.
+        if matches!(cause, Cause::Flaw(_)) || asked.iter().any(is_asked_within) {
+            return Err(cause.into_error(key, range));
+        }
     }
     Ok(())
 }

@@ -18,6 +18,8 @@ pub(super) struct Sent<'a> {
     pub written: Vec<Slot<'a>>,
     /// The keys whose values it compares or sorts by.
     pub compared: Vec<Interval>,
+    /// Whether it is the page of an import, whose values may name any secret.
+    pub is_import: bool,
 }
 
 impl<'a> From<&'a mut Entry> for Slot<'a> {
@@ -32,7 +34,10 @@ impl<'a> Sent<'a> {
         match command {
             Command::Action(action) => sent.add_action(action),
             Command::Transaction(all) | Command::Propose { transaction: all, .. } => sent.add_transactions(all),
-            Command::Import(page) => sent.written.extend(page.entries.iter_mut().map(Slot::from)),
+            Command::Import(page) => {
+                sent.written.extend(page.entries.iter_mut().map(Slot::from));
+                sent.is_import = true;
+            }
             _ => {}
         }
         sent

@@ -135,7 +135,7 @@ impl Accept {
         if blocks.is_empty() {
             return Err(invalid(&"it holds no shared secret: expected the output of pbft secret share"));
         }
-        let unreadable = "it was shared with another client or an earlier transport key, or is damaged: send the output of pbft key show \
+        let unreadable = "it was shared with another client or an earlier transport key, or is damaged: check --home, or send the output of pbft key show \
                           to the holder, and have the secret shared again";
         let open = |block: &Vec<u8>| {
             let bytes = Zeroizing::new(age::decrypt(identity, block).ok()?);

@@ -197,6 +197,9 @@ fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
         let versions = store.history(key(199), u64::MAX).await.unwrap().versions;
         let first = versions.iter().find(|version| *version.entry.as_ref().unwrap().value == *secrets[0].as_bytes()).unwrap();
         let earlier = store.as_stored().range(at(first.revision)).await.unwrap().entries.remove(0);
+        let stranger = Store::new(Client::open(network.folder().join("net/client-1")).unwrap()).as_stored();
+        let refusal = stranger.put(&earlier.key, &earlier.value).await.unwrap_err().to_string();
+        assert_contains(refusal, &format!("\"shared/s/199\" is sealed with the secret {}", secrets[0]));
         store.as_stored().put(&earlier.key, &earlier.value).await.unwrap();
         assert_eq!(*store.get(key(199)).await.unwrap().unwrap().value, *secrets[0].as_bytes());
     });

@@ -1,6 +1,7 @@
 //! Only the executor can report an event for the register (R37).
 
 use super::recorder::{OPERATOR, Recorder, entry, genesis, secret};
+use crate::kv::tests::version_2::SECOND;
 use crate::kv::{AccountEdit, KeyValueStore, PolicyEdit};
 use pbft_chunkmap::Sizes;
 use pbft_message::{AccessEvent, Approval, ClusterOperation, PolicyChange, codec};
@@ -24,6 +25,8 @@ fn r37_signed_edits_cannot_pose_as_an_event_with_other_approvers() {
         let approvals = vec![Approval::sign(&change.digest(), &secret(OPERATOR))];
         recorder.run(OPERATOR, &[ClusterOperation::ChangePolicy { change, approvals }.encode()]);
         assert_eq!(recorder.executor.policy_revision(), 0);
+        // The refusal has left a debt.
+        recorder.time += 60 * SECOND;
         recorder.edit_policy(&edits);
         assert_eq!(recorder.executor.policy_revision(), 1);
     }
