@@ -11,7 +11,7 @@ pub struct MissingLink {
     pub route: Route,
     /// The reason why the last attempt failed, unless the first is still under way.
     pub problem: Option<DialProblem>,
-    /// What went wrong on the way, if more is known.
+    /// The cause in words, such as a proxy's refusal, if it is known.
     pub detail: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! What the executor tells the key-value store about who may do what, from store version 5 on (R37).
+//! The changes of access rights that the executor reports to the key-value store, from store version 5 on (R37).
 //!
 //! An event takes the place of the edits of a policy. A new method of `Service` would not pass through the wrappers that were
 //! written for earlier releases.

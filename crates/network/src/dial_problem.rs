@@ -71,7 +71,7 @@ impl DialProblem {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DialFailure {
     pub problem: DialProblem,
-    /// What went wrong on the way to the peer, if more is known than the kind of problem.
+    /// The cause in words, such as a proxy's refusal, if more is known than the kind of problem.
     pub detail: Option<String>,
 }
 

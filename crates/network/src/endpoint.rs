@@ -295,7 +295,7 @@ impl Endpoint {
         self.dial_failure(peer).map(|failure| failure.problem)
     }
 
-    /// What went wrong on the way to `peer` in that attempt, if more is known than its [`DialProblem`].
+    /// The cause of the last failed attempt to dial `peer` in words, if more is known than its [`DialProblem`].
     pub fn dial_detail(&self, peer: &PublicKey) -> Option<String> {
         self.dial_failure(peer)?.detail
     }

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Where a replica should be, and which of the two sides dials first.
+/// The route to a replica, and which of the two sides dials first.
 #[derive(Clone)]
 pub(crate) struct Expected {
     pub route: Route,

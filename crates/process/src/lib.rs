@@ -1,4 +1,4 @@
-//! What every PBFT program does as a process: it parses its command line, logs, handles signals and exits with a code.
+//! The parts that all PBFT programs share: the command line, logs, signals and exit codes.
 //!
 //! This library is internal. `pbft-node` exports the items that a custom daemon needs.
 

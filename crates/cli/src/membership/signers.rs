@@ -12,7 +12,7 @@ pub struct Signers {
     pub operators: Vec<ClientId>,
 }
 
-/// What is known about the consent of an account's organisation.
+/// Whether an account's organisation has consented, as far as it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consent {
     Signed,

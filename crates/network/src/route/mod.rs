@@ -17,7 +17,7 @@ pub struct Route {
     pub(crate) carrier: Carrier,
 }
 
-/// What carries the QUIC datagrams of a connection.
+/// The transport for the QUIC datagrams of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Carrier {
     Udp,

@@ -24,7 +24,7 @@ const MAX_COMMANDS: usize = 2_000;
 pub struct Mistake {
     /// The number of the line, from 1.
     pub line: usize,
-    /// What is wrong, and how to correct it.
+    /// A description of the mistake and of its correction.
     pub message: String,
 }
 

@@ -25,7 +25,7 @@ pub struct Running {
     executor: BatchExecutor<NullService>,
 }
 
-/// What a core has done since it was last polled, in order.
+/// The actions of a core since it was last polled, in order.
 pub struct Steps {
     pub at_once: Vec<Action>,
     pub records: Vec<Record>,

@@ -13,7 +13,7 @@ pub struct Transcript {
     pub names: Names,
     pub shows_journal: bool,
     lines: Vec<String>,
-    /// What has been said about each replica's messages since it started.
+    /// The lines printed about each replica's messages since it started.
     said: BTreeSet<(ReplicaId, String)>,
     /// The batch that each replica has executed at each sequence number.
     executed: BTreeMap<SequenceNumber, BTreeMap<ReplicaId, Digest>>,

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 /// Show who wrote a key: each kept version and deletion, newest first, with its revision, time, account and signing key.
 ///
-/// What a joint write wrote or replaced stays listed for ever, with a digest in place of its value.
+/// A version that a joint write created or replaced stays listed for ever, with a digest in place of its value.
 /// With --receipt, anyone who has the genesis can check the answer. The exit code is 1 if no version is kept.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft history --home net/client-0 colour\n  pbft history colour --receipt colour.receipt")]

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 /// A new primary lacks the body of a batch that it would have to propose again.
 pub(crate) struct MissingBody;
 
-/// What a replica has dropped on entering a view.
+/// The messages that a replica has dropped on entering a view.
 pub(crate) struct Dropped {
     pub new_view: Option<Verified<Signed<NewView>>>,
     pub proposals: Vec<PrePrepare>,

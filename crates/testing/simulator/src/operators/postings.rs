@@ -10,7 +10,7 @@ use pbft_message::{
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 
-/// What the operators have posted.
+/// The proposals that the operators have posted.
 #[derive(Default)]
 pub struct Postings {
     /// Every posting so far, oldest first. A liar remembers them all.

@@ -32,7 +32,7 @@ pub async fn probe(client: &Client) -> BTreeMap<ReplicaId, Path> {
 }
 
 impl Path {
-    /// What to do if the replica runs.
+    /// The advice for a replica that runs but cannot be reached.
     pub fn advice(&self) -> String {
         let route = &self.link.route;
         let check = match &self.link.detail {

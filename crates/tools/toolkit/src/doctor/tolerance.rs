@@ -23,7 +23,8 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
     let f = observed.genesis.max_faulty();
     let faulty = observed.genesis.replica_count().saturating_sub(working.len());
     let for_ordering = f.saturating_sub(faulty).saturating_sub(cover_size(gaps.clone()));
-    let for_client = working.difference(&hidden).count().saturating_sub(observed.genesis.quorum()).min(for_ordering);
+    let reachable = working.difference(&hidden).count();
+    let for_client = reachable.saturating_sub(observed.genesis.quorum()).min(for_ordering);
 
     let mut causes: Vec<String> = gaps.iter().map(|pair| format!("no known link between {}", name_replicas(*pair))).collect();
     if !hidden.is_empty() {
@@ -44,18 +45,31 @@ fn missing_links(observed: &Observation, working: &BTreeSet<ReplicaId>) -> Vec<P
         let peers = observed.reports.get(&from).map(|report| &report.condition.peers);
         peers.is_some_and(|peers| peers.iter().any(|peer| peer.replica == to && peer.up))
     };
-    let pairs = working.iter().flat_map(|low| working.iter().filter(move |high| low < *high).map(move |high| [*low, *high]));
-    pairs.filter(|[low, high]| !reports_link(*low, *high) && !reports_link(*high, *low)).collect()
+    let mut gaps = Vec::new();
+    for &high in working {
+        for &low in working.range(..high) {
+            if !reports_link(low, high) && !reports_link(high, low) {
+                gaps.push([low, high]);
+            }
+        }
+    }
+    gaps.sort();
+    gaps
 }
 
 /// The number of replicas that must count as faulty so that all others are connected. It may overestimate, but never the reverse.
 fn cover_size(mut gaps: Vec<Pair>) -> usize {
     let mut size: usize = 0;
-    while let Some(worst) = gaps.iter().flatten().copied().max_by_key(|id| gaps.iter().filter(|pair| pair.contains(id)).count()) {
+    while let Some(worst) = replica_with_most_gaps(&gaps) {
         gaps.retain(|pair| !pair.contains(&worst));
         size = size.saturating_add(1);
     }
     size
+}
+
+fn replica_with_most_gaps(gaps: &[Pair]) -> Option<ReplicaId> {
+    let count_gaps = |id: &ReplicaId| gaps.iter().filter(|pair| pair.contains(id)).count();
+    gaps.iter().flatten().copied().max_by_key(count_gaps)
 }
 
 #[cfg(test)]
