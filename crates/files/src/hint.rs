@@ -18,6 +18,8 @@ pub fn for_value(message: &str) -> Option<String> {
         "write the value in quotes"
     } else if message == "invalid type: map, expected a sequence" {
         "a table that may repeat has two brackets, such as [[routes]]"
+    } else if message.starts_with("unknown field `decline`") {
+        "a replica's setting `decline` belongs in the table [primary]"
     } else if message.starts_with("unknown field") && message.ends_with("`member`, `to`, `proxy`") {
         "all lines after [[routes]] belong to that route, so put routes at the end of the file"
     } else if is_type && message.ends_with("expected a sequence") {
@@ -88,6 +90,12 @@ pub fn for_character(found: char) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_misplaced_decline_is_directed_to_its_table() {
+        let hint = for_value("unknown field `decline`, expected one of `member`, `to`, `proxy`");
+        assert_eq!(hint.unwrap(), "a replica's setting `decline` belongs in the table [primary]");
+    }
 
     #[test]
     fn a_hint_does_not_repeat_a_password() {
