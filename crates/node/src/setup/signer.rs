@@ -3,11 +3,12 @@
 use crate::setup::home_error::HomeError;
 use pbft_crypto::agent::{Agent, parse_public_key};
 use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
-use pbft_files::{Limit, read_text};
+use pbft_files::{Limit, decode_text, read_bytes};
 use pbft_process::{ExitCode, NonBlockingLog, escape};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};
+use zeroize::Zeroizing;
 
 /// A signer that takes longer counts as hung.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -16,7 +17,9 @@ const SAMPLES: usize = 15;
 
 /// Reads a replica's signing key. This does not contact the agent.
 pub fn read_signing_key(path: &Path) -> Result<SecretKey, KeyFileError> {
-    let text = read_text(path, Limit::KEY).unwrap_or_default();
+    // The file may hold a secret key.
+    let bytes = Zeroizing::new(read_bytes(path, Limit::KEY).unwrap_or_default());
+    let text = Zeroizing::new(decode_text(&bytes).unwrap_or_default());
     if !text.trim_start().starts_with("ssh-") {
         return read_secret_key(path);
     }
