@@ -86,7 +86,8 @@ impl Writer {
             self.reconcile(covered, &mut entries).await?;
         }
         let max_keys = if self.summary.keeps_revisions { MAX_PAGE_KEYS } else { MAX_TXN_OPERATIONS };
-        let batches = self.batches(entries.into_values(), size, max_keys);
+        let growth = |entry: &Entry| if sealed.around(&entry.key).is_some() { SEALING_OVERHEAD } else { 0 };
+        let batches = self.batches(entries.into_values(), |entry| size(entry).saturating_add(growth(entry)), max_keys);
         let mut waiting = batches.into_iter().map(|entries| self.command_for(entries)).collect();
         while let Some(wave) = self.waves.take(&mut waiting, codec::encoded_size) {
             let responses = try_join_all(wave.iter().map(|command| self.store.execute(command))).await?;
@@ -136,7 +137,7 @@ impl Writer {
             let mut obsolete = Vec::new();
             for stored in page {
                 match entries.get(&*stored.key) {
-                    Some(wanted) if *wanted == stored => {
+                    Some(wanted) if self.is_copy_of(&stored, wanted) => {
                         entries.remove(&*stored.key);
                         self.summary.unchanged_keys = self.summary.unchanged_keys.saturating_add(1);
                     }
@@ -149,6 +150,16 @@ impl Writer {
             }
         }
         Ok(())
+    }
+
+    /// Whether the store holds an entry of the source, in plain or sealed form.
+    fn is_copy_of(&self, stored: &Entry, source: &Entry) -> bool {
+        if stored == source {
+            return true;
+        }
+        let mut opened = stored.clone();
+        self.store.open_where_possible([&mut opened]);
+        opened == *source
     }
 
     /// Divides items into groups that each fit into a command.

@@ -90,6 +90,25 @@ fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
 }
 
 #[test]
+fn r38_a_resumed_import_recognises_the_values_that_it_has_sealed() {
+    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota-bytes", "40000"]));
+    let created = target.succeed("secret create");
+    let secret = created["secret"].as_str().unwrap();
+    target.succeed(&format!("account seal a --secret {secret} --contact alpha --home net/operator"));
+    let old = Gateway::start(&source, "net/client-0", &[]);
+    (0..40).for_each(|number| drop(old.put(&format!("a{number:02}"), "old")));
+    old.put("a35", vec![0; 40_000]);
+    let import = ["import", "--endpoints", &old.url];
+    assert_error(target.json(&import), 4, "NoSpace");
+
+    old.put("a03", "new");
+    old.put("a35", "small");
+    let (code, summary) = target.json(&import);
+    assert_eq!((code, &summary["keys"], &summary["unchanged_keys"]), (0, &json!(40), &json!(31)), "{summary}");
+    assert_eq!(target.succeed("get a03")["value"], "new");
+}
+
+#[test]
 fn a_snapshot_taken_during_writes_holds_the_keys_and_leases_of_one_revision() {
     let (source, target) = (Network::start(Some("wrong-replier")), Network::start(None));
     let old = Gateway::start(&source, "net/client-0", &[]);
