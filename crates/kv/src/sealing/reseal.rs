@@ -4,17 +4,20 @@
 //! so can simply be repeated after a crash.
 
 use super::SealError;
-use crate::{Error, Store};
-use futures_util::{StreamExt, stream};
+use crate::{Error, Store, Waves};
+use futures_util::future::try_join_all;
 use pbft_message::Blob;
 use pbft_services::kv::{
     Action, ActionResult, Command, Condition, Denial, Entry, KeyRange, Operand, Put, Refusal, Relation, ResponseBody, SealedRange,
     SecretId, StoreError, Transaction,
 };
+use std::collections::VecDeque;
 use std::slice;
 
-/// The writes in flight at once.
-const MAX_CONCURRENT_WRITES: usize = 64;
+/// The writes that are sent at once within a site. Over long links, a wave holds several such groups.
+const WRITES_PER_GROUP: usize = 64;
+/// About the bytes that sealing and the condition add to a write.
+const WRITE_OVERHEAD: usize = 256;
 
 /// The outcome of [`Store::reseal`].
 #[derive(Debug, Default)]
@@ -44,11 +47,14 @@ impl Store {
         let store = self.patient();
         let mut report = Resealed::default();
         let mut scan = store.as_stored().scan(range.keys.clone(), 0);
+        let mut waves = Waves::new(store.client());
         while let Some(entries) = scan.next().await? {
-            let rewrites = stream::iter(entries).map(|entry| store.reseal_key(range.secret, entry));
-            let mut outcomes = rewrites.buffered(MAX_CONCURRENT_WRITES);
-            while let Some(outcome) = outcomes.next().await {
-                report.count(outcome?);
+            let mut groups: VecDeque<&[Entry]> = entries.chunks(WRITES_PER_GROUP).collect();
+            while let Some(wave) = waves.take(&mut groups, |group| bytes_to_write(group)) {
+                let rewrites = wave.concat().into_iter().map(|entry| store.reseal_key(range.secret, entry));
+                for outcome in try_join_all(rewrites).await? {
+                    report.count(outcome);
+                }
             }
         }
         Ok(report)
@@ -63,7 +69,7 @@ impl Store {
                 Err(error) if concerns_one_key(&error) => return Ok(Outcome::Skipped(key, error)),
                 Err(error) => return Err(error),
             }
-            // A write that changed only the lease has kept the old value.
+            // The key has changed, but may still hold the old value, for example if only its lease has changed.
             let Some(newer) = self.as_stored().get(&key).await? else { break };
             entry = newer;
         }
@@ -101,6 +107,11 @@ impl Resealed {
         };
         *counter = counter.saturating_add(1);
     }
+}
+
+fn bytes_to_write(entries: &[Entry]) -> usize {
+    let size = |entry: &Entry| entry.key.len().saturating_add(entry.value.len()).saturating_add(WRITE_OVERHEAD);
+    entries.iter().map(size).sum()
 }
 
 fn concerns_one_key(error: &Error) -> bool {

@@ -20,7 +20,11 @@ impl Distant {
     }
 
     fn pbft(&self, arguments: &[&str]) -> Value {
-        let home = self.folder.path().join("net/client-1");
+        self.pbft_as("client-1", arguments)
+    }
+
+    fn pbft_as(&self, name: &str, arguments: &[&str]) -> Value {
+        let home = self.folder.path().join("net").join(name);
         let (code, output) = pbft_json(&[arguments, &["--home", path(&home), "--timeout", "60s"]].concat());
         assert_eq!(code, 0, "{output}");
         output
@@ -139,4 +143,19 @@ fn a_backup_loads_in_waves_and_a_watcher_gets_more_pages_of_it_than_are_fetched_
     }
     watched.sort();
     assert_eq!(watched, keys);
+}
+
+#[test]
+fn r38_a_range_is_resealed_in_waves() {
+    let distant = Distant::start();
+    for first in (0..1500).step_by(125) {
+        let put = |number| json!({ "request_put": { "key": base64(format!("s/{number:04}")), "value": base64("plain") } });
+        distant.gateway.call("kv/txn", json!({ "success": Vec::from_iter((first..first + 125).map(put)) }));
+    }
+    let (_, created) = pbft_json(&["secret", "create", "--home", path(&distant.folder.path().join("net/client-1"))]);
+    distant.pbft_as("operator", &["account", "seal", "s/", "--secret", created["secret"].as_str().unwrap(), "--contact", "alpha"]);
+    let counts = |report: Value| json!([report["rewritten"], report["current"], report["skipped"]]);
+    assert_eq!(counts(distant.pbft(&["secret", "reseal", "s/"])), json!([1500, 0, 0]));
+    assert_eq!(counts(distant.pbft(&["secret", "reseal", "s/"])), json!([0, 1500, 0]));
+    assert_eq!(distant.pbft(&["get", "s/1499"])["value"], "plain");
 }
