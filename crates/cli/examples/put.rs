@@ -1,4 +1,6 @@
 //! A complete client program. Run it as `put net/client-0` against a key-value cluster created by `pbft testnet`.
+//!
+//! [`Client`] sends bytes as they are. Use `pbft_kv::Store` for a sealed range, because only it encrypts the values.
 
 use pbft_client::Client;
 use pbft_services::kv::{Command, KeyRange, Put, Range, Response};

@@ -33,7 +33,7 @@ impl Store {
         Ok(PolicyChange::new(self.client().chain().head(), revision, codec::encode(&edits)))
     }
 
-    /// Makes a change that enough operators have signed. Other clients follow a new sealed range after
+    /// Makes a change that enough operators have signed. Every client, including this one, follows a new sealed range after
     /// [`SEALING_DELAY`](crate::SEALING_DELAY).
     pub async fn change_policy(&self, change: PolicyChange, approvals: Vec<Approval>) -> Result<(), Error> {
         let accepted = self.client().request(vec![ClusterOperation::ChangePolicy { change, approvals }.encode()]).await?;

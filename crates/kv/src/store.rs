@@ -29,6 +29,7 @@ pub struct Store {
     /// The turns of commands that wait for a busy store, if they may do so beyond the client's timeout.
     turns: Option<Arc<Semaphore>>,
     pub(crate) sealing: Sealing,
+    /// Whether reads return sealed values unopened.
     pub(crate) is_as_stored: bool,
 }
 
@@ -101,7 +102,7 @@ impl Store {
         let mut response = loop {
             let sealed = self.seal(command).await?;
             match self.execute_sealed(&sealed).await {
-                // The range has just been given another secret.
+                // The range was sealed, or got another secret, after this client last asked.
                 Err(Error::Store(StoreError::Denied(Denial::Sealed))) if is_first_attempt => is_first_attempt = false,
                 result => break result?,
             }

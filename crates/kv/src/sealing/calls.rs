@@ -7,7 +7,7 @@ use crate::{Error, Retries, Store};
 use pbft_client::ClientError;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Command, Entry, Event, Interval, KeyRange, KvResult, Operation, Response, SealedRange, SealedRanges, SecretId, Setback,
+    Action, Command, Entry, Event, Interval, KeyRange, KvResult, Operation, Response, SealedRange, SealedRanges, SecretId, Setback,
 };
 use std::borrow::Cow;
 use std::slice;
@@ -44,9 +44,10 @@ impl Store {
 
     /// The sealed ranges, as they were at most [`SEALING_DELAY`](crate::SEALING_DELAY) before the call.
     pub async fn sealed_ranges(&self) -> Result<Arc<SealedRanges>, Error> {
-        match self.sealing.shared().ranges.recent() {
+        let known = &self.sealing.shared().ranges;
+        match known.recent() {
             Some(ranges) => Ok(ranges),
-            None => self.current_sealed_ranges().await,
+            None => Box::pin(known.fetch_unless_recent(self.client())).await,
         }
     }
 
@@ -99,7 +100,8 @@ impl Store {
     }
 
     fn seal_for<'a>(&self, command: &'a Command, ranges: &SealedRanges) -> Result<Cow<'a, Command>, Error> {
-        if ranges.all().is_empty() {
+        let is_plain_put = matches!(command, Command::Action(Action::Put(put)) if ranges.around(&put.key).is_none());
+        if is_plain_put || ranges.all().is_empty() {
             return Ok(Cow::Borrowed(command));
         }
         let mut sealed = command.clone();
@@ -107,7 +109,7 @@ impl Store {
         Ok(Cow::Owned(sealed))
     }
 
-    /// The same for an operation.
+    /// Seals the values of an operation that the caller sends itself.
     #[doc(hidden)]
     pub async fn seal_operation(&self, operation: &Operation) -> Result<Operation, Error> {
         let mut sealed = operation.clone();
@@ -118,7 +120,7 @@ impl Store {
         Ok(sealed)
     }
 
-    /// The same for entries that are to be written.
+    /// Seals entries that the caller writes itself.
     #[doc(hidden)]
     pub async fn seal_entries(&self, entries: &mut [Entry]) -> Result<(), Error> {
         let sent = Sent { written: entries.iter_mut().map(Slot::from).collect(), ..Sent::default() };
@@ -139,11 +141,13 @@ impl Store {
         }
         for Slot { key, value } in written {
             let Some(range) = ranges.around(key) else { continue };
-            let plain = match SecretId::of_value(value).filter(|_| self.is_as_stored) {
+            // Only a store that copies values takes a value in sealed form for a sealed one.
+            let sealed_with = if self.is_as_stored { SecretId::of_value(value) } else { None };
+            let plain = match sealed_with {
                 None if value.is_empty() => continue,
                 None => value.clone(),
                 Some(id) if id == range.secret || is_import => continue,
-                // The copy is from before a rotation.
+                // An earlier secret has sealed this value, and the replicas accept only the current one.
                 Some(id) => self.open(id, key, value).map_err(|cause| cause.into_error(key.clone(), range))?.into(),
             };
             *value = self.secret_of(range, key)?.seal(key, &plain)?.into();
@@ -164,7 +168,7 @@ impl Store {
         self.report(unopened, &asked_by_command(command, &response.body)).await
     }
 
-    /// The same for an operation.
+    /// Opens the values in the result of an operation that the caller has sent itself.
     #[doc(hidden)]
     pub async fn open_result(&self, operation: &Operation, result: &mut KvResult) -> Result<(), Error> {
         let unopened = self.open_all(in_result(result));
@@ -197,9 +201,15 @@ impl Store {
 
     fn open_all<'a>(&self, slots: impl IntoIterator<Item = Slot<'a>>) -> Vec<Unopened> {
         let mut unopened = Vec::new();
+        // A search for a missing secret goes to the disk, so it is not repeated for each value.
+        let mut missing = None;
         for Slot { key, value } in slots {
             let Some(id) = SecretId::of_value(value) else { continue };
-            match self.open(id, key, value) {
+            let opened = if missing == Some(id) { Err(Cause::NoSecret(id)) } else { self.open(id, key, value) };
+            if matches!(opened, Err(Cause::NoSecret(_))) {
+                missing = Some(id);
+            }
+            match opened {
                 Ok(plain) => *value = plain.into(),
                 Err(cause) => unopened.push(Unopened { key: key.clone(), cause }),
             }
@@ -220,10 +230,10 @@ impl Store {
     }
 }
 
-/// Fails for the first value that the caller has `asked` for, and must not take for a plain one.
+/// Fails for the first value in a sealed range that is damaged, or whose secret is missing for a read within that range.
 fn first_failure(unopened: Vec<Unopened>, asked: &[KeyRange], ranges: &SealedRanges) -> Result<(), SealError> {
     for Unopened { key, cause } in unopened {
-        // Elsewhere, any bytes are a plain value.
+        // Outside the sealed ranges, a value that does not open counts as plain.
         let Some(range) = ranges.around(&key) else { continue };
         let is_asked_within = |keys: &KeyRange| keys.contains(&key) && lies_within(&keys.into(), &range.keys);
         // A wider read must still serve its other keys.

@@ -55,12 +55,14 @@ impl Secret {
     #[allow(clippy::expect_used, reason = "AES-GCM refuses only inputs above 64 GiB")]
     fn seal_with_salt(&self, key: &[u8], plain: &[u8], salt: &[u8; 32]) -> Vec<u8> {
         let value_key = self.derive(key, salt);
-        let header = [SEALED_MARKER.as_slice(), &self.id().0, salt, value_key.commitment().as_ref()].concat();
         let mut sealed = Vec::with_capacity(plain.len().saturating_add(SEALING_OVERHEAD));
-        sealed.extend_from_slice(&header);
+        for part in [SEALED_MARKER.as_slice(), &self.id().0, salt, value_key.commitment().as_ref()] {
+            sealed.extend_from_slice(part);
+        }
+        let header_bytes = sealed.len();
+        let associated = Aad::from([sealed.as_slice(), key].concat());
         sealed.extend_from_slice(plain);
-        let (_, body) = sealed.split_at_mut(header.len());
-        let associated = Aad::from([&header, key].concat());
+        let (_, body) = sealed.split_at_mut(header_bytes);
         let tag = value_key.cipher().seal_in_place_separate_tag(Nonce::assume_unique_for_key(NONCE), associated, body);
         sealed.extend_from_slice(tag.expect("the value fits into a request").as_ref());
         sealed

@@ -7,8 +7,8 @@ use crate::Error;
 use pbft_client::{Client, ClientError};
 use pbft_services::kv::{Command, Response, ResponseBody, SEALING_STORE_VERSION, SealedRanges, StoreError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use std::time::{Duration, SystemTime};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Every write that begins this long after a change of the sealed ranges follows that change.
@@ -23,6 +23,8 @@ const QUORUM_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct KnownRanges {
     latest: Arc<Latest>,
     renewal: Mutex<Option<AbortOnDropHandle<()>>>,
+    /// Held by the write that asks for all concurrent ones.
+    asking: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
@@ -31,18 +33,46 @@ struct Latest(Mutex<Option<Answer>>);
 struct Answer {
     ranges: Arc<SealedRanges>,
     /// The time of the question. The answer reflects every change that was complete by then.
-    asked_at: Instant,
+    asked_at: Moment,
     used_at: Instant,
+}
+
+/// A reading of both clocks. The monotonic one stands still while the machine is suspended, and the wall clock can be set back.
+#[derive(Clone, Copy)]
+struct Moment {
+    monotonic: Instant,
+    wall: SystemTime,
+}
+
+impl Moment {
+    fn now() -> Self {
+        Self { monotonic: Instant::now(), wall: SystemTime::now() }
+    }
+
+    /// Whether a question from this moment is still recent by both clocks.
+    fn is_recent_at(self, now: Self) -> bool {
+        let Ok(wall_age) = now.wall.duration_since(self.wall) else { return false };
+        wall_age < SEALING_DELAY && now.monotonic.duration_since(self.monotonic) < SEALING_DELAY
+    }
 }
 
 impl KnownRanges {
     /// The copy, if it is still trusted.
     pub fn recent(&self) -> Option<Arc<SealedRanges>> {
-        let now = Instant::now();
         let mut latest = self.latest.lock();
-        let copy = latest.as_mut().filter(|copy| now.duration_since(copy.asked_at) < SEALING_DELAY)?;
-        copy.used_at = now;
+        let now = Moment::now();
+        let copy = latest.as_mut().filter(|copy| copy.asked_at.is_recent_at(now))?;
+        copy.used_at = now.monotonic;
         Some(copy.ranges.clone())
+    }
+
+    /// Asks the cluster, unless a concurrent call does. The wait for that call is short, so that timeouts do not add up in an outage.
+    pub async fn fetch_unless_recent(&self, client: &Client) -> Result<Arc<SealedRanges>, Error> {
+        let _turn = timeout(client.timeout().min(QUORUM_WAIT), self.asking.lock()).await;
+        match self.recent() {
+            Some(ranges) => Ok(ranges),
+            None => self.fetch(client).await,
+        }
     }
 
     /// Stops trusting the copy.
@@ -56,16 +86,18 @@ impl KnownRanges {
         if self.latest.lock().is_none() {
             let _ = client.wait_for_quorum(client.timeout().min(QUORUM_WAIT)).await;
         }
-        let asked_at = Instant::now();
+        let asked_at = Moment::now();
         let ranges = match ask(client).await? {
             Some(ranges) => ranges,
             None => decode(&client.operation(Command::SealedRanges.encode()).await.map_err(without_timestamp)?.result)?,
         };
         let ranges = self.latest.update(ranges, asked_at);
-        self.latest.lock().iter_mut().for_each(|copy| copy.used_at = Instant::now());
+        if let Some(copy) = self.latest.lock().as_mut() {
+            copy.used_at = Instant::now();
+        }
         let mut renewal = self.renewal.lock().unwrap_or_else(PoisonError::into_inner);
         if renewal.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
-            *renewal = Some(AbortOnDropHandle::new(tokio::spawn(renew(client.clone(), self.latest.clone()))));
+            *renewal = Some(AbortOnDropHandle::new(tokio::spawn(renew(client.clone(), self.latest.clone(), asked_at))));
         }
         Ok(ranges)
     }
@@ -77,11 +109,11 @@ impl Latest {
     }
 
     /// Keeps the answer to the later question, and returns it.
-    fn update(&self, ranges: SealedRanges, asked_at: Instant) -> Arc<SealedRanges> {
+    fn update(&self, ranges: SealedRanges, asked_at: Moment) -> Arc<SealedRanges> {
         let ranges = Arc::new(ranges);
         let mut latest = self.lock();
-        let copy = latest.get_or_insert_with(|| Answer { ranges: ranges.clone(), asked_at, used_at: asked_at });
-        if copy.asked_at < asked_at {
+        let copy = latest.get_or_insert_with(|| Answer { ranges: ranges.clone(), asked_at, used_at: asked_at.monotonic });
+        if copy.asked_at.monotonic < asked_at.monotonic {
             copy.ranges = ranges;
             copy.asked_at = asked_at;
         }
@@ -90,13 +122,14 @@ impl Latest {
 }
 
 /// Never orders a request, so that an idle cluster writes nothing.
-async fn renew(client: Client, latest: Arc<Latest>) {
+async fn renew(client: Client, latest: Arc<Latest>, mut asked_at: Moment) {
     loop {
-        sleep(RENEWAL_INTERVAL).await;
+        // The interval includes the time of the last answer, so that a slow cluster does not let the copy expire.
+        sleep(RENEWAL_INTERVAL.saturating_sub(asked_at.monotonic.elapsed())).await;
         if latest.lock().as_ref().is_none_or(|copy| copy.used_at.elapsed() >= IDLE_TIME) {
             return;
         }
-        let asked_at = Instant::now();
+        asked_at = Moment::now();
         match ask(&client).await {
             Ok(Some(ranges)) => drop(latest.update(ranges, asked_at)),
             Err(Error::Client(ClientError::Closed)) => return,
@@ -135,5 +168,22 @@ fn without_timestamp(error: ClientError) -> ClientError {
         }
         ClientError::OutcomeUnknown { .. } | ClientError::ResultGone(_) => ClientError::NoAgreement,
         error => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r38_a_copy_expires_by_either_clock_and_when_the_wall_clock_is_set_back() {
+        let asked = Moment::now();
+        let after = |monotonic, wall| Moment {
+            monotonic: asked.monotonic + Duration::from_secs(monotonic),
+            wall: asked.wall + Duration::from_secs(wall),
+        };
+        let set_back = Moment { wall: asked.wall - Duration::from_secs(1), ..asked };
+        let moments = [after(1, 1), after(2, 1), after(1, 3600), set_back];
+        assert_eq!(moments.map(|now| asked.is_recent_at(now)), [true, false, false, false]);
     }
 }

@@ -167,7 +167,7 @@ pub(super) fn asked_by_command(command: &Command, body: &ResponseBody) -> Vec<Ke
     }
 }
 
-/// The same for an operation.
+/// The keys that an operation asked for, if it has written nothing.
 pub(super) fn asked_by_operation(operation: &Operation, result: &KvResult) -> Vec<KeyRange> {
     let of_step = |step: &Step| match step {
         Step::Get { key } => Some(KeyRange::key(key)),

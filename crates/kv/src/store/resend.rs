@@ -4,14 +4,15 @@ use super::Store;
 use crate::{Error, Retries};
 use pbft_client::ClientError;
 use pbft_message::{RequestRefusal, Timestamp};
-use pbft_services::kv::{Command, Response, Setback};
+use pbft_services::kv::{Command, Denial, Response, Setback, StoreError};
 
 impl Store {
     /// Runs a write at most once, through outages too. Returns `None` if the replicas no longer know its result: it may have
     /// taken effect, but cannot do so any more.
     pub(crate) async fn write_until_answered(&self, command: &Command) -> Result<Option<Response>, Error> {
         // All attempts must have the same bytes, but each sealing differs, and the encoding depends on the store's version.
-        let operation = self.encode(&*self.seal_until_answered(command).await?);
+        let mut operation = self.encode(&*self.seal_until_answered(command).await?);
+        let mut is_first_sealing = true;
         // The timestamp of the request whose outcome is unknown.
         let mut pending = None;
         let mut retries = Retries::until_answered();
@@ -22,6 +23,13 @@ impl Store {
             };
             pending = match result {
                 Ok(mut response) => return self.open_response(command, &mut response).await.map(|()| Some(response)),
+                // The range was sealed, or got another secret, after this client last asked.
+                Err(Error::Store(StoreError::Denied(Denial::Sealed))) if is_first_sealing => {
+                    is_first_sealing = false;
+                    self.forget_sealed_ranges();
+                    operation = self.encode(&*self.seal_until_answered(command).await?);
+                    None
+                }
                 Err(error) if retries.wait_after_error(&error, command).await => {
                     pending = None;
                     continue;

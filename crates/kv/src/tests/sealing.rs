@@ -1,19 +1,30 @@
-//! Tests that a client does not take too few replicas' word that nothing is sealed (R38).
+//! Tests how a client learns of the sealed ranges (R38).
 
 use super::busy::reply;
 use super::script::{LONG, start};
-use crate::{Error, SealError};
+use crate::{Error, SealError, Secret};
+use futures_util::future::try_join_all;
 use pbft_message::{Blob, ClientMessage, ReplicaMessage, codec};
-use pbft_services::kv::{Command, Interval, Policy, PolicyEdit, Response, ResponseBody, SealedRange, SecretId, StoreError};
-use std::collections::BTreeSet;
+use pbft_services::kv::{
+    Action, Command, Denial, Interval, Policy, PolicyEdit, Put, Response, ResponseBody, SealedRange, SecretId, StoreError,
+};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+fn encoded(body: ResponseBody) -> Vec<u8> {
+    codec::encode(&Ok::<_, StoreError>(Response { revision: 1, body }))
+}
+
+/// The result that says that all keys are sealed with `secret`.
+fn all_sealed_with(secret: SecretId) -> Vec<u8> {
+    let range = SealedRange { keys: Interval::prefix(""), secret, contact: "alpha".to_owned() };
+    encoded(ResponseBody::SealedRanges(Policy::open().edited(&[PolicyEdit::Seal(range)], 1 << 30, 1 << 20).unwrap().sealed))
+}
+
 #[tokio::test]
 async fn r38_a_replica_that_hides_the_switch_to_version_5_gets_no_plain_value() {
-    let range = SealedRange { keys: Interval::prefix(""), secret: SecretId([1; 16]), contact: "alpha".to_owned() };
-    let sealed = Policy::open().edited(&[PolicyEdit::Seal(range)], 1 << 30, 1 << 20).unwrap().sealed;
-    let result = codec::encode(&Ok::<_, StoreError>(Response { revision: 1, body: ResponseBody::SealedRanges(sealed) }));
+    let result = all_sealed_with(SecretId([1; 16]));
     let operations = Arc::new(Mutex::new(BTreeSet::new()));
     let seen = operations.clone();
     let store = start(LONG, move |replica, domain, message| match message {
@@ -29,4 +40,49 @@ async fn r38_a_replica_that_hides_the_switch_to_version_5_gets_no_plain_value() 
     let refusal = store.await.put("key", "value").await;
     assert!(matches!(refusal, Err(Error::Seal(SealError::NoSecret { .. }))), "{refusal:?}");
     assert_eq!(*operations.lock().unwrap(), BTreeSet::from([Blob::from(Command::SealedRanges.encode())]));
+}
+
+#[tokio::test]
+async fn r38_concurrent_writes_share_one_question_about_the_sealed_ranges() {
+    let questions = Arc::new(Mutex::new(BTreeSet::new()));
+    let seen = questions.clone();
+    let store = start(LONG, move |_, _, message| {
+        let ClientMessage::HandOffs { query, .. } = message else { return None };
+        seen.lock().unwrap().insert(query);
+        Some((Duration::ZERO, ReplicaMessage::HandOffs { query, hand_offs: Vec::new() }))
+    });
+    let store = store.await;
+    let answers = try_join_all((0..50).map(|_| store.sealed_ranges())).await.unwrap();
+    assert!(answers.iter().all(|ranges| ranges.all().is_empty()));
+    // The renewal in the background may have asked too.
+    assert!(questions.lock().unwrap().len() < 25, "{questions:?}");
+}
+
+#[tokio::test]
+async fn r38_a_write_that_outlasts_outages_is_sealed_again_after_a_rotation() {
+    let secrets = [(); 2].map(|()| Secret::generate().unwrap());
+    let [old, new] = [secrets[0].id(), secrets[1].id()];
+    // The secret of each put, by its timestamp. The rotation comes with the first one.
+    let puts = Arc::new(Mutex::new(BTreeMap::new()));
+    let seen = puts.clone();
+    let store = start(LONG, move |_, domain, message| {
+        let ClientMessage::Request(request) = message else { return None };
+        let mut puts = seen.lock().unwrap();
+        let result = match Command::decode(&request.operations.parts()[0]).unwrap() {
+            Command::Action(Action::Put(put)) => {
+                let secret = SecretId::of_value(&put.value.unwrap());
+                puts.insert(request.timestamp, secret);
+                let refusal = codec::encode(&Err::<Response, _>(StoreError::Denied(Denial::Sealed)));
+                if secret == Some(new) { encoded(ResponseBody::Actions(Vec::new())) } else { refusal }
+            }
+            _ if puts.keys().any(|timestamp| *timestamp < request.timestamp) => all_sealed_with(new),
+            _ => all_sealed_with(old),
+        };
+        Some((Duration::ZERO, reply(&request, domain, &[result])))
+    });
+    let store = store.await;
+    secrets.into_iter().for_each(|secret| store.add_secret(secret));
+    let response = store.write_until_answered(&Put::new("key", "value").into()).await.unwrap();
+    assert_eq!(response.unwrap().body, ResponseBody::Actions(Vec::new()));
+    assert_eq!(Vec::from_iter(puts.lock().unwrap().values().copied()), [Some(old), Some(new)]);
 }

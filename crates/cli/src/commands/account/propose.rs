@@ -179,11 +179,15 @@ async fn overtaken(cluster: &Cluster, change: &PolicyChange) -> Failure {
 async fn submit(cluster: &Cluster, change: &PolicyChange, approvals: Vec<Approval>) -> Result<(), Failure> {
     let store = Store::new(cluster.client.clone());
     store.change_policy(change.clone(), approvals).await.map_err(|error| store_failure(&store, error))?;
-    // "Done" must mean that no running client sends another plain value.
-    if edits_of(change)?.iter().any(|edit| matches!(edit, PolicyEdit::Seal(_))) {
+    wait_for_seals(&edits_of(change)?).await;
+    Ok(())
+}
+
+/// A command may report a seal as done only once no running client sends another plain value.
+async fn wait_for_seals(edits: &[PolicyEdit]) {
+    if edits.iter().any(|edit| matches!(edit, PolicyEdit::Seal(_))) {
         sleep(SEALING_DELAY).await;
     }
-    Ok(())
 }
 
 impl CurrentPolicy {
@@ -276,6 +280,7 @@ impl Outcome {
             ApprovedAction::Policy(record) if record.digest == id => Some(record),
             _ => None,
         })?;
+        wait_for_seals(&record.edits).await;
         Some(Self {
             ok: true,
             applied: true,

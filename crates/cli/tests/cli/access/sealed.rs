@@ -5,11 +5,12 @@ use crate::background::Background;
 use crate::gateway::http::{Gateway, base64};
 use crate::harness::{Network, assert_contains};
 use pbft_client::Client;
-use pbft_kv::Store;
+use pbft_kv::{SEALING_DELAY, Store};
 use pbft_localnet::Signal;
 use pbft_services::kv::{Command, Denial, KeyRange, KvResult, Operation, Put, Range, Response, SecretId};
 use pbft_storage::{FileDisk, Journal};
 use serde_json::{Value, json};
+use std::time::Instant;
 
 /// Creates a secret at alpha, and returns its ID.
 fn create(network: &Network) -> String {
@@ -157,6 +158,17 @@ fn r38_replicas_refuse_an_older_client_and_a_damaged_or_moved_value_is_named_and
     assert_contains(shell.fail("get shared/s/moved", 4, "DamagedValue"), "\"shared/s/moved\" was sealed for another key");
     assert_contains(shell.fail("get shared/ --prefix", 4, "DamagedValue"), "the sealed value of \"shared/s/a\" is damaged");
     assert_eq!(network.succeed("del shared/s/ --prefix --prev-kv")["deleted"], 2);
+}
+
+#[test]
+fn r38_an_approver_who_comes_too_late_also_waits_until_all_clients_follow_the_seal() {
+    let network = with_accounts(None);
+    let secret = create(&network);
+    network.succeed(&format!("account seal shared/s/ --secret {secret} --contact alpha --proposal seal.toml {AS_OPERATOR}"));
+    network.succeed(&format!("proposal approve seal.toml {AS_OPERATOR}"));
+    let began = Instant::now();
+    assert_eq!(network.succeed(&format!("proposal approve seal.toml {AS_OPERATOR}"))["already_done"], true);
+    assert!(began.elapsed() >= SEALING_DELAY);
 }
 
 #[test]
