@@ -92,7 +92,7 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     Ended { was_up: session.finish(&fault).await, fault }
 }
 
-/// The peer's address. A socket for both IPv4 and IPv6 reports the former in the form of the latter.
+/// The peer's address. A dual-stack socket reports an IPv4 peer as a mapped IPv6 address, which this converts back.
 pub(crate) fn peer_address(connection: &quinn::Connection) -> SocketAddr {
     let address = connection.remote_address();
     SocketAddr::new(address.ip().to_canonical(), address.port())

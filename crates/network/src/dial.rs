@@ -98,7 +98,7 @@ impl Dialler {
         }
     }
 
-    /// Returns whether to go on afterwards.
+    /// Sleeps for the given time. Returns `false` if the dialler has been stopped.
     async fn pause(&self, time: Duration) -> bool {
         if !time.is_zero() {
             self.stop.run_until_cancelled(sleep(time)).await;

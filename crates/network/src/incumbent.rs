@@ -67,7 +67,7 @@ pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challeng
     Err(Fault::KeyUsedTwice)
 }
 
-/// Such a peer goes on dialling while it is connected.
+/// Whether the peer lacks the newest wire version. Releases before wire version 8 go on dialling while they are connected.
 fn is_earlier_release(shared: &Shared, connection: &Connection) -> bool {
     let agreed = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok()).and_then(|data| data.protocol);
     agreed.as_ref() != shared.settings.alpn.first()

@@ -44,7 +44,9 @@ impl Handshakes {
         }
         let most = by_origin.values().map(Vec::len).max();
         let oldest = self.0.iter().find(|handshake| by_origin.get(&handshake.origin).map(Vec::len) == most);
-        oldest.inspect(|handshake| handshake.ended.cancel()).is_some()
+        let Some(oldest) = oldest else { return false };
+        oldest.ended.cancel();
+        true
     }
 
     fn begin(&mut self, address: IpAddr) -> CancellationToken {

@@ -77,8 +77,11 @@ impl Peers {
     fn dial_new(&mut self) -> Result<(), RunError> {
         let (chain, configured) = (&self.roster.chain, &self.home.config.replicas);
         for (replica, key) in &self.roster.others {
-            let address = chain.head().addresses().get(replica.0 as usize).and_then(|address| address.for_replicas(configured));
-            let Some(address) = address.filter(|_| !self.dials.contains_key(key)) else { continue };
+            if self.dials.contains_key(key) {
+                continue;
+            }
+            let Some(listed) = chain.head().addresses().get(replica.0 as usize) else { continue };
+            let Some(address) = listed.for_replicas(configured) else { continue };
             let turn = if self.roster.own < *replica { Turn::First } else { Turn::Second };
             self.dials.insert(*key, self.endpoint.dial_route(*key, self.routes.to(address), turn)?);
         }

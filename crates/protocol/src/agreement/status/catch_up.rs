@@ -38,7 +38,7 @@ impl Replica {
             prepared,
             committed,
             asks: self.context.voting.recovery.as_ref().filter(|_| self.context.is_recovering()).map(|recovery| recovery.asked),
-            // Without a state it signs no checkpoint, so a quorum that needs it soon stops.
+            // A replica that is fetching a state signs no checkpoint, so a quorum that depends on it stops when the log is full.
             votes: self.context.is_voting() && self.ordering.transferring.is_none(),
         }
     }

@@ -106,6 +106,7 @@ impl Responder<'_> {
 
         let view = self.context.view().next();
         let has_asked = self.view_changes.received().get(&from).is_some_and(|change| change.view == view);
+        // A peer that is fetching a state reports that it does not vote, so it is followed only after the transfer.
         let is_stranded = has_asked && status.view == view && !status.active && status.votes;
         if !is_stranded || !self.context.is_active() || !self.context.is_voting() {
             return;

@@ -142,7 +142,8 @@ impl<S: Service> BatchExecutor<S> {
         let edits = if self.has_register() {
             AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) }.encode()
         } else if AccessEvent::decode(&change.edits).is_some() {
-            // A store of version 5 behind a wrapper that hides its kind would take these edits for the executor's word.
+            // Only the executor may send an `AccessEvent`. A wrapped store of version 5 would trust these edits, so they are
+            // replaced by invalid bytes of the same length.
             vec![u8::MAX; change.edits.len()]
         } else {
             change.edits.clone()
