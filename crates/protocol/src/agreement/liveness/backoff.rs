@@ -5,6 +5,7 @@
 
 use crate::agreement::config::Timing;
 use pbft_message::ReplicaId;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The shortest and the longest calm period, in base timeouts.
@@ -24,11 +25,13 @@ pub(crate) struct Backoff {
     calm_since: Duration,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 struct Level {
     doublings: u32,
-    /// The views that have failed since the last doubling.
-    failures: usize,
+    /// The primaries whose views have failed since the timeout last changed, or since the last calm period.
+    failed: BTreeSet<ReplicaId>,
+    /// Whether the last calm period has halved the timeout. If that was a mistake, a single failed view corrects it.
+    was_halved: bool,
     /// The calm period, in base timeouts.
     calm: u32,
 }
@@ -44,13 +47,15 @@ pub(crate) struct EndedView {
 
 impl Backoff {
     pub const fn new(now: Duration) -> Self {
-        let level = Level { doublings: 0, failures: 0, calm: MIN_CALM };
+        let level = Level { doublings: 0, failed: BTreeSet::new(), was_halved: false, calm: MIN_CALM };
         Self { level, last_replaced: None, view_began: now, strained_at: None, calm_since: now }
     }
 
     /// Replica ids change with the epoch, but the cluster's speed does not.
-    pub const fn in_next_epoch(self) -> Self {
-        Self { last_replaced: None, ..self }
+    pub fn in_next_epoch(mut self) -> Self {
+        self.last_replaced = None;
+        self.level.failed.clear();
+        self
     }
 
     pub const fn doublings(&self) -> u32 {
@@ -72,18 +77,21 @@ impl Backoff {
         self.strained_at = None;
     }
 
-    /// Among f + 1 failed views, one had a correct primary, so the timeout was too short.
+    /// Once the views of f + 1 different primaries have failed, one of them was correct, so the timeout was too short.
     pub fn end_view(&mut self, view: EndedView, max_faulty: usize, timing: &Timing) {
-        self.last_replaced = Some((view.primary, self.level));
+        self.last_replaced = Some((view.primary, self.level.clone()));
         if view.was_entered && view.at.saturating_sub(self.view_began) >= self.calm_period(timing) {
             self.level.calm = self.level.calm.saturating_mul(CALM_FACTOR).min(MAX_CALM);
         }
         let is_strained = self.strained_at.is_some_and(|at| view.at.saturating_sub(at) <= view.timeout);
-        if is_strained || !view.was_entered {
-            self.level.failures = self.level.failures.saturating_add(1);
+        let has_failed = is_strained || !view.was_entered;
+        if !has_failed {
+            return;
         }
-        if self.level.failures > max_faulty {
-            self.level.failures = 0;
+        self.level.failed.insert(view.primary);
+        if self.level.was_halved || self.level.failed.len() > max_faulty {
+            self.level.failed.clear();
+            self.level.was_halved = false;
             self.level.doublings = self.level.doublings.saturating_add(1);
         }
     }
@@ -100,14 +108,14 @@ impl Backoff {
         self.calm_since = now;
     }
 
-    pub fn record_calm(&mut self, now: Duration, max_faulty: usize, timing: &Timing) {
+    pub fn record_calm(&mut self, now: Duration, timing: &Timing) {
         if now.saturating_sub(self.calm_since) < self.calm_period(timing) {
             return;
         }
         self.calm_since = now;
         self.last_replaced = None;
-        // If halving was a mistake, a single failed view corrects it.
-        self.level.failures = if self.level.doublings > 0 { max_faulty } else { 0 };
+        self.level.failed.clear();
+        self.level.was_halved = self.level.doublings > 0;
         self.level.doublings = self.level.doublings.saturating_sub(1);
         if now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(RESET_CALM_AFTER) {
             self.level.calm = MIN_CALM;

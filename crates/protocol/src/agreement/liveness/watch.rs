@@ -203,11 +203,10 @@ impl Watcher<'_> {
 
     fn adapt_timeout(&mut self) {
         let now = self.context.now.monotonic;
-        let max_faulty = self.context.members().max_faulty();
         if self.is_strained() {
             self.context.backoff.record_strain(now);
         } else {
-            self.context.backoff.record_calm(now, max_faulty, &self.context.config.timing);
+            self.context.backoff.record_calm(now, &self.context.config.timing);
         }
     }
 
