@@ -57,10 +57,14 @@ impl Bounds {
         if self.has_liars && schedule.pads() {
             return;
         }
-        expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
         if !schedule.pads() {
             expect_within("the time for all requests", delays.slowest_request, self.queue);
         }
+        // On the slowest links, the certificates of a full log take so long that the timeout must rise (R10).
+        if self.has_liars && world.network.slowest_view_message > world.plan.timing.base_timeout / 2 {
+            return;
+        }
+        expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
         let is_allowed = if self.has_liars { self.first_hold * delays.deposed <= world.now } else { delays.deposed == 0 };
         world.verdict.expect(is_allowed, Invariant::NoNeedlessViewChange, || {
             format!("{} correct primaries were replaced in {:?} under {schedule:?}", delays.deposed, world.now)

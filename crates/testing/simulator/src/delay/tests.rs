@@ -38,6 +38,27 @@ fn r10_liars_that_always_ask_for_the_next_view_replace_one_primary_in_two_holds(
 }
 
 #[test]
+fn r10_a_liar_that_fails_twice_as_primary_does_not_raise_the_timeout() {
+    // The liar pretends to be stranded, so that its turn comes again before a calm period has passed.
+    let nulls = Move::Propose { content: Content::Null, count: 16, skip: 0, to: Audience::AllButMostImpatient };
+    let rules = vec![Rule { trigger: Trigger::Every(10), moves: vec![Move::AskForNextView { to: Audience::Primary }, nulls] }];
+    let mut schedule = Schedule { new_view_delay: 5, requests_at: 20, abstains_at: Some(1), rules, ..Schedule::default() };
+    schedule.machines.has_fast_links = true;
+    let trial = Arena { replicas: 4, is_wide_area: false, goal: Goal::Views, needs_fast_links: false }.run(schedule, false);
+    assert_eq!(trial.outcome.violation, None);
+    assert_eq!((trial.delays.deposed, trial.delays.highest_timeout), (3, Duration::from_millis(500)));
+}
+
+#[test]
+fn r10_one_doubling_suffices_for_the_new_view_of_a_full_log_on_the_slowest_links() {
+    let rules = vec![Rule { trigger: Trigger::Every(2), moves: vec![Move::FillInterval { to: Audience::Backups }] }];
+    let schedule = Schedule { requests_at: 20, abstains_at: Some(20), rules, ..Schedule::default() };
+    let trial = Arena { replicas: 4, is_wide_area: true, goal: Goal::Turn, needs_fast_links: false }.run(schedule, false);
+    assert_eq!(trial.outcome.violation, None);
+    assert_eq!((trial.delays.answered, trial.delays.highest_timeout), (2, Duration::from_secs(4)));
+}
+
+#[test]
 #[ignore = "hashes a whole log of full batches"]
 fn r19_a_liar_that_leaves_a_replica_behind_on_slow_links_stays_within_the_bound() {
     let junk = |requests, bytes| Content::Junk { requests, bytes };

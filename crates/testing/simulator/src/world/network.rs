@@ -18,6 +18,8 @@ pub struct Network {
     pub conditions: NetworkConditions,
     /// The factor by which bodies stand for larger ones on a link with limited bandwidth.
     pub body_scale: usize,
+    /// The longest transmission time of one frame in the lane for votes. Only a VIEW-CHANGE or a NEW-VIEW is large there.
+    pub slowest_view_message: Duration,
     rng: Rng,
     /// Directed links that drop everything.
     cut: BTreeSet<(Endpoint, Endpoint)>,
@@ -27,7 +29,14 @@ pub struct Network {
 
 impl Network {
     pub fn new(conditions: NetworkConditions, rng: Rng) -> Self {
-        Self { conditions, body_scale: 1, rng, cut: BTreeSet::new(), clogged: BTreeMap::new() }
+        Self {
+            conditions,
+            body_scale: 1,
+            slowest_view_message: Duration::ZERO,
+            rng,
+            cut: BTreeSet::new(),
+            clogged: BTreeMap::new(),
+        }
     }
 
     /// The arrival times of a message that leaves now: none if it is lost, several if it is duplicated.

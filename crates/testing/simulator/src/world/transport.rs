@@ -7,6 +7,7 @@ use crate::world::link::{Lane, Link, PAYLOAD_BYTES};
 use crate::world::network::Endpoint;
 use pbft_crypto::Digest;
 use pbft_message::{Message, TRANSFER_VERSION};
+use std::time::Duration;
 
 /// The capacity of a lane between a client and a replica.
 const CLIENT_QUEUE_BYTES: usize = 4 << 20;
@@ -45,6 +46,10 @@ impl World {
         self.links.entry(route).or_insert_with(|| Link::new(bandwidth, capacity));
         let now = self.now;
         let lane = lane();
+        if lane == Lane::Votes && matches!(route, (Endpoint::Process(_), Endpoint::Process(_))) {
+            let time = Duration::from_millis(bytes as u64 / bandwidth);
+            self.network.slowest_view_message = self.network.slowest_view_message.max(time);
+        }
         let bytes = if lane != Lane::Votes && bytes >= PAYLOAD_BYTES { bytes * self.network.body_scale } else { bytes };
         self.update_link(route, |link| link.push(now, lane, bytes, event));
     }
