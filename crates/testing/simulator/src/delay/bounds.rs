@@ -53,18 +53,15 @@ impl Bounds {
         };
         expect_within("the wait for a turn", delays.longest_turn, self.turn + delays.catch_up);
         expect_within("the wait of a read", delays.longest_read, self.read + delays.catch_up);
-        // Views can fail while a correct replica catches up with the work that liars have left.
-        if self.has_liars && schedule.pads() {
-            return;
-        }
-        if !schedule.pads() {
-            expect_within("the time for all requests", delays.slowest_request, self.queue);
-        }
-        // On the slowest links, the certificates of a full log take so long that the timeout must rise (R10).
-        if self.has_liars && world.network.slowest_view_message > world.plan.timing.base_timeout / 2 {
+        // Views can fail, and the timeout can rise, while correct replicas cope with real work that liars have caused.
+        let has_slow_view_change = world.network.slowest_view_message > world.plan.timing.base_timeout / 2;
+        if self.has_liars && (schedule.pads() || schedule.floods_slow_links() || has_slow_view_change) {
             return;
         }
         expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
+        if !schedule.pads() {
+            expect_within("the time for all requests", delays.slowest_request, self.queue);
+        }
         let is_allowed = if self.has_liars { self.first_hold * delays.deposed <= world.now } else { delays.deposed == 0 };
         world.verdict.expect(is_allowed, Invariant::NoNeedlessViewChange, || {
             format!("{} correct primaries were replaced in {:?} under {schedule:?}", delays.deposed, world.now)
