@@ -64,27 +64,32 @@ fn r10_the_hold_grows_each_time_that_the_same_replica_is_stranded() {
 #[test]
 fn r10_the_end_of_long_views_does_not_lengthen_the_hold() {
     let mut cluster = Cluster::new(4);
-    for primary in [0, 1] {
+    for view in 0..5 {
+        let primary = view % 4;
         cluster.run(20_000);
         cluster.isolate(primary, true);
-        cluster.run(600);
+        cluster.run_until(5_000, |cluster| cluster.entered((0..4).filter(|id| *id != primary), u64::from(view) + 1));
         cluster.isolate(primary, false);
-        cluster.run_until(600, |cluster| cluster.entered(0..4, u64::from(primary) + 1));
+        cluster.run_until(600, |cluster| cluster.entered(0..4, u64::from(view) + 1));
     }
     assert!(time_to_follow(&mut cluster, 3) < Duration::from_millis(2_100));
 }
 
-/// The view of the correct replicas after 70 s, in which replica 3 tells `targets` that it is stranded in every view.
-fn views_forced(targets: &'static [u32]) -> u64 {
+/// The view of the correct replicas after a time in which replica 3 tells the `targets` of each view that it is stranded. Its
+/// VIEW-CHANGE also goes to the `supporters`.
+fn views_forced(milliseconds: u64, targets: fn(u32) -> Vec<u32>, supporters: &[u32]) -> u64 {
     let mut cluster = Cluster::new(4);
     let status = cluster.replica(3).status();
     cluster.crash(3);
-    for _ in 0..700 {
+    for _ in 0..milliseconds / 100 {
         let view = cluster.replica(0).view().next();
         let change = signed::view_change(&cluster, view.0, vec![], 3);
-        for to in targets {
+        let targets = targets(view.0 as u32 - 1);
+        for to in targets.iter().chain(supporters) {
             cluster.inject(3, *to, Message::ViewChange(change.clone()));
-            cluster.inject(3, *to, Message::Status(Status { view, active: false, ..status.clone() }));
+        }
+        for to in targets {
+            cluster.inject(3, to, Message::Status(Status { view, active: false, ..status.clone() }));
         }
         cluster.run(100);
     }
@@ -95,10 +100,17 @@ fn views_forced(targets: &'static [u32]) -> u64 {
 #[test]
 fn r10_a_faulty_replica_forces_ever_fewer_view_changes() {
     // After holds of 2 and 16 s.
-    assert_eq!(views_forced(&[0, 1, 2]), 2);
+    assert_eq!(views_forced(70_000, |_| vec![0, 1, 2], &[]), 2);
+}
+
+#[test]
+fn r10_a_faulty_replica_gains_at_most_one_short_hold_by_telling_one_replica_at_a_time() {
+    assert_eq!(views_forced(70_000, |view| vec![view % 3], &[0, 1, 2]), 2);
+    // The primary of view 0 has not counted its end, so it follows after 2 s too. The next hold is 16 s.
+    assert_eq!(views_forced(15_000, |view| vec![(view + 2) % 3], &[0, 1, 2]), 2);
 }
 
 #[test]
 fn r10_a_faulty_replica_cannot_strand_another_by_claiming_to_be_stranded() {
-    assert_eq!(views_forced(&[1]), 0);
+    assert_eq!(views_forced(70_000, |_| vec![1], &[]), 0);
 }

@@ -77,15 +77,19 @@ impl Backoff {
         self.strained_at = None;
     }
 
+    /// Whether the view was never entered, or ends under strain.
+    pub fn has_failed(&self, view: EndedView) -> bool {
+        let is_strained = self.strained_at.is_some_and(|at| view.at.saturating_sub(at) <= view.timeout);
+        is_strained || !view.was_entered
+    }
+
     /// Once the views of f + 1 different primaries have failed, one of them was correct, so the timeout was too short.
     pub fn end_view(&mut self, view: EndedView, max_faulty: usize, timing: &Timing) {
         self.last_replaced = Some((view.primary, self.level.clone()));
         if view.was_entered && view.at.saturating_sub(self.view_began) >= self.calm_period(timing) {
             self.level.calm = self.level.calm.saturating_mul(CALM_FACTOR).min(MAX_CALM);
         }
-        let is_strained = self.strained_at.is_some_and(|at| view.at.saturating_sub(at) <= view.timeout);
-        let has_failed = is_strained || !view.was_entered;
-        if !has_failed {
+        if !self.has_failed(view) {
             return;
         }
         self.level.failed.insert(view.primary);
@@ -120,5 +124,21 @@ impl Backoff {
         if now.saturating_sub(self.view_began) >= timing.base_timeout.saturating_mul(RESET_CALM_AFTER) {
             self.level.calm = MIN_CALM;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r10_a_primary_that_fails_repeatedly_counts_once() {
+        let mut backoff = Backoff::new(Duration::ZERO);
+        let doublings = [0, 0, 0, 1, 1, 0].map(|primary| {
+            let view = EndedView { primary: ReplicaId(primary), was_entered: false, at: Duration::ZERO, timeout: Duration::ZERO };
+            backoff.end_view(view, 1, &Timing::default());
+            backoff.doublings()
+        });
+        assert_eq!(doublings, [0, 0, 0, 1, 1, 2]);
     }
 }

@@ -1,5 +1,6 @@
 //! Suspecting the primary, and leaving its view once a weak quorum agrees (R10, R11).
 
+use super::stranded::count_needless_change;
 use super::suspicion::Suspicion;
 use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
@@ -107,6 +108,9 @@ impl ViewChanger<'_> {
         if !self.rules().send_view_change(target) {
             return;
         }
+        if self.was_primary_in_time(ended, reason) {
+            count_needless_change(self.peers, target);
+        }
         self.back_off(ended, reason);
         self.context.suspicion = None;
         self.context.view_change_count = self.context.view_change_count.saturating_add(1);
@@ -116,6 +120,12 @@ impl ViewChanger<'_> {
         }
         self.schedule_resend();
         self.output.report(Event::ViewChange { view: target, reason });
+    }
+
+    /// Whether this replica leaves a view only because others do. A primary cannot tell whether it was late.
+    fn was_primary_in_time(&self, view: EndedView, reason: Reason) -> bool {
+        let follows_others = matches!(reason, Reason::OthersSuspect | Reason::OthersLeft);
+        follows_others && view.primary != self.context.id() && !self.context.backoff.has_failed(view)
     }
 
     /// Tells the backoff that the view ends, unless the reason shows that no timeout was too short (R10).

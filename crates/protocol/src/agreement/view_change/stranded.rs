@@ -4,6 +4,7 @@
 //! that grows each time that the same peer is stranded.
 
 use super::hold::Hold;
+use crate::agreement::status::peer::Peers;
 use pbft_message::View;
 use std::time::Duration;
 
@@ -32,10 +33,35 @@ impl Strandings {
         if now.saturating_sub(latest.first_seen) < base_timeout {
             return None;
         }
-        if !latest.is_counted {
+        self.count_latest();
+        Some(self.hold.length(base_timeout))
+    }
+
+    fn waits_for(&self, view: View) -> bool {
+        self.latest.as_ref().is_some_and(|latest| latest.view == view)
+    }
+
+    fn count_latest(&mut self) {
+        if let Some(latest) = &mut self.latest
+            && !latest.is_counted
+        {
             latest.is_counted = true;
             self.hold.lengthen();
         }
-        Some(self.hold.length(base_timeout))
+    }
+}
+
+/// Counts a change to `view` that other replicas have made although the primary was in time.
+///
+/// If no peer was seen waiting for that view, a faulty one may have told only some replicas. Every hold then grows, or it could use each
+/// short hold once at each replica.
+pub(crate) fn count_needless_change(peers: &mut Peers, view: View) {
+    let is_cause_known = peers.values().any(|peer| peer.strandings.waits_for(view));
+    for peer in peers.values_mut() {
+        if peer.strandings.waits_for(view) {
+            peer.strandings.count_latest();
+        } else if !is_cause_known {
+            peer.strandings.hold.lengthen();
+        }
     }
 }

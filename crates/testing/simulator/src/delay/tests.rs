@@ -38,15 +38,14 @@ fn r10_liars_that_always_ask_for_the_next_view_replace_one_primary_in_two_holds(
 }
 
 #[test]
-fn r10_a_liar_that_fails_twice_as_primary_does_not_raise_the_timeout() {
-    // The liar pretends to be stranded, so that its turn comes again before a calm period has passed.
+fn r10_a_liar_that_tells_each_primary_that_it_is_stranded_does_not_get_its_turn_again() {
     let nulls = Move::Propose { content: Content::Null, count: 16, skip: 0, to: Audience::AllButMostImpatient };
     let rules = vec![Rule { trigger: Trigger::Every(10), moves: vec![Move::AskForNextView { to: Audience::Primary }, nulls] }];
     let mut schedule = Schedule { new_view_delay: 5, requests_at: 20, abstains_at: Some(1), rules, ..Schedule::default() };
     schedule.machines.has_fast_links = true;
     let trial = Arena { replicas: 4, is_wide_area: false, goal: Goal::Views, needs_fast_links: false }.run(schedule, false);
     assert_eq!(trial.outcome.violation, None);
-    assert_eq!((trial.delays.deposed, trial.delays.highest_timeout), (3, Duration::from_millis(500)));
+    assert_eq!((trial.delays.deposed, trial.delays.highest_timeout), (1, Duration::from_millis(500)));
 }
 
 #[test]
