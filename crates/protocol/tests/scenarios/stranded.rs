@@ -104,8 +104,9 @@ fn r10_a_faulty_replica_forces_ever_fewer_view_changes() {
 }
 
 #[test]
-fn r10_a_faulty_replica_gains_at_most_one_short_hold_by_telling_one_replica_at_a_time() {
-    assert_eq!(views_forced(70_000, |view| vec![view % 3], &[0, 1, 2]), 2);
+fn r10_a_faulty_replica_cannot_use_the_shortest_hold_once_at_each_replica() {
+    // After holds of 2 and 16 s.
+    assert_eq!(views_forced(30_000, |view| vec![view % 3], &[0, 1, 2]), 2);
     // The primary of view 0 has not counted its end, so it follows after 2 s too. The next hold is 16 s.
     assert_eq!(views_forced(15_000, |view| vec![(view + 2) % 3], &[0, 1, 2]), 2);
 }

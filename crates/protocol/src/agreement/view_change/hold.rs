@@ -23,6 +23,11 @@ impl Hold {
         self.step = self.step.saturating_add(1);
     }
 
+    /// Uses up the first lengthening, so that the next one passes over the shortest hold.
+    pub fn skip_shortest(&mut self) {
+        self.step = self.step.max(1);
+    }
+
     pub fn reset_after_long_view(&mut self, view_age: Duration, base_timeout: Duration) {
         if view_age >= base_timeout.saturating_mul(RESET_AFTER) {
             self.step = 0;

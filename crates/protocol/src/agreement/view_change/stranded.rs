@@ -53,15 +53,33 @@ impl Strandings {
 
 /// Counts a change to `view` that other replicas have made although the primary was in time.
 ///
-/// If no peer was seen waiting for that view, a faulty one may have told only some replicas. Every hold then grows, or it could use each
-/// short hold once at each replica.
+/// If no peer was seen waiting for that view, a faulty one may have told only some replicas. All peers then lose the shortest hold, which
+/// it could otherwise use once at each replica. They lose no more, because most of them are correct.
 pub(crate) fn count_needless_change(peers: &mut Peers, view: View) {
     let is_cause_known = peers.values().any(|peer| peer.strandings.waits_for(view));
     for peer in peers.values_mut() {
         if peer.strandings.waits_for(view) {
             peer.strandings.count_latest();
         } else if !is_cause_known {
-            peer.strandings.hold.lengthen();
+            peer.strandings.hold.skip_shortest();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_message::ReplicaId;
+
+    #[test]
+    fn r10_changes_without_a_known_cause_cost_a_peer_only_the_shortest_hold() {
+        let second = Duration::from_secs(1);
+        let mut peers = Peers::new([ReplicaId(1)].into_iter());
+        for view in 1..=3 {
+            count_needless_change(&mut peers, View(view));
+        }
+        let strandings = &mut peers.get_mut(&ReplicaId(1)).unwrap().strandings;
+        let holds = [Duration::ZERO, second].map(|now| strandings.observe(View(4), now, second));
+        assert_eq!(holds, [None, Some(second * 32)]);
     }
 }
