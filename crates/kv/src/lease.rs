@@ -1,12 +1,13 @@
 //! [`Lease`], which a background task keeps alive.
 
+use crate::moment::Moment;
 use crate::{Error, Loss, Store};
 use pbft_client::ClientError;
 use pbft_services::kv::{Command, LeaseId, RETRY_PAUSE, StoreError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// The number of renewals per time to live.
 const RENEWALS_PER_TTL: u32 = 4;
@@ -171,27 +172,12 @@ impl Renewal {
     }
 }
 
-/// A reading of both clocks: the monotonic one stops while the machine is suspended, and the wall clock can be set back.
-#[derive(Clone, Copy)]
-struct Moment {
-    monotonic: Instant,
-    wall: SystemTime,
-}
-
-impl Moment {
-    fn now() -> Self {
-        Self { monotonic: Instant::now(), wall: SystemTime::now() }
-    }
-
-    fn elapsed(self) -> Duration {
-        self.monotonic.elapsed().max(self.wall.elapsed().unwrap_or_default())
-    }
-}
-
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests {
     use super::*;
+    use std::time::SystemTime;
+    use tokio::time::Instant;
 
     /// A renewal of 100 s that was sent this many seconds ago on each clock.
     fn renewal(monotonic: u64, wall: u64) -> Renewal {

@@ -18,6 +18,7 @@ mod feed;
 mod lease;
 mod legacy;
 mod lock;
+mod moment;
 mod pages;
 mod queue;
 mod retry;

@@ -4,10 +4,11 @@
 //! every write would cost a round trip. A copy is therefore trusted for a short time, and renewed in the background while it is in use.
 
 use crate::Error;
+use crate::moment::Moment;
 use pbft_client::{Client, ClientError};
 use pbft_services::kv::{Command, Response, ResponseBody, SEALING_STORE_VERSION, SealedRanges, StoreError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -37,32 +38,12 @@ struct Answer {
     used_at: Instant,
 }
 
-/// A reading of both clocks. The monotonic one stands still while the machine is suspended, and the wall clock can be set back.
-#[derive(Clone, Copy)]
-struct Moment {
-    monotonic: Instant,
-    wall: SystemTime,
-}
-
-impl Moment {
-    fn now() -> Self {
-        Self { monotonic: Instant::now(), wall: SystemTime::now() }
-    }
-
-    /// Whether a question from this moment is still recent by both clocks.
-    fn is_recent_at(self, now: Self) -> bool {
-        let Ok(wall_age) = now.wall.duration_since(self.wall) else { return false };
-        wall_age < SEALING_DELAY && now.monotonic.duration_since(self.monotonic) < SEALING_DELAY
-    }
-}
-
 impl KnownRanges {
     /// The copy, if it is still trusted.
     pub fn recent(&self) -> Option<Arc<SealedRanges>> {
         let mut latest = self.latest.lock();
-        let now = Moment::now();
-        let copy = latest.as_mut().filter(|copy| copy.asked_at.is_recent_at(now))?;
-        copy.used_at = now.monotonic;
+        let copy = latest.as_mut().filter(|copy| copy.asked_at.elapsed() < SEALING_DELAY)?;
+        copy.used_at = Instant::now();
         Some(copy.ranges.clone())
     }
 
@@ -176,14 +157,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r38_a_copy_expires_by_either_clock_and_when_the_wall_clock_is_set_back() {
-        let asked = Moment::now();
-        let after = |monotonic, wall| Moment {
-            monotonic: asked.monotonic + Duration::from_secs(monotonic),
-            wall: asked.wall + Duration::from_secs(wall),
-        };
-        let set_back = Moment { wall: asked.wall - Duration::from_secs(1), ..asked };
-        let moments = [after(1, 1), after(2, 1), after(1, 3600), set_back];
-        assert_eq!(moments.map(|now| asked.is_recent_at(now)), [true, false, false, false]);
+    fn r38_a_copy_from_before_a_suspension_of_the_machine_is_not_trusted() {
+        let known = KnownRanges::default();
+        let now = Moment::now();
+        known.latest.update(SealedRanges::default(), Moment { wall: now.wall - SEALING_DELAY, ..now });
+        assert!(known.recent().is_none());
     }
 }

@@ -1,0 +1,22 @@
+//! [`Moment`], from which the age of a lease's renewal or of a cluster's answer is measured.
+
+use std::time::{Duration, SystemTime};
+use tokio::time::Instant;
+
+/// A reading of both clocks: the monotonic one stops while the machine is suspended, and the wall clock can be set back.
+#[derive(Clone, Copy)]
+pub(crate) struct Moment {
+    pub monotonic: Instant,
+    pub wall: SystemTime,
+}
+
+impl Moment {
+    pub fn now() -> Self {
+        Self { monotonic: Instant::now(), wall: SystemTime::now() }
+    }
+
+    /// The longer of the times that have passed on the two clocks.
+    pub fn elapsed(self) -> Duration {
+        self.monotonic.elapsed().max(self.wall.elapsed().unwrap_or_default())
+    }
+}
