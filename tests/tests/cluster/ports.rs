@@ -22,11 +22,13 @@ async fn a_separate_client_port_serves_only_clients() {
     addresses[1] = network.address(replica(1));
     network.write_addresses(&home, &addresses);
     wait_for_finding(&home, "RefusesClient", Some(replica(1)), &[]).await;
-    // The client port refuses replicas.
+    // The client port refuses replicas. Both of a pair dial, so both need the wrong address.
     network.write_addresses(&home, &ports);
-    network.kill(replica(0));
-    rewrite_config(&network, replica(0), |config| config.replicas[3] = ports[3].to_string());
-    network.start(replica(0));
+    for (id, other) in [(3, 0), (0, 3)] {
+        network.kill(replica(id));
+        rewrite_config(&network, replica(id), |config| config.replicas[other] = ports[other].to_string());
+        network.start(replica(id));
+    }
     wait_for_finding(&home, "DifferentGenesis", Some(replica(0)), &[]).await;
 }
 
@@ -51,6 +53,8 @@ async fn replicas_and_clients_speak_ipv6() {
 async fn a_name_that_does_not_resolve_stops_no_replica() {
     let mut network = Network::new(&Plan::of(4)).await;
     rewrite_config(&network, replica(0), |config| config.replicas[3] = "nowhere.invalid:7103".to_owned());
+    // Otherwise replica 3 would connect, and end the finding.
+    rewrite_config(&network, replica(3), |config| config.replicas[0] = "nowhere.invalid:7100".to_owned());
     // This name resolves.
     rewrite_config(&network, replica(0), |config| config.replicas[1] = config.replicas[1].replace("127.0.0.1", "localhost"));
     network.ids().into_iter().for_each(|id| network.start(id));
