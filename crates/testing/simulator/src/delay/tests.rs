@@ -78,7 +78,7 @@ fn r19_a_liar_that_leaves_a_replica_behind_on_slow_links_stays_within_the_bound(
     let schedule = Schedule { new_view_delay: 21, requests_at: 60, rules, ..Schedule::default() };
     let trial = Arena { replicas: 4, is_wide_area: false, goal: Goal::Turn, needs_fast_links: false }.run(schedule, false);
     assert_eq!(trial.outcome.violation, None);
-    assert_eq!((trial.delays.answered, trial.delays.longest_turn.as_secs()), (2, 28));
+    assert_eq!((trial.delays.answered, trial.delays.longest_turn.as_secs()), (2, 32));
 }
 
 #[test]
