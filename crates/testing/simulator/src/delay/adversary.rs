@@ -28,6 +28,8 @@ pub struct Adversary<'a> {
     /// The sequence numbers that have a proposal in that view.
     pub used: BTreeSet<SequenceNumber>,
     pub batches: Batches,
+    /// The total size of the useless requests that it has relayed.
+    pub relayed_junk_bytes: usize,
     pub votes_to: Vec<u32>,
     voted: BTreeSet<(View, SequenceNumber)>,
     /// The latest COMMIT of each replica.
@@ -50,6 +52,7 @@ impl<'a> Adversary<'a> {
             view: View(0),
             used: BTreeSet::new(),
             batches: Batches::default(),
+            relayed_junk_bytes: 0,
             votes_to: world.cores().map(|(id, _)| id).collect(),
             voted: BTreeSet::new(),
             commits: BTreeMap::new(),

@@ -1,7 +1,7 @@
 //! The specification's bounds on delay (R18), computed from the settings and never from a core.
 
+use super::adversary::Adversary;
 use super::measure::Delays;
-use super::schedule::Schedule;
 use super::trial::{Arena, QUEUED_REQUESTS};
 use crate::checks::Invariant;
 use crate::world::World;
@@ -46,7 +46,8 @@ impl Bounds {
         }
     }
 
-    pub fn check(&self, world: &World, delays: &Delays, schedule: &Schedule) {
+    pub fn check(&self, world: &World, delays: &Delays, adversary: &Adversary<'_>) {
+        let schedule = adversary.schedule;
         let expect_within = |what: &str, time: Duration, bound: Duration| {
             let detail = || format!("{what} exceeds {bound:?} under {schedule:?}");
             world.verdict.expect(time <= bound, Invariant::DelayIsBounded, detail);
@@ -54,8 +55,7 @@ impl Bounds {
         expect_within("the wait for a turn", delays.longest_turn, self.turn + delays.catch_up);
         expect_within("the wait of a read", delays.longest_read, self.read + delays.catch_up);
         // Views can fail, and the timeout can rise, while correct replicas cope with real work that liars have caused.
-        let has_slow_view_change = world.network.slowest_view_message > world.plan.timing.base_timeout / 2;
-        if self.has_liars && (schedule.pads() || schedule.floods_slow_links() || has_slow_view_change) {
+        if self.has_liars && (schedule.pads() || has_filled_links(world, adversary)) {
             return;
         }
         expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
@@ -67,4 +67,12 @@ impl Bounds {
             format!("{} correct primaries were replaced in {:?} under {schedule:?}", delays.deposed, world.now)
         });
     }
+}
+
+/// Whether one view message, or the useless requests that liars have relayed, occupy a link for more than half a base timeout.
+fn has_filled_links(world: &World, adversary: &Adversary<'_>) -> bool {
+    let limit = world.plan.timing.base_timeout / 2;
+    let junk = world.plan.min_bandwidth.transmission_time(adversary.relayed_junk_bytes);
+    let is_flooded = junk > limit && !adversary.schedule.machines.has_fast_links;
+    is_flooded || world.network.slowest_view_message > limit
 }

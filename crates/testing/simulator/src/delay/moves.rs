@@ -28,11 +28,7 @@ impl Adversary<'_> {
             }
             Move::Announce { to } => self.announce(world, to),
             Move::VoteTo(to) => self.votes_to = self.members_of(world, to),
-            Move::Relay { content, to } => {
-                for request in self.batches.take(world, content, 0) {
-                    self.send(world, &self.signers[0], to, &Message::Request(request));
-                }
-            }
+            Move::Relay { content, to } => self.relay(world, content, to),
             Move::Submit { client, content, to } => self.submit(world, client, content, to),
             Move::WithholdCheckpoints => self.signs_checkpoints = false,
             Move::Boast { to } => self.boast(world, to),
@@ -75,6 +71,15 @@ impl Adversary<'_> {
     fn batch_time(&self, world: &World, sequence: SequenceNumber) -> u64 {
         let now = WALL_AT_START + world.now.as_micros() as u64;
         if self.schedule.backdates { now.min(BACKDATED_START + sequence.0 * BACKDATED_STEP) } else { now }
+    }
+
+    fn relay(&mut self, world: &mut World, content: Content, to: Audience) {
+        for request in self.batches.take(world, content, 0) {
+            if matches!(content, Content::Junk { .. }) {
+                self.relayed_junk_bytes += request.size();
+            }
+            self.send(world, &self.signers[0], to, &Message::Request(request));
+        }
     }
 
     fn submit(&mut self, world: &mut World, client: u32, content: Content, to: Audience) {

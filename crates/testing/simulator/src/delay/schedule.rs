@@ -139,12 +139,6 @@ pub enum Audience {
 }
 
 impl Schedule {
-    /// Whether it relays useless requests on links that have little more than the minimum bandwidth, which may fill them.
-    pub fn floods_slow_links(&self) -> bool {
-        let mut moves = self.rules.iter().flat_map(|rule| &rule.moves);
-        !self.machines.has_fast_links && moves.any(|one| matches!(one, Move::Relay { content: Content::Junk { .. }, .. }))
-    }
-
     /// Whether it has useless requests ordered, which look like load to the backups.
     pub fn pads(&self) -> bool {
         let mut moves = self.rules.iter().flat_map(|rule| &rule.moves);

@@ -154,7 +154,7 @@ impl Arena {
             }
             world.now = end;
             stopwatch.observe(world);
-            bounds.check(world, &stopwatch.delays, schedule);
+            bounds.check(world, &stopwatch.delays, &adversary);
         }
     }
 
