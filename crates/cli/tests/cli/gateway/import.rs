@@ -64,15 +64,21 @@ fn import_copies_keys_and_leases_over_grpc_with_client_certificates() {
     assert_eq!(summary["keeps_revisions"], false);
 }
 
-#[test]
-fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
-    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota-bytes", "40000"]));
-    let old = Gateway::start(&source, "net/client-0", &[]);
+/// Writes 40 keys to `source`, of which `target` can import only the first 32. Returns the source's gateway.
+fn interrupt_import(source: &Network, target: &Network) -> Gateway {
+    let old = Gateway::start(source, "net/client-0", &[]);
     (0..40).for_each(|number| drop(old.put(&format!("a{number:02}"), "old")));
     // The first page has 32 keys, and the second exceeds the quota.
     old.put("a35", vec![0; 40_000]);
+    assert_error(target.json(&["import", "--endpoints", &old.url]), 4, "NoSpace");
+    old
+}
+
+#[test]
+fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
+    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota-bytes", "40000"]));
+    let old = interrupt_import(&source, &target);
     let import = ["import", "--endpoints", &old.url];
-    assert_error(target.json(&import), 4, "NoSpace");
 
     old.put("a03", "new");
     ["a05", "a35"].into_iter().for_each(|key| drop(old.call("kv/deleterange", json!({ "key": base64(key) }))));
@@ -95,11 +101,8 @@ fn r38_a_resumed_import_recognises_the_values_that_it_has_sealed() {
     let created = target.succeed("secret create");
     let secret = created["secret"].as_str().unwrap();
     target.succeed(&format!("account seal a --secret {secret} --contact alpha --home net/operator"));
-    let old = Gateway::start(&source, "net/client-0", &[]);
-    (0..40).for_each(|number| drop(old.put(&format!("a{number:02}"), "old")));
-    old.put("a35", vec![0; 40_000]);
+    let old = interrupt_import(&source, &target);
     let import = ["import", "--endpoints", &old.url];
-    assert_error(target.json(&import), 4, "NoSpace");
 
     old.put("a03", "new");
     old.put("a35", "small");
