@@ -141,7 +141,7 @@ impl Store {
         }
         for Slot { key, value } in written {
             let Some(range) = ranges.around(key) else { continue };
-            // Only a store that copies values takes a value in sealed form for a sealed one.
+            // A plain value may look like a sealed one. Only a store that copies stored values therefore trusts that form.
             let sealed_with = if self.is_as_stored { SecretId::of_value(value) } else { None };
             let plain = match sealed_with {
                 None if value.is_empty() => continue,

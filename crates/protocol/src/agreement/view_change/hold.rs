@@ -23,7 +23,7 @@ impl Hold {
         self.step = self.step.saturating_add(1);
     }
 
-    /// Uses up the first lengthening, so that the next one passes over the shortest hold.
+    /// Counts the shortest hold, 4 base timeouts, as used. The next `lengthen` then gives 32 or more.
     pub fn skip_shortest(&mut self) {
         self.step = self.step.max(1);
     }

@@ -108,7 +108,7 @@ impl ViewChanger<'_> {
         if !self.rules().send_view_change(target) {
             return;
         }
-        if self.was_primary_in_time(ended, reason) {
+        if self.is_change_needless(ended, reason) {
             count_needless_change(self.peers, target);
         }
         self.back_off(ended, reason);
@@ -122,8 +122,9 @@ impl ViewChanger<'_> {
         self.output.report(Event::ViewChange { view: target, reason });
     }
 
-    /// Whether this replica leaves a view only because others do. A primary cannot tell whether it was late.
-    fn was_primary_in_time(&self, view: EndedView, reason: Reason) -> bool {
+    /// Whether this backup saw no reason to end the view: it only follows others, and the view has not failed. A primary never
+    /// concludes this, because it cannot tell whether the backups found it late.
+    fn is_change_needless(&self, view: EndedView, reason: Reason) -> bool {
         let follows_others = matches!(reason, Reason::OthersSuspect | Reason::OthersLeft);
         follows_others && view.primary != self.context.id() && !self.context.backoff.has_failed(view)
     }

@@ -82,4 +82,17 @@ mod tests {
         let holds = [Duration::ZERO, second].map(|now| strandings.observe(View(4), now, second));
         assert_eq!(holds, [None, Some(second * 32)]);
     }
+
+    #[test]
+    fn r10_a_change_for_a_peer_that_was_seen_waiting_lengthens_only_its_hold_and_only_once() {
+        let second = Duration::from_secs(1);
+        let (waiting, other) = (ReplicaId(1), ReplicaId(2));
+        let mut peers = Peers::new([waiting, other].into_iter());
+        assert_eq!(peers.get_mut(&waiting).unwrap().strandings.observe(View(1), Duration::ZERO, second), None);
+        for _ in 0..2 {
+            count_needless_change(&mut peers, View(1));
+            let holds = [waiting, other].map(|id| peers[&id].strandings.hold.length(second));
+            assert_eq!(holds, [second * 4, Duration::ZERO]);
+        }
+    }
 }

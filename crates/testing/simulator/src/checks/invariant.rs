@@ -100,7 +100,7 @@ invariants! {
         "no primary is replaced for delays that others cause, or when fewer than f + 1 replicas suspect it";
     SilentPrimariesAreLeft, "silent-primaries-are-left",
         "a primary that f + 1 backups cannot hear is replaced in time, even without requests";
-    TimeOutsFit, "time-outs-fit", "timeouts double after f + 1 failed views and no sooner, and return to the base in a calm cluster";
+    TimeOutsFit, "time-outs-fit", "timeouts double after f + 1 different primaries have failed and no sooner, and return to the base in a calm cluster";
     NoViewIsSkipped, "no-view-is-skipped",
         "no correct replica requests a view more than one above the highest that a correct replica requested before";
     ProposalsAreFair, "proposals-are-fair",
