@@ -19,4 +19,10 @@ impl Moment {
     pub fn elapsed(self) -> Duration {
         self.monotonic.elapsed().max(self.wall.elapsed().unwrap_or_default())
     }
+
+    /// Whether less than `age` has certainly passed. A wall clock that has been set back may hide a suspension.
+    pub fn is_within(self, age: Duration) -> bool {
+        let is_set_back = self.wall.elapsed().is_err();
+        !is_set_back && self.elapsed() < age
+    }
 }

@@ -42,7 +42,7 @@ impl KnownRanges {
     /// The copy, if it is still trusted.
     pub fn recent(&self) -> Option<Arc<SealedRanges>> {
         let mut latest = self.latest.lock();
-        let copy = latest.as_mut().filter(|copy| copy.asked_at.elapsed() < SEALING_DELAY)?;
+        let copy = latest.as_mut().filter(|copy| copy.asked_at.is_within(SEALING_DELAY))?;
         copy.used_at = Instant::now();
         Some(copy.ranges.clone())
     }
@@ -156,11 +156,21 @@ fn without_timestamp(error: ClientError) -> ClientError {
 mod tests {
     use super::*;
 
+    fn is_trusted(asked_at: Moment) -> bool {
+        let known = KnownRanges::default();
+        known.latest.update(SealedRanges::default(), asked_at);
+        known.recent().is_some()
+    }
+
     #[test]
     fn r38_a_copy_from_before_a_suspension_of_the_machine_is_not_trusted() {
-        let known = KnownRanges::default();
         let now = Moment::now();
-        known.latest.update(SealedRanges::default(), Moment { wall: now.wall - SEALING_DELAY, ..now });
-        assert!(known.recent().is_none());
+        assert!(!is_trusted(Moment { wall: now.wall - SEALING_DELAY, ..now }));
+    }
+
+    #[test]
+    fn r38_a_copy_is_not_trusted_once_the_wall_clock_has_been_set_back() {
+        let now = Moment::now();
+        assert!(!is_trusted(Moment { wall: now.wall + Duration::from_secs(3600), ..now }));
     }
 }
