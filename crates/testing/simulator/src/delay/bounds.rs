@@ -55,7 +55,8 @@ impl Bounds {
         expect_within("the wait for a turn", delays.longest_turn, self.turn + delays.catch_up);
         expect_within("the wait of a read", delays.longest_read, self.read + delays.catch_up);
         // Views can fail, and the timeout can rise, while correct replicas cope with real work that liars have caused.
-        if self.has_liars && (schedule.pads() || has_filled_links(world, adversary)) {
+        let has_filled_links = LinkUse::of(world, adversary).has_filled_links(world.plan.timing.base_timeout);
+        if self.has_liars && (schedule.pads() || has_filled_links) {
             return;
         }
         expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
@@ -69,10 +70,43 @@ impl Bounds {
     }
 }
 
-/// Whether one view message, or the useless requests that liars have relayed, occupy a link for more than half a base timeout.
-fn has_filled_links(world: &World, adversary: &Adversary<'_>) -> bool {
-    let limit = world.plan.timing.base_timeout / 2;
-    let junk = world.plan.min_bandwidth.transmission_time(adversary.relayed_junk_bytes);
-    let is_flooded = junk > limit && !adversary.schedule.machines.has_fast_links;
-    is_flooded || world.network.slowest_view_message > limit
+/// The time for which work that liars can cause has occupied a link.
+#[derive(Clone, Copy)]
+struct LinkUse {
+    slowest_view_message: Duration,
+    /// The time of all useless requests that liars have relayed, at the minimum bandwidth.
+    relayed_junk: Duration,
+    has_fast_links: bool,
+}
+
+impl LinkUse {
+    fn of(world: &World, adversary: &Adversary<'_>) -> Self {
+        Self {
+            slowest_view_message: world.network.slowest_view_message,
+            relayed_junk: world.plan.min_bandwidth.transmission_time(adversary.relayed_junk_bytes),
+            has_fast_links: adversary.schedule.machines.has_fast_links,
+        }
+    }
+
+    fn has_filled_links(self, base_timeout: Duration) -> bool {
+        let limit = base_timeout / 2;
+        let is_flooded = self.relayed_junk > limit && !self.has_fast_links;
+        is_flooded || self.slowest_view_message > limit
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_are_filled_only_by_more_than_half_a_timeout_of_junk_on_slow_links_or_of_one_view_message() {
+        let timeout = Duration::from_millis(500);
+        let over_half = Duration::from_millis(251);
+        let half = LinkUse { slowest_view_message: timeout / 2, relayed_junk: timeout / 2, has_fast_links: false };
+        assert!(!half.has_filled_links(timeout));
+        assert!(LinkUse { relayed_junk: over_half, ..half }.has_filled_links(timeout));
+        assert!(!LinkUse { relayed_junk: over_half, has_fast_links: true, ..half }.has_filled_links(timeout));
+        assert!(LinkUse { slowest_view_message: over_half, has_fast_links: true, ..half }.has_filled_links(timeout));
+    }
 }
