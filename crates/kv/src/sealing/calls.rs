@@ -141,7 +141,7 @@ impl Store {
         }
         for Slot { key, value } in written {
             let Some(range) = ranges.around(key) else { continue };
-            // A plain value may look like a sealed one. Only a store that copies stored values therefore trusts that form.
+            // A plain value can look sealed, so a value counts as sealed only if the caller copies values as they are stored.
             let sealed_with = if self.is_as_stored { SecretId::of_value(value) } else { None };
             let plain = match sealed_with {
                 None if value.is_empty() => continue,

@@ -23,7 +23,7 @@ impl Hold {
         self.step = self.step.saturating_add(1);
     }
 
-    /// Counts the shortest hold, 4 base timeouts, as used. The next `lengthen` then gives 32 or more.
+    /// Counts the shortest hold as used, so that the next `lengthen` gives a longer one.
     pub fn skip_shortest(&mut self) {
         self.step = self.step.max(1);
     }
