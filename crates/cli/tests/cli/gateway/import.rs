@@ -95,12 +95,37 @@ fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
     assert_eq!(new.watch(json!({ "key": base64("a00"), "start_revision": 45 })).next()["canceled"], true);
 }
 
+fn seal_prefix_a(network: &Network) {
+    let created = network.succeed("secret create");
+    let secret = created["secret"].as_str().unwrap();
+    network.succeed(&format!("account seal a --secret {secret} --contact alpha --home net/operator"));
+}
+
+#[test]
+fn r38_small_values_that_grow_by_sealing_are_loaded_and_imported_in_requests_that_fit() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let put = |number| json!({ "request_put": { "key": base64(format!("a{number:02}")), "value": base64("v") } });
+    gateway.call("kv/txn", json!({ "success": (0..100).map(put).collect::<Vec<_>>() }));
+    save_snapshot(&gateway, &network);
+    network.succeed("snapshot save backup");
+    // The plain values would fit into one such request, but the sealed ones do not.
+    network.succeed("change parameters max_request_bytes=8192 --home net/operator");
+    seal_prefix_a(&network);
+
+    for (command, count) in
+        [("snapshot load backup --genesis net/genesis.toml", "loaded"), ("import --snapshot snapshot.db", "keys")]
+    {
+        network.succeed("del a --prefix");
+        assert_eq!(network.succeed(command)[count], 100, "{command}");
+        assert_eq!(network.succeed("get a99")["value"], "v");
+    }
+}
+
 #[test]
 fn r38_a_resumed_import_recognises_the_values_that_it_has_sealed() {
     let (source, target) = (Network::start(None), Network::start_with(None, &["--quota-bytes", "40000"]));
-    let created = target.succeed("secret create");
-    let secret = created["secret"].as_str().unwrap();
-    target.succeed(&format!("account seal a --secret {secret} --contact alpha --home net/operator"));
+    seal_prefix_a(&target);
     let old = interrupt_import(&source, &target);
     let import = ["import", "--endpoints", &old.url];
 
