@@ -2,6 +2,7 @@
 
 mod fetch;
 mod membership;
+mod query;
 mod read;
 mod receipt;
 mod service_query;
@@ -26,6 +27,7 @@ use pbft_message::{
 use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig, Routes};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
+use query::RepeatedQuery;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::path::{Path, PathBuf};
@@ -288,7 +290,7 @@ impl Client {
     /// Returns the state of a request once f + 1 replicas agree on it. [`RequestState::NotExecuted`] is not final:
     /// lagging replicas report it too, and the request may still be executed later.
     pub async fn request_state(&self, client: ClientId, timestamp: Timestamp, time: Duration) -> Result<RequestState, ClientError> {
-        // Busy replicas drop queries, so retry. The timeout doubles to allow for slow links.
+        // Each attempt asks all replicas, because one that lagged may now agree. The timeout doubles to allow for slow links.
         let agreed = async {
             let mut limit = QUERY_RETRY;
             loop {
@@ -312,7 +314,7 @@ impl Client {
 
     /// The state that f + 1 replicas report, or `None` if all have answered without such a match.
     async fn agreed_state(&self, client: ClientId, timestamp: Timestamp) -> Option<RequestState> {
-        let mut answers = self.query_all(|query| ClientMessage::RequestStatus { query, client, timestamp }).await;
+        let (_, mut answers) = self.query_all(|query| ClientMessage::RequestStatus { query, client, timestamp }).await;
         let mut states = Vec::new();
         while let Some((_, message)) = answers.recv().await {
             let ReplicaMessage::RequestStatus { state, .. } = message else { continue };
@@ -445,10 +447,10 @@ impl Client {
     /// every correct replica's either.
     async fn learn_floor(&self) {
         let deadline = Instant::now().checked_add(FLOOR_TIMEOUT);
-        let mut answers = self.query_all(|query| ClientMessage::TimestampFloor { query, client: self.id }).await;
+        let mut answers = RepeatedQuery::start(self, |query| ClientMessage::TimestampFloor { query, client: self.id }).await;
         let mut floors = Vec::new();
         while floors.len() < self.members().quorum()
-            && let Some((_, message)) = next_answer(&mut answers, deadline).await
+            && let Some((_, message)) = answers.next(deadline).await
         {
             let ReplicaMessage::TimestampFloor { floor, .. } = message else { continue };
             floors.push(floor);
@@ -502,12 +504,13 @@ impl Client {
         pending().await
     }
 
-    /// Sends a query to all replicas. The channel yields at most one answer per replica and closes when all have answered.
-    async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> mpsc::Receiver<(ReplicaId, ReplicaMessage)> {
+    /// Sends a query to all replicas once. Returns its id, and a channel that yields at most one answer per replica and closes when
+    /// all have answered.
+    async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> (u64, mpsc::Receiver<(ReplicaId, ReplicaMessage)>) {
         let (query, sender, answers) = self.new_query();
         // If the client is closed, the sender is dropped and the channel closes immediately.
         let _ = self.commands.send(Command::Query { query, message: message(query), answers: sender }).await;
-        answers
+        (query, answers)
     }
 
     /// A query id, and a channel for the answers.
@@ -539,14 +542,14 @@ impl Client {
         wait: QueryWait,
     ) -> BTreeMap<ReplicaId, T> {
         let began = Instant::now();
-        let mut answers = self.query_all(make_query).await;
+        let mut answers = RepeatedQuery::start(self, make_query).await;
         let (mut collected, mut arrivals, mut connected) = (BTreeMap::new(), Vec::new(), self.connected.clone());
         loop {
             let is_answer_pending = connected.borrow_and_update().iter().any(|replica| !collected.contains_key(replica));
             let deadline = began.checked_add(wait.limit(&arrivals, is_answer_pending));
             let answer = tokio::select! {
                 biased;
-                answer = next_answer(&mut answers, deadline) => answer,
+                answer = answers.next(deadline) => answer,
                 Ok(()) = connected.changed() => continue,
             };
             let Some((replica, message)) = answer else { return collected };

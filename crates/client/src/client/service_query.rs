@@ -17,16 +17,11 @@ impl Client {
     /// Sends a question to the service of every replica. A replica may answer late or drop it, so [repeat](ServiceAnswers::repeat)
     /// it or apply a timeout.
     pub async fn query_service(&self, question: Vec<u8>) -> Result<ServiceAnswers, ClientError> {
-        let mut id = 0;
-        let message = |query| {
-            id = query;
-            ClientMessage::ServiceQuery { query, question: Blob::from(question) }
-        };
-        let answers = self.query_all(message).await;
+        let (query, answers) = self.query_all(|query| ClientMessage::ServiceQuery { query, question: Blob::from(question) }).await;
         if self.commands.is_closed() {
             return Err(ClientError::Closed);
         }
-        Ok(ServiceAnswers { query: id, answers, commands: self.commands.downgrade() })
+        Ok(ServiceAnswers { query, answers, commands: self.commands.downgrade() })
     }
 }
 

@@ -9,7 +9,7 @@ use pbft_message::{
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use pbft_samples::hand_off;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
@@ -87,6 +87,8 @@ pub struct Cluster {
     events: mpsc::Receiver<(u32, Inbound)>,
     /// Sockets that reserve the ports of the dead replicas.
     dead: BTreeMap<u32, UdpSocket>,
+    /// The encoded queries that each replica has received.
+    queries: BTreeSet<(u32, Vec<u8>)>,
 }
 
 impl Cluster {
@@ -94,7 +96,7 @@ impl Cluster {
     pub fn new(genesis: Arc<Genesis>, alive: &[u32]) -> Self {
         let (sender, events) = mpsc::channel(10_000);
         let (replicas, dead) = (BTreeMap::new(), BTreeMap::new());
-        let mut cluster = Self { genesis, addresses: vec![], replicas, sender, events, dead };
+        let mut cluster = Self { genesis, addresses: vec![], replicas, sender, events, dead, queries: BTreeSet::new() };
         for id in 0..N {
             if alive.contains(&id) {
                 let endpoint = cluster.replica(id, 0);
@@ -177,12 +179,22 @@ impl Cluster {
         }
     }
 
-    /// The next message apart from queries for the pace. It must be a request.
+    /// The next query that is not a repetition.
+    pub async fn query(&mut self) -> (u32, ClientMessage) {
+        loop {
+            let (at, message) = self.message().await;
+            if self.queries.insert((at, codec::encode(&message))) {
+                return (at, message);
+            }
+        }
+    }
+
+    /// The next message apart from queries for the pace or for reports. It must be a request.
     pub async fn request(&mut self) -> (u32, Signed<Request>) {
         loop {
             match self.message().await {
                 (at, ClientMessage::Request(request)) => return (at, request),
-                (_, ClientMessage::Timeout { .. }) => {}
+                (_, ClientMessage::Timeout { .. } | ClientMessage::Report { .. }) => {}
                 (at, other) => panic!("replica {at} got {other:?}"),
             }
         }

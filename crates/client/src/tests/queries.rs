@@ -6,9 +6,10 @@ use crate::legacy::answer_of_older_build;
 use pbft_crypto::Digest;
 use pbft_message::{
     Blobs, ClientMessage, Condition, Outcome, ReplicaId, ReplicaMessage, ReplicaReport, RequestState, SequenceNumber, TimeoutCause,
-    TimeoutReport, Timestamp, View,
+    TimeoutReport, Timestamp, View, codec,
 };
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -100,7 +101,7 @@ async fn reports_are_attributed_by_connection_and_silent_replicas_have_none() {
     let reports = loop {
         let respond = async {
             for _ in 0..3 {
-                let (at, message) = cluster.message().await;
+                let (at, message) = cluster.query().await;
                 let ClientMessage::Report { query } = message else { panic!("{message:?}") };
                 if at != 1 {
                     cluster.send(at, &ReplicaMessage::Report { query: query + 100, report: Box::new(report(9)) });
@@ -124,7 +125,7 @@ async fn evidence_is_collected_from_all_replicas() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let pending = tokio::spawn(async move { client.evidence(LONG).await });
     for _ in 0..4 {
-        let (at, message) = cluster.message().await;
+        let (at, message) = cluster.query().await;
         let ClientMessage::Evidence { query } = message else { panic!("{message:?}") };
         cluster.send(at, &ReplicaMessage::Evidence { query, evidence: vec![] });
     }
@@ -138,7 +139,7 @@ async fn prompt_reports_wait_for_a_slow_quorum_but_not_for_a_silent_replica() {
     let pending = tokio::spawn(async move { client.prompt_reports(LONG * 100).await });
     let mut queries = Vec::new();
     for _ in 0..4 {
-        queries.push(cluster.message().await);
+        queries.push(cluster.query().await);
     }
     // Longer than the minimum grace.
     tokio::time::sleep(Duration::from_millis(1_100)).await;
@@ -163,7 +164,7 @@ async fn timeout_reports_omit_the_answer_that_stands_in_for_an_older_build() {
     };
     let mut queries = Vec::new();
     for _ in 0..4 {
-        queries.push(cluster.message().await);
+        queries.push(cluster.query().await);
     }
     for (at, message) in queries {
         assert_eq!(message.wire_version(), 7);
@@ -175,4 +176,28 @@ async fn timeout_reports_omit_the_answer_that_stands_in_for_an_older_build() {
         cluster.send(at, &answer);
     }
     assert_eq!(Vec::from_iter(pending.await.unwrap()), [(ReplicaId(2), raised)]);
+}
+
+#[tokio::test]
+async fn r19_queries_that_replicas_drop_are_repeated() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let mut calls = pin!(async { tokio::join!(client.reports(LONG), client.evidence(LONG), client.confirm_chain(LONG)) });
+    let mut dropped = BTreeSet::new();
+    let (reports, evidence, is_confirmed) = loop {
+        let (at, message) = tokio::select! {
+            results = &mut calls => break results,
+            received = cluster.message() => received,
+        };
+        let is_first_copy = dropped.insert((at, codec::encode(&message)));
+        match message {
+            _ if is_first_copy => {}
+            ClientMessage::Evidence { query } => cluster.send(at, &ReplicaMessage::Evidence { query, evidence: vec![] }),
+            ClientMessage::HandOffs { query, .. } => cluster.send(at, &ReplicaMessage::HandOffs { query, hand_offs: vec![] }),
+            ClientMessage::Report { query } => cluster.send(at, &ReplicaMessage::Report { query, report: Box::new(report(at)) }),
+            other => panic!("{other:?}"),
+        }
+    };
+    assert_eq!(reports, Vec::from_iter((0..4).map(|id| (ReplicaId(id), Some(report(id))))));
+    assert_eq!(evidence, Vec::from_iter((0..4).map(|id| (ReplicaId(id), vec![]))));
+    assert!(is_confirmed);
 }
