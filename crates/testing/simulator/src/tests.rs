@@ -28,9 +28,15 @@ fn every_corpus_seed_passes() {
 #[test]
 #[ignore = "simulates ten replicas"]
 fn r18_an_unfair_primary_of_a_large_cluster_is_replaced() {
-    let outcome = run(10, &Options { replicas: Some(10), requests: Some(5), ..small(false, false) }, true);
-    assert!(outcome.lines.iter().any(|line| line.contains("scenario UnfairPrimary")));
-    assert_eq!(outcome.violation, None);
+    let options = Options { replicas: Some(10), requests: Some(5), ..small(false, false) };
+    // Which seeds draw this scenario changes with the simulator and the protocol.
+    let is_played = (0..50).any(|seed| {
+        let outcome = run(seed, &options, true);
+        assert_eq!(outcome.violation, None);
+        let after_start = outcome.lines.iter().skip_while(|line| !line.contains("scenario UnfairPrimary")).skip(1);
+        after_start.take_while(|line| !line.contains(" scenario ")).any(|line| line.contains("reason: SlowPrimary"))
+    });
+    assert!(is_played);
 }
 
 /// Options for a short run.
