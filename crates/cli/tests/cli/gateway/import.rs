@@ -108,7 +108,8 @@ fn r38_small_values_that_grow_by_sealing_are_loaded_and_imported_in_requests_tha
     let put = |number| json!({ "request_put": { "key": base64(format!("a{number:02}")), "value": base64("v") } });
     gateway.call("kv/txn", json!({ "success": (0..100).map(put).collect::<Vec<_>>() }));
     save_snapshot(&gateway, &network);
-    network.succeed("snapshot save backup");
+    network.succeed("status --wait-stable");
+    network.succeed("snapshot save net/replica-0 backup");
     // The plain values would fit into one such request, but the sealed ones do not.
     network.succeed("change parameters max_request_bytes=8192 --home net/operator");
     seal_prefix_a(&network);
