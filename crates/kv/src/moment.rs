@@ -20,7 +20,7 @@ impl Moment {
         self.monotonic.elapsed().max(self.wall.elapsed().unwrap_or_default())
     }
 
-    /// Whether less than `age` has certainly passed. A wall clock that has been set back may hide a suspension.
+    /// Whether less than `age` has passed. It is false if the wall clock reads earlier than this moment, which may hide a suspension.
     pub fn is_within(self, age: Duration) -> bool {
         let is_set_back = self.wall.elapsed().is_err();
         !is_set_back && self.elapsed() < age

@@ -227,7 +227,7 @@ impl Network {
         toml::from_str(&fs::read_to_string(self.home(replica).join("config.toml")).unwrap()).unwrap()
     }
 
-    fn configure(&self, replica: usize, change: impl FnOnce(&mut ReplicaConfig)) {
+    pub fn configure(&self, replica: usize, change: impl FnOnce(&mut ReplicaConfig)) {
         let mut config = self.config(replica);
         change(&mut config);
         fs::write(self.home(replica).join("config.toml"), toml::to_string(&config).unwrap()).unwrap();

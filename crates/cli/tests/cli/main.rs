@@ -23,6 +23,7 @@ mod membership;
 mod offline;
 mod on_disk;
 mod quota;
+mod rate_limit;
 mod receipts;
 mod repository;
 mod s3;

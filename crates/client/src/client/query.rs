@@ -8,8 +8,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-/// The wait before the first repetition, which fits into the second that most queries have. It doubles, to allow for slow links.
+/// The wait before the first repetition, which must come before most queries time out. It doubles, to allow for slow links.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
+/// Evidence can be large, and a replica would send it again although the first copy is still on its way.
+const FIRST_PAUSE_FOR_EVIDENCE: Duration = Duration::from_secs(3);
 
 pub(super) struct RepeatedQuery<'a> {
     client: &'a Client,
@@ -21,8 +23,15 @@ pub(super) struct RepeatedQuery<'a> {
 
 impl<'a> RepeatedQuery<'a> {
     pub async fn start(client: &'a Client, message: impl FnOnce(u64) -> ClientMessage) -> Self {
-        let (id, answers) = client.query_all(message).await;
-        Self { client, id, answers, sent_at: Instant::now(), pause: FIRST_PAUSE }
+        let (id, sender, answers) = client.new_query();
+        let message = message(id);
+        let pause = match message {
+            ClientMessage::Evidence { .. } | ClientMessage::PastEvidence { .. } => FIRST_PAUSE_FOR_EVIDENCE,
+            _ => FIRST_PAUSE,
+        };
+        // If the client is closed, the sender is dropped and there are no answers.
+        let _ = client.commands.send(Command::Query { query: id, message, answers: sender }).await;
+        Self { client, id, answers, sent_at: Instant::now(), pause }
     }
 
     /// The next answer, at most one per replica. `None` once all have answered, the epoch has changed or the deadline has passed.

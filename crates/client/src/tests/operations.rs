@@ -27,7 +27,7 @@ fn request(client: &Client, operation: &[u8]) -> JoinHandle<Result<Accepted, Cli
 async fn sync_with_driver(cluster: &mut Cluster, client: &Client) {
     let asking = client.clone();
     let query = tokio::spawn(async move { asking.reports(LONG).await });
-    while !matches!(cluster.message().await, (3, ClientMessage::Report { .. })) {}
+    while !matches!(cluster.query().await, (3, ClientMessage::Report { .. })) {}
     query.abort();
 }
 

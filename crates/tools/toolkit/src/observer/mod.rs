@@ -31,6 +31,8 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const CONNECT_GRACE: Duration = Duration::from_secs(2);
 /// Interval between checks for new connections.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The wait before a question to the store is repeated, because a replica may have dropped it.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
 /// Timeout of the second attempt to fetch evidence.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -312,10 +314,12 @@ impl Observer {
         let collect = async {
             let Ok(mut answers) = client.query_service(query.encode()).await else { return };
             let mut unable: usize = 0;
-            while claims.len() < self.members().quorum()
-                && unable < self.members().weak_quorum()
-                && let Some((replica, answer)) = answers.next().await
-            {
+            while claims.len() < self.members().quorum() && unable < self.members().weak_quorum() {
+                let Ok(next) = timeout(REPEAT_INTERVAL, answers.next()).await else {
+                    answers.repeat().await;
+                    continue;
+                };
+                let Some((replica, answer)) = next else { return };
                 match codec::decode(&answer) {
                     Ok(claim) => _ = claims.insert(replica, claim),
                     Err(_) => unable = unable.saturating_add(1),
