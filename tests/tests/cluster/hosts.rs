@@ -68,7 +68,8 @@ async fn a_cloned_replica_is_reported_as_a_key_in_use_twice() {
     wait_until_ready(&network).await;
     let address = free_port().to_string();
     let clone = Process::spawn(pbftd().args(["start", "--listen", &address, "--home"]).arg(&copy), copy.join("log")).unwrap();
-    let words = ["the key of replica 1 is in use twice", "replicas 2 and 3"];
+    // The clone dials replica 0 later than the others, so the list may or may not begin with it.
+    let words = ["the key of replica 1 is in use twice", " 2 and 3"];
     wait_for_finding(&network.client_home(DOCTOR), "KeyUsedTwice", Some(id), &words).await;
     wait_for_event(&network, replica(2), "key_used_twice").await;
     let told = async || clone.log().contains("event=\"own_key_used_twice\"").then_some(());
