@@ -27,7 +27,6 @@ use pbft_message::{
 use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig, Routes};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::Session;
-use query::RepeatedQuery;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::path::{Path, PathBuf};
@@ -314,7 +313,7 @@ impl Client {
 
     /// The state that f + 1 replicas report, or `None` if all have answered without such a match.
     async fn agreed_state(&self, client: ClientId, timestamp: Timestamp) -> Option<RequestState> {
-        let (_, mut answers) = self.query_all(|query| ClientMessage::RequestStatus { query, client, timestamp }).await;
+        let mut answers = self.query_all(|query| ClientMessage::RequestStatus { query, client, timestamp }).await.answers;
         let mut states = Vec::new();
         while let Some((_, message)) = answers.recv().await {
             let ReplicaMessage::RequestStatus { state, .. } = message else { continue };
@@ -447,10 +446,10 @@ impl Client {
     /// every correct replica's either.
     async fn learn_floor(&self) {
         let deadline = Instant::now().checked_add(FLOOR_TIMEOUT);
-        let mut answers = RepeatedQuery::start(self, |query| ClientMessage::TimestampFloor { query, client: self.id }).await;
+        let mut answers = self.query_all(|query| ClientMessage::TimestampFloor { query, client: self.id }).await;
         let mut floors = Vec::new();
         while floors.len() < self.members().quorum()
-            && let Some((_, message)) = answers.next(deadline).await
+            && let Some((_, message)) = answers.next_repeating(deadline).await
         {
             let ReplicaMessage::TimestampFloor { floor, .. } = message else { continue };
             floors.push(floor);
@@ -504,15 +503,6 @@ impl Client {
         pending().await
     }
 
-    /// Sends a query to all replicas once. Returns its id, and a channel that yields at most one answer per replica and closes when
-    /// all have answered.
-    async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> (u64, mpsc::Receiver<(ReplicaId, ReplicaMessage)>) {
-        let (query, sender, answers) = self.new_query();
-        // If the client is closed, the sender is dropped and the channel closes immediately.
-        let _ = self.commands.send(Command::Query { query, message: message(query), answers: sender }).await;
-        (query, answers)
-    }
-
     /// A query id, and a channel for the answers.
     fn new_query(&self) -> (u64, AnswerSender, mpsc::Receiver<(ReplicaId, ReplicaMessage)>) {
         let (sender, answers) = mpsc::channel(MAX_REPLICAS);
@@ -542,14 +532,14 @@ impl Client {
         wait: QueryWait,
     ) -> BTreeMap<ReplicaId, T> {
         let began = Instant::now();
-        let mut answers = RepeatedQuery::start(self, make_query).await;
+        let mut answers = self.query_all(make_query).await;
         let (mut collected, mut arrivals, mut connected) = (BTreeMap::new(), Vec::new(), self.connected.clone());
         loop {
             let is_answer_pending = connected.borrow_and_update().iter().any(|replica| !collected.contains_key(replica));
             let deadline = began.checked_add(wait.limit(&arrivals, is_answer_pending));
             let answer = tokio::select! {
                 biased;
-                answer = answers.next(deadline) => answer,
+                answer = answers.next_repeating(deadline) => answer,
                 Ok(()) = connected.changed() => continue,
             };
             let Some((replica, message)) = answer else { return collected };

@@ -1,7 +1,6 @@
 //! The calls that read and change the cluster's membership (R22).
 
 use super::Client;
-use super::query::RepeatedQuery;
 use crate::ClientError;
 use crate::query_wait::QueryWait;
 use pbft_crypto::Signature;
@@ -38,11 +37,11 @@ impl Client {
         let deadline = Instant::now().checked_add(time);
         loop {
             let (known, quorum) = (self.chain().epoch(), self.members().quorum());
-            let mut answers = RepeatedQuery::start(self, |query| ClientMessage::HandOffs { query, known }).await;
+            let mut answers = self.query_all(|query| ClientMessage::HandOffs { query, known }).await;
             let mut answered = BTreeSet::new();
             while answered.len() < quorum
                 && !answered.is_superset(&self.connected())
-                && let Some((replica, _)) = answers.next(deadline).await
+                && let Some((replica, _)) = answers.next_repeating(deadline).await
             {
                 answered.insert(replica);
             }

@@ -1,5 +1,5 @@
-//! A query to all replicas that is repeated while answers are missing, because a replica drops the queries of a client that has used up
-//! its rate (R19).
+//! A query to all replicas, and its answers. A replica drops the queries of a client that has used up its rate (R19), so a query can
+//! be repeated while answers are missing.
 
 use super::{Client, next_answer};
 use crate::driver::Command;
@@ -10,46 +10,66 @@ use tokio::time::{Instant, sleep};
 
 /// The wait before the first repetition, which must come before most queries time out. It doubles, to allow for slow links.
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
-/// Evidence can be large, and a replica would send it again although the first copy is still on its way.
+/// Evidence can be large. An early repetition would make a replica send a second copy while the first is still in transit.
 const FIRST_PAUSE_FOR_EVIDENCE: Duration = Duration::from_secs(3);
 
-pub(super) struct RepeatedQuery<'a> {
-    client: &'a Client,
+pub(super) struct OpenQuery {
     id: u64,
-    answers: mpsc::Receiver<(ReplicaId, ReplicaMessage)>,
+    /// Yields at most one answer per replica, and closes when all have answered or the epoch has changed.
+    pub answers: mpsc::Receiver<(ReplicaId, ReplicaMessage)>,
+    /// Weak, so that an open query does not keep a dropped client's driver running.
+    commands: mpsc::WeakSender<Command>,
     sent_at: Instant,
     pause: Duration,
 }
 
-impl<'a> RepeatedQuery<'a> {
-    pub async fn start(client: &'a Client, message: impl FnOnce(u64) -> ClientMessage) -> Self {
-        let (id, sender, answers) = client.new_query();
+impl Client {
+    /// Sends a query to all replicas.
+    pub(super) async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> OpenQuery {
+        let (id, sender, answers) = self.new_query();
         let message = message(id);
         let pause = match message {
             ClientMessage::Evidence { .. } | ClientMessage::PastEvidence { .. } => FIRST_PAUSE_FOR_EVIDENCE,
             _ => FIRST_PAUSE,
         };
         // If the client is closed, the sender is dropped and there are no answers.
-        let _ = client.commands.send(Command::Query { query: id, message, answers: sender }).await;
-        Self { client, id, answers, sent_at: Instant::now(), pause }
+        let _ = self.commands.send(Command::Query { query: id, message, answers: sender }).await;
+        OpenQuery { id, answers, commands: self.commands.downgrade(), sent_at: Instant::now(), pause }
     }
+}
 
-    /// The next answer, at most one per replica. `None` once all have answered, the epoch has changed or the deadline has passed.
-    pub async fn next(&mut self, deadline: Option<Instant>) -> Option<(ReplicaId, ReplicaMessage)> {
+impl OpenQuery {
+    /// Waits for the next answer, and repeats the query meanwhile. `None` if no more can come, or the deadline has passed.
+    pub async fn next_repeating(&mut self, deadline: Option<Instant>) -> Option<(ReplicaId, ReplicaMessage)> {
         loop {
             let until_repetition = self.pause.saturating_sub(self.sent_at.elapsed());
             tokio::select! {
                 biased;
                 answer = next_answer(&mut self.answers, deadline) => return answer,
-                () = sleep(until_repetition) => self.repeat(),
+                () = sleep(until_repetition) => {}
             }
+            // If the driver's queue is full, this repetition is left out, because waiting could overrun the deadline.
+            self.try_send(Command::Repeat(self.id));
+            self.sent_at = Instant::now();
+            self.pause = self.pause.saturating_mul(2);
         }
     }
 
-    /// Asks the replicas that have not answered. If the driver's queue is full, the next repetition does.
-    fn repeat(&mut self) {
-        let _ = self.client.commands.try_send(Command::Repeat(self.id));
-        self.sent_at = Instant::now();
-        self.pause = self.pause.saturating_mul(2);
+    /// Asks the replicas that have not answered again.
+    pub async fn repeat(&self) {
+        if let Some(commands) = self.commands.upgrade() {
+            let _ = commands.send(Command::Repeat(self.id)).await;
+        }
+    }
+
+    /// Tells the replicas that a question to the service need not wait any longer.
+    pub fn withdraw(&self) {
+        self.try_send(Command::Withdraw(self.id));
+    }
+
+    fn try_send(&self, command: Command) {
+        if let Some(commands) = self.commands.upgrade() {
+            let _ = commands.try_send(command);
+        }
     }
 }

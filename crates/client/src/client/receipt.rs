@@ -89,7 +89,7 @@ impl Client {
                 pending = PendingReceipt::new(chain, request.clone(), accepted);
             }
             pause = pause.saturating_mul(2).min(RETRY_MAX);
-            (_, answers) = self.query_all(|query| ClientMessage::Attest { query, client, timestamp }).await;
+            answers = self.query_all(|query| ClientMessage::Attest { query, client, timestamp }).await.answers;
         }
         None
     }

@@ -4,6 +4,7 @@ use super::cluster::{Cluster, LONG, client_keys, genesis, secret, wait_until};
 use crate::{Client, ClientConfig, ClientError};
 use pbft_message::{ClientMessage, Genesis, ReplicaMessage, RequestRefusal, Timestamp};
 use pbft_network::{DialProblem, Settings};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -53,6 +54,7 @@ async fn r02_later_requests_continue_above_the_floor_and_a_refused_one_is_not_si
     const FLOOR: u64 = 1 << 60;
     let (mut cluster, client) = Cluster::start(&[0, 1, 2], 256).await;
     let replicas = async {
+        let mut dropped = BTreeSet::new();
         loop {
             match cluster.message().await {
                 (at, ClientMessage::Request(request)) if request.timestamp.0 <= FLOOR => {
@@ -62,6 +64,8 @@ async fn r02_later_requests_continue_above_the_floor_and_a_refused_one_is_not_si
                     assert_eq!(request.operations.each().collect::<Vec<_>>(), [b"second"]);
                     cluster.reply(at, &request, b"done");
                 }
+                // A client at its rate limit loses the first copy of each query (R19).
+                (at, ClientMessage::TimestampFloor { query, .. }) if dropped.insert((at, query)) => {}
                 (at, ClientMessage::TimestampFloor { query, .. }) => {
                     // Replica 0 lies and replica 1 lags.
                     let floor = Timestamp([u64::MAX, 7, FLOOR][at as usize]);

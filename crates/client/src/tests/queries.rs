@@ -11,7 +11,7 @@ use pbft_message::{
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
 fn executed(result: &[u8]) -> RequestState {
@@ -183,6 +183,7 @@ async fn r19_queries_that_replicas_drop_are_repeated() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let mut calls = pin!(async { tokio::join!(client.reports(LONG), client.evidence(LONG), client.confirm_chain(LONG)) });
     let mut dropped = BTreeSet::new();
+    let began = Instant::now();
     let (reports, evidence, is_confirmed) = loop {
         let (at, message) = tokio::select! {
             results = &mut calls => break results,
@@ -191,7 +192,10 @@ async fn r19_queries_that_replicas_drop_are_repeated() {
         let is_first_copy = dropped.insert((at, codec::encode(&message)));
         match message {
             _ if is_first_copy => {}
-            ClientMessage::Evidence { query } => cluster.send(at, &ReplicaMessage::Evidence { query, evidence: vec![] }),
+            ClientMessage::Evidence { query } => {
+                assert!(began.elapsed() >= Duration::from_secs(3), "large evidence would be sent twice");
+                cluster.send(at, &ReplicaMessage::Evidence { query, evidence: vec![] });
+            }
             ClientMessage::HandOffs { query, .. } => cluster.send(at, &ReplicaMessage::HandOffs { query, hand_offs: vec![] }),
             ClientMessage::Report { query } => cluster.send(at, &ReplicaMessage::Report { query, report: Box::new(report(at)) }),
             other => panic!("{other:?}"),

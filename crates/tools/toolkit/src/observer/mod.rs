@@ -31,9 +31,7 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const CONNECT_GRACE: Duration = Duration::from_secs(2);
 /// Interval between checks for new connections.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// The wait before a question to the store is repeated, because a replica may have dropped it.
-const REPEAT_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout of the second attempt to fetch evidence.
+/// Timeout for evidence that crosses a slow link, or whose query must be repeated.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of the commands that accept a client's or a replica's home.
@@ -315,11 +313,7 @@ impl Observer {
             let Ok(mut answers) = client.query_service(query.encode()).await else { return };
             let mut unable: usize = 0;
             while claims.len() < self.members().quorum() && unable < self.members().weak_quorum() {
-                let Ok(next) = timeout(REPEAT_INTERVAL, answers.next()).await else {
-                    answers.repeat().await;
-                    continue;
-                };
-                let Some((replica, answer)) = next else { return };
+                let Some((replica, answer)) = answers.next_repeating().await else { return };
                 match codec::decode(&answer) {
                     Ok(claim) => _ = claims.insert(replica, claim),
                     Err(_) => unable = unable.saturating_add(1),
@@ -343,7 +337,8 @@ impl Observer {
         if holders.iter().any(|holder| evidence.iter().all(|(replica, _)| replica != holder)) {
             evidence.extend(client.evidence(EVIDENCE_TIMEOUT.min(self.timeout)).await);
         }
-        let (chain, past) = (client.chain(), client.past_evidence(QUERY_TIMEOUT).await);
+        let chain = client.chain();
+        let past = client.past_evidence(self.timeout.clamp(QUERY_TIMEOUT, EVIDENCE_TIMEOUT)).await;
         let current = evidence.into_iter().flat_map(|(_, pieces)| pieces).map(|piece| (chain.epoch(), piece));
         let mut lies = BTreeSet::new();
         for (epoch, piece) in current.chain(past.into_iter().flat_map(|(_, pieces)| pieces)) {
