@@ -24,7 +24,7 @@ pub(super) struct OpenQuery {
 }
 
 impl Client {
-    /// Sends a query to all replicas.
+    /// Sends a query to all replicas once.
     pub(super) async fn query_all(&self, message: impl FnOnce(u64) -> ClientMessage) -> OpenQuery {
         let (id, sender, answers) = self.new_query();
         let message = message(id);
@@ -55,7 +55,7 @@ impl OpenQuery {
         }
     }
 
-    /// Asks the replicas that have not answered again.
+    /// Repeats the query to the replicas that have not answered.
     pub async fn repeat(&self) {
         if let Some(commands) = self.commands.upgrade() {
             let _ = commands.send(Command::Repeat(self.id)).await;

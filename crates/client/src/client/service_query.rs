@@ -23,7 +23,7 @@ impl Client {
 }
 
 impl ServiceAnswers {
-    /// Asks the replicas that have not answered again. An answer that is still on its way counts too.
+    /// Repeats the question to the replicas that have not answered. An answer that is still on its way counts too.
     pub async fn repeat(&self) {
         self.query.repeat().await;
     }

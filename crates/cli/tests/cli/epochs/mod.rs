@@ -15,7 +15,7 @@ const AS_OPERATOR: &str = "--home net/operator";
 
 /// Waits until all `count` replicas vote in `epoch` and have the same stable state.
 #[track_caller]
-fn wait_for_epoch(network: &Network, epoch: u64, count: usize) {
+pub fn wait_for_epoch(network: &Network, epoch: u64, count: usize) {
     eventually(&format!("{count} replicas to vote in epoch {epoch}"), || {
         let status = network.line("status --timeout 5s -o json").json();
         let is_voting = |replica: &&Value| replica["role"] == "primary" || replica["role"] == "backup";
@@ -26,7 +26,7 @@ fn wait_for_epoch(network: &Network, epoch: u64, count: usize) {
 }
 
 /// Creates a replica's home `name` and the file `name.toml` with its public keys. Returns its address.
-fn new_replica(network: &Network, name: &str) -> String {
+pub fn new_replica(network: &Network, name: &str) -> String {
     let address = free_ports(1).unwrap()[0].to_string();
     network.redirect(&format!("keygen --replica --output {name} --join net/client-0 --listen {address}"), &format!("{name}.toml"));
     address

@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::postings::Postings;
 use pbft_client::{Client, ClientHome, HomeError};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Address, Chain, Epoch, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
+use pbft_message::{Address, Chain, Epoch, Evidence, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
 use pbft_network::DialProblem;
 use pbft_node::ExitCode;
 use pbft_protocol::service::Usage;
@@ -31,7 +31,7 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 const CONNECT_GRACE: Duration = Duration::from_secs(2);
 /// Interval between checks for new connections.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-/// Timeout for evidence that crosses a slow link, or whose query must be repeated.
+/// Timeout of the second attempt to fetch evidence.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Options of the commands that accept a client's or a replica's home.
@@ -338,10 +338,10 @@ impl Observer {
             evidence.extend(client.evidence(EVIDENCE_TIMEOUT.min(self.timeout)).await);
         }
         let chain = client.chain();
-        let past = client.past_evidence(self.timeout.clamp(QUERY_TIMEOUT, EVIDENCE_TIMEOUT)).await;
+        let past = self.past_evidence(client, QUERY_TIMEOUT).await;
         let current = evidence.into_iter().flat_map(|(_, pieces)| pieces).map(|piece| (chain.epoch(), piece));
         let mut lies = BTreeSet::new();
-        for (epoch, piece) in current.chain(past.into_iter().flat_map(|(_, pieces)| pieces)) {
+        for (epoch, piece) in current.chain(past) {
             let (accused, kind, view) = piece.lie();
             let Some(lie) = chain.head().current_id(epoch, accused).map(|accused| (accused, kind, view)) else { continue };
             if !lies.contains(&lie) && Proof::verify(&chain, epoch, piece).is_ok() {
@@ -351,6 +351,13 @@ impl Observer {
         lies
     }
 
+    /// The unverified evidence from earlier epochs. A quorum gets all of `--timeout`, because a dropped query for evidence is
+    /// repeated only after seconds. The remaining replicas get a short time, so a silent one delays no command.
+    async fn past_evidence(&self, client: &Client, least_time: Duration) -> Vec<(Epoch, Evidence)> {
+        let answers = client.past_evidence(self.timeout.max(least_time)).await;
+        answers.into_iter().flat_map(|(_, pieces)| pieces).collect()
+    }
+
     /// Fetches the evidence from earlier epochs, and returns the keys that it accuses and that have left the cluster.
     pub async fn earlier_liars(&self, time: Duration) -> Vec<EarlierLiar> {
         let chain = self.chain();
@@ -358,7 +365,7 @@ impl Observer {
         match &self.source {
             Source::Replica(replica) => accused.extend(replica.fetch_past_liars().await.unwrap_or_default()),
             Source::Client(client) => {
-                for (epoch, piece) in client.past_evidence(time).await.into_iter().flat_map(|(_, pieces)| pieces) {
+                for (epoch, piece) in self.past_evidence(client, time).await {
                     let liar = (epoch, piece.accused().0);
                     if !accused.contains(&liar) && Proof::verify(&chain, epoch, piece).is_ok() {
                         accused.insert(liar);
