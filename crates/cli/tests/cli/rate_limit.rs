@@ -10,6 +10,8 @@ use std::time::Duration;
 const LONG: Duration = Duration::from_secs(120);
 /// Twice the burst that the lowest rate allows.
 const QUERIES: usize = 20;
+/// Just above that burst. Answers with evidence are charged by size, and their repetitions come late.
+const EVIDENCE_QUERIES: usize = 12;
 
 #[test]
 fn r19_queries_beyond_a_clients_rate_are_answered_after_a_repetition() {
@@ -49,8 +51,8 @@ fn r19_a_liar_of_an_earlier_epoch_is_reported_beyond_a_clients_rate() {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let observer = Observer::of_client(Client::open(network.client()).unwrap(), Vec::new(), LONG);
         observer.confirm_epoch().await.unwrap();
-        let found = join_all((0..QUERIES).map(|_| observer.earlier_liars(QUERY_TIMEOUT))).await;
+        let found = join_all((0..EVIDENCE_QUERIES).map(|_| observer.earlier_liars(QUERY_TIMEOUT))).await;
         let epochs = found.iter().map(|liars| Vec::from_iter(liars.iter().map(|liar| liar.epoch.0)));
-        assert_eq!(Vec::from_iter(epochs), [[0]; QUERIES]);
+        assert_eq!(Vec::from_iter(epochs), [[0]; EVIDENCE_QUERIES]);
     });
 }
