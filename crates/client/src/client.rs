@@ -402,8 +402,18 @@ impl Client {
         }
     }
 
-    async fn submit(&self, submission: Submission, time: Duration) -> Result<Accepted, ClientError> {
-        self.enqueue(submission, None, time).await
+    /// Processes that share a key can choose the same timestamp. The refusal proves that the request never runs (R8), so new
+    /// operations are signed again.
+    async fn submit(&self, mut submission: Submission, time: Duration) -> Result<Accepted, ClientError> {
+        let began = Instant::now();
+        loop {
+            let spare = submission.spare();
+            let result = self.enqueue(submission, None, time.saturating_sub(began.elapsed())).await;
+            match (result, spare) {
+                (Err(ClientError::Refused(RequestRefusal::TimestampReused)), Some(spare)) => submission = spare,
+                (result, _) => return result,
+            }
+        }
     }
 
     async fn enqueue(

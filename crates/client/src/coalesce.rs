@@ -1,7 +1,7 @@
 //! The result of a coalesced operation, and the channels through which its caller gets it.
 
 use crate::{Accepted, ClientError};
-use pbft_message::{Blob, SequenceNumber, Timestamp};
+use pbft_message::{Blob, RequestRefusal, SequenceNumber, Timestamp};
 use pbft_protocol::session::{RequestError, may_resend_alone};
 use tokio::sync::oneshot;
 
@@ -20,7 +20,9 @@ pub(crate) fn send_results(operations: Vec<ResultSender>, timestamp: Timestamp, 
     let Accepted { sequence, results, .. } = match completion {
         Ok(accepted) => accepted,
         Err(error) => {
-            let may_split = may_resend_alone(operations.len(), &error);
+            // Another process with the same key has taken the timestamp, so this request never runs (R8).
+            let is_taken = error == RequestError::Refused(RequestRefusal::TimestampReused);
+            let may_split = is_taken || may_resend_alone(operations.len(), &error);
             let outcome = || if may_split { Ok(None) } else { Err(ClientError::after_sending(timestamp, error.clone())) };
             return operations.into_iter().for_each(|done| drop(done.send(outcome())));
         }

@@ -4,7 +4,8 @@ use super::{Client, blobs, next_answer, retry_error};
 use crate::driver::{ReceiptOrder, Submission};
 use crate::{Accepted, ClientError};
 use pbft_message::{
-    Blob, Chain, ClientMessage, Epoch, Receipt, ReplicaId, ReplicaMessage, Request, SequenceNumber, Signed, Timestamp,
+    Blob, Chain, ClientMessage, Epoch, Receipt, ReplicaId, ReplicaMessage, Request, RequestRefusal, SequenceNumber, Signed,
+    Timestamp,
 };
 use pbft_protocol::session::{PendingReceipt, RETRY_MAX};
 use std::pin::pin;
@@ -53,13 +54,27 @@ impl Client {
         })
     }
 
-    async fn submit_with_receipt(&self, submission: Submission) -> Result<Receipt, ReceiptError> {
+    /// Like [`submit`](Self::submit), it signs new operations again if another process has taken their timestamp.
+    async fn submit_with_receipt(&self, mut submission: Submission) -> Result<Receipt, ReceiptError> {
+        let began = Instant::now();
+        loop {
+            let spare = submission.spare();
+            match (self.attempt_with_receipt(submission, self.timeout.saturating_sub(began.elapsed())).await, spare) {
+                (Err(ReceiptError::Request(ClientError::Refused(RequestRefusal::TimestampReused))), Some(spare)) => {
+                    submission = spare
+                }
+                (result, _) => return result,
+            }
+        }
+    }
+
+    async fn attempt_with_receipt(&self, submission: Submission, time: Duration) -> Result<Receipt, ReceiptError> {
         let (began, (query, sender, answers), (signed, request)) = (Instant::now(), self.new_query(), oneshot::channel());
         let (_collecting, finished) = oneshot::channel();
         let order = ReceiptOrder { query, answers: sender, signed, finished };
-        let accepted = self.learning_floor(self.timeout, pin!(self.enqueue(submission, Some(order), self.timeout))).await?;
+        let accepted = self.learning_floor(time, pin!(self.enqueue(submission, Some(order), time))).await?;
         let (request, chain) = request.await.map_err(|_| ClientError::Closed)?;
-        let time = self.timeout.saturating_sub(began.elapsed()).max(FIRST_RETRY);
+        let time = time.saturating_sub(began.elapsed()).max(FIRST_RETRY);
         let receipt = timeout(time, self.collect_attestations(chain, request, &accepted, answers)).await.ok().flatten();
         let Accepted { timestamp, sequence, results } = accepted;
         receipt.ok_or(ReceiptError::Unsigned { timestamp, sequence, results })

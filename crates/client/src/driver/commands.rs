@@ -37,6 +37,16 @@ pub(crate) enum Submission {
     Raw(Signed<Request>),
 }
 
+impl Submission {
+    /// A copy to submit if the timestamp turns out to be taken. There is none if the caller chose the timestamp.
+    pub fn spare(&self) -> Option<Self> {
+        match self {
+            Self::New(operations) => Some(Self::New(operations.clone())),
+            Self::Retry(..) | Self::Raw(_) => None,
+        }
+    }
+}
+
 /// The query for attestations that is sent together with a request.
 pub(crate) struct ReceiptOrder {
     pub query: u64,

@@ -1,10 +1,10 @@
 //! The client finds and names the cause of a failure: a connection limit, another cluster, or its clock.
 
 use super::cluster::{Cluster, LONG, client_keys, genesis, secret, wait_until};
-use crate::{Client, ClientConfig, ClientError};
+use crate::{Client, ClientConfig, ClientError, ReceiptError};
 use pbft_message::{ClientMessage, Genesis, ReplicaMessage, RequestRefusal, Timestamp};
 use pbft_network::{DialProblem, Settings};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -89,4 +89,37 @@ async fn r02_later_requests_continue_above_the_floor_and_a_refused_one_is_not_si
     };
     let timestamp = tokio::select! { timestamp = requests => timestamp, never = replicas => never };
     assert!((FLOOR + 1..FLOOR + LONG.as_micros() as u64).contains(&timestamp), "{timestamp}");
+}
+
+#[tokio::test]
+async fn r08_new_operations_are_signed_again_if_another_process_has_taken_their_timestamp() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let replicas = async {
+        // For each operation, the timestamps of its requests. The first two are taken.
+        let mut timestamps: BTreeMap<Vec<u8>, BTreeSet<Timestamp>> = BTreeMap::new();
+        loop {
+            let (_, ClientMessage::Request(request)) = cluster.message().await else { continue };
+            let operation = request.operations.each().next().unwrap().to_vec();
+            let seen = timestamps.entry(operation.clone()).or_default();
+            seen.insert(request.timestamp);
+            let is_taken = seen.iter().take(2).any(|taken| *taken == request.timestamp);
+            for replica in 0..4 {
+                match &operation[..] {
+                    _ if is_taken => cluster.refuse(replica, &request, RequestRefusal::TimestampReused),
+                    // Any other refusal ends the call, and needs no attestations.
+                    b"receipt" => cluster.refuse(replica, &request, RequestRefusal::UnknownClient),
+                    _ => cluster.reply(replica, &request, b"done"),
+                }
+            }
+        }
+    };
+    let calls = async {
+        assert_eq!(*client.request(vec![b"request".to_vec()]).await.unwrap().results[0], *b"done");
+        assert_eq!(*client.operation(b"operation".to_vec()).await.unwrap().result, *b"done");
+        let chosen = client.retry(Timestamp(7), vec![b"retry".to_vec()]).await.unwrap_err();
+        assert!(matches!(chosen, ClientError::Refused(RequestRefusal::TimestampReused)), "{chosen:?}");
+        let third = client.request_with_receipt(vec![b"receipt".to_vec()]).await.unwrap_err();
+        assert!(matches!(third, ReceiptError::Request(ClientError::Refused(RequestRefusal::UnknownClient))), "{third:?}");
+    };
+    tokio::select! { () = calls => {}, never = replicas => never }
 }
