@@ -57,9 +57,15 @@ impl Versions {
             Self::One(only) if positions.contains(&only.position) => *self = Self::Empty,
             Self::Empty | Self::One(_) => {}
             Self::Several(all) => {
-                let start = all.partition_point(|version| version.position < positions.start);
-                let end = all.partition_point(|version| version.position < positions.end);
-                all.drain(start..end);
+                // The oldest versions usually go first, and a binary search of a long list misses the cache at most steps.
+                while all.front().is_some_and(|oldest| positions.contains(&oldest.position)) {
+                    all.pop_front();
+                }
+                if all.front().is_some_and(|oldest| oldest.position < positions.start) {
+                    let start = all.partition_point(|version| version.position < positions.start);
+                    let end = all.partition_point(|version| version.position < positions.end);
+                    all.drain(start..end);
+                }
                 if all.len() <= 1 {
                     *self = all.pop_front().map_or(Self::Empty, Self::One);
                 }
