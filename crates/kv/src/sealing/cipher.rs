@@ -48,7 +48,7 @@ impl<'a> Parts<'a> {
 impl Secret {
     pub(super) fn seal(&self, key: &[u8], plain: &[u8]) -> Result<Vec<u8>, SealError> {
         let mut salt = [0; 32];
-        // A repeated salt repeats the value's key. A generator in this process could repeat one after a fork or a restored snapshot.
+        // Two values must never share a salt. A generator in this process could repeat one if the process or its machine were cloned.
         getrandom::fill(&mut salt).map_err(|error| SealError::NoRandomness(error.to_string()))?;
         Ok(self.seal_with_salt(key, plain, &salt))
     }

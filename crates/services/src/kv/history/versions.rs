@@ -57,7 +57,7 @@ impl Versions {
             Self::One(only) if positions.contains(&only.position) => *self = Self::Empty,
             Self::Empty | Self::One(_) => {}
             Self::Several(all) => {
-                // The oldest versions usually go first, and a binary search of a long list misses the cache at most steps.
+                // The oldest versions are usually the ones to remove. Taking them from the front avoids a search and its cache misses.
                 while all.front().is_some_and(|oldest| positions.contains(&oldest.position)) {
                     all.pop_front();
                 }
