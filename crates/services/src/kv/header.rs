@@ -18,6 +18,7 @@ pub(super) struct WholeHeader {
     pub version_3: Version3,
     pub version_4: Option<Version4>,
     pub version_5: Version5,
+    pub version_6: Version6,
 }
 
 /// The part that every version has.
@@ -55,6 +56,12 @@ pub(super) struct Version5 {
     pub register_entries: u64,
 }
 
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Version6 {
+    /// The store's version. Earlier versions differ only in the length of the header.
+    pub version: u32,
+}
+
 impl WholeHeader {
     pub fn of(state: &State) -> Self {
         Self {
@@ -70,6 +77,7 @@ impl WholeHeader {
             version_4: (state.version >= StoreVersion::V4)
                 .then(|| Version4 { history: state.history.catalogue(), paused_until: state.paused_until }),
             version_5: Version5 { register_entries: state.register_entries },
+            version_6: Version6 { version: state.version as u32 },
         }
     }
 
@@ -80,13 +88,14 @@ impl WholeHeader {
             StoreVersion::V3 => codec::encode(&(&self.base, &self.version_2, &self.version_3)),
             StoreVersion::V4 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4)),
             StoreVersion::V5 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4, &self.version_5)),
+            StoreVersion::V6 => [self.encode(StoreVersion::V5), codec::encode(&self.version_6)].concat(),
         }
     }
 
     /// The version of a snapshot that has the chunks of version 3. Only the header's further parts tell the later ones apart.
     pub fn version_from_3_on(bytes: &[u8]) -> StoreVersion {
         let is_of = |version: &StoreVersion| Self::decode(bytes, *version).is_ok_and(|header| header.version_4.is_some());
-        [StoreVersion::V4, StoreVersion::V5].into_iter().find(is_of).unwrap_or(StoreVersion::V3)
+        [StoreVersion::V4, StoreVersion::V5, StoreVersion::V6].into_iter().find(is_of).unwrap_or(StoreVersion::V3)
     }
 
     pub fn decode(bytes: &[u8], version: StoreVersion) -> Result<Self, DecodeError> {
@@ -98,6 +107,10 @@ impl WholeHeader {
             StoreVersion::V4 => (header.base, header.version_2, header.version_3, header.version_4) = codec::decode(bytes)?,
             StoreVersion::V5 => {
                 (header.base, header.version_2, header.version_3, header.version_4, header.version_5) = codec::decode(bytes)?;
+            }
+            StoreVersion::V6 => {
+                let (base, version_2, version_3, version_4, version_5, version_6) = codec::decode(bytes)?;
+                header = Self { base, version_2, version_3, version_4, version_5, version_6 };
             }
         }
         Ok(header)

@@ -4,7 +4,7 @@
 //! version, which the operators switch on with an ordered change (R22).
 
 /// The store's newest version, which new clusters get.
-pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V5 as u32;
+pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V6 as u32;
 /// The version that adds accounts, users, authors and joint writes.
 pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
 /// The version from which logins, guards and leases follow a change of the policy.
@@ -24,6 +24,7 @@ pub(super) enum StoreVersion {
     V3,
     V4,
     V5,
+    V6,
 }
 
 /// The behaviour that depends on the version.
@@ -60,6 +61,10 @@ pub(super) struct Rules {
     /// Approved actions are recorded for ever, and a key that was jointly deleted from an append-only range returns only by a joint
     /// write. The executor also reports revoked clients, whose pending joint writes and approvals then end.
     pub has_register: bool,
+    /// An account that has approved a joint write can withdraw its approval.
+    pub withdraws_approvals: bool,
+    /// A sealed range also accepts values of format 2, which a revealed key cannot forge.
+    pub accepts_sealed_value_2: bool,
 }
 
 impl StoreVersion {
@@ -70,7 +75,8 @@ impl StoreVersion {
             2 => Self::V2,
             3 => Self::V3,
             4 => Self::V4,
-            5.. => Self::V5,
+            5 => Self::V5,
+            6.. => Self::V6,
         }
     }
 
@@ -90,6 +96,8 @@ impl StoreVersion {
             charges_long_keys: self >= Self::V4,
             has_prompt_leases: self >= Self::V4,
             has_register: self >= Self::V5,
+            withdraws_approvals: self >= Self::V6,
+            accepts_sealed_value_2: self >= Self::V6,
         }
     }
 }
