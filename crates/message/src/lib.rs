@@ -72,7 +72,7 @@ pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperat
 pub use plan::{NewViewPlan, TooManyFaults};
 pub use policy::{PolicyChange, PolicyRefusal};
 #[doc(hidden)]
-pub use posting::{Board, BoardContext, PendingChange, PostedChange, Posting};
+pub use posting::{Board, BoardContext, PendingChange, PostedChange, Posting, WithdrawalError};
 pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
@@ -85,7 +85,7 @@ pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
     ADDRESS_VERSION, EPOCH_VERSION, FAST_PATH_PROTOCOL, FAST_PATH_VERSION, FETCH_VERSION, NEWEST_PROTOCOL, QUERY_VERSION,
-    READ_VERSION, RECEIPT_VERSION, TIMEOUT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
+    READ_VERSION, RECEIPT_VERSION, SAFEGUARDS_PROTOCOL, TIMEOUT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};
 

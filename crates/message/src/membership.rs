@@ -64,7 +64,7 @@ pub enum MembershipOperation {
         /// The last client of the previous page, or `None` for the first page.
         after: Option<ClientId>,
     },
-    /// Replaces the transport key of a client or operator, from the next request on. Its request history is kept.
+    /// Replaces the transport key of a client, or the sender's own, from the next request on. Its request history is kept.
     Rotate {
         /// The client's id and its new transport key.
         client: ClientEntry,
@@ -108,8 +108,8 @@ pub enum MembershipError {
     /// There is no such client.
     #[error("there is no client {0}")]
     Unknown(ClientId),
-    /// The target is an operator, and only a change of configuration removes those.
-    #[error("{0} is an operator: remove it with pbft operator remove")]
+    /// The target is an operator, and only a change of configuration removes or replaces those.
+    #[error("{0} is an operator: propose to remove or replace it with pbft operator remove and pbft operator add")]
     IsOperator(ClientId),
     /// The table is full; revoked clients count too.
     #[error("the table of clients is full: max_clients is {maximum}, and revoked clients count too")]

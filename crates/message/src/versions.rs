@@ -26,8 +26,10 @@ pub(crate) const FILE_VERSION: u16 = 7;
 
 /// The protocol version that adds the fast path (R31).
 pub const FAST_PATH_PROTOCOL: u16 = 2;
+/// The protocol version that adds the operators' safeguards for any service (R8, R36).
+pub const SAFEGUARDS_PROTOCOL: u16 = 3;
 /// The highest protocol version that this build implements. New clusters start with it.
-pub const NEWEST_PROTOCOL: u16 = FAST_PATH_PROTOCOL;
+pub const NEWEST_PROTOCOL: u16 = SAFEGUARDS_PROTOCOL;
 /// The wire version that adds the clients' fetches (R34).
 pub const FETCH_VERSION: u16 = 7;
 /// The wire version that adds posted proposals (R36).

@@ -2,8 +2,9 @@
 
 use crate::id_prefix::{ClientArgument, find_by_prefix};
 use crate::membership::propose::ProposeOptions;
+use crate::membership::threshold::kept_threshold;
 use crate::public_keys::KeysFile;
-use pbft_message::{Amendment, ClientId, Configuration};
+use pbft_message::{Amendment, ClientEntry, ClientId, Configuration};
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{Names, Role, parse_name};
 use pbft_toolkit::failure::Failure;
@@ -42,7 +43,7 @@ enum OperatorSubcommand {
 
 #[derive(clap::Args)]
 struct Options {
-    /// The number of signatures that later changes need. By default it stays as it is.
+    /// The number of signatures that later changes need. By default, the same share of the operators must sign, rounded up.
     #[arg(long, value_name = "K")]
     threshold: Option<u32>,
     #[command(flatten)]
@@ -71,23 +72,26 @@ impl OperatorCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             OperatorSubcommand::Add { keys, options } => options.propose.run(|current| {
-                let threshold = options.threshold.unwrap_or(current.threshold());
-                Ok(Amendment::Operators {
-                    add: vec![KeysFile::read(&keys, Role::Operator)?.keys.into()],
-                    remove: Vec::new(),
-                    threshold,
-                })
+                let added: ClientEntry = KeysFile::read(&keys, Role::Operator)?.keys.into();
+                let operators = others_than(added.signing_key, current).saturating_add(1);
+                let threshold = options.threshold.unwrap_or_else(|| kept_threshold(current, operators));
+                Ok(Amendment::Operators { add: vec![added], remove: Vec::new(), threshold })
             }),
             OperatorSubcommand::Remove { signing_key, options } => options.propose.run(|current| {
-                let threshold = options.threshold.unwrap_or(current.threshold());
                 let operator = match &signing_key {
                     OperatorArgument::Key(key) => find(key, current)?,
                     OperatorArgument::Organisation(name) => of_organisation(name, current, &options.propose.client.home)?,
                 };
+                let threshold = options.threshold.unwrap_or_else(|| kept_threshold(current, others_than(operator, current)));
                 Ok(Amendment::Operators { add: Vec::new(), remove: vec![operator], threshold })
             }),
         }
     }
+}
+
+/// The number of the other operators. It is the same before and after the change, so a repeated command is recognised.
+fn others_than(operator: ClientId, current: &Configuration) -> usize {
+    current.amended().operators.iter().filter(|entry| entry.signing_key != operator).count()
 }
 
 fn find(argument: &ClientArgument, current: &Configuration) -> Result<ClientId, Failure> {

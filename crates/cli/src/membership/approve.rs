@@ -1,7 +1,9 @@
 //! Signs a change with a home's operator key, and collects the other operators' signatures through the cluster (R36).
 
+use super::withdraw::reinstate;
 use pbft_crypto::Digest;
 use pbft_message::{Approval, ChangeError, PostedChange};
+use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_text, print_warning};
@@ -34,9 +36,16 @@ pub async fn approve(cluster: &Cluster, home: &Path, change: PostedChange, offli
     let mut approvals = vec![own];
     approvals.extend(offline.iter().filter(|other| other.operator != own.operator));
     match configuration.check_approvals(&digest, &approvals) {
-        Ok(()) => return Ok(Approved::Fully(approvals)),
-        Err(ChangeError::TooFewSignatures { .. }) => {}
+        Ok(()) | Err(ChangeError::TooFewSignatures { .. }) => {}
         Err(error) => return Err(refusal(&error)),
+    }
+    let withdrawn = reinstate(cluster, &change).await?;
+    for void in approvals.extract_if(.., |approval| withdrawn.contains(&approval.operator)) {
+        let warning = format!("{} has withdrawn its approval, so its signature in the file does not count", void.operator);
+        print_warning(&Names::of_home(home).annotate(&warning));
+    }
+    if approvals.len() >= configuration.threshold() as usize {
+        return Ok(Approved::Fully(approvals));
     }
     // Counting after the posting is saved ensures that one of two simultaneous approvers sees the other.
     let postings = Postings::post(&cluster.client, &key, change, approvals, cluster.timeout).await?;

@@ -11,3 +11,5 @@ pub mod proposal;
 pub mod propose;
 pub mod repeat;
 pub mod signers;
+pub mod threshold;
+pub mod withdraw;

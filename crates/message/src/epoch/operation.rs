@@ -4,7 +4,7 @@ use super::change::{Approval, SignedChange};
 use super::configuration::Configuration;
 use super::error::ChangeError;
 use super::limits::MAX_NAME_BYTES;
-use crate::{Body, ClientId, Party, PolicyChange, ReplicaId, SignatureList, codec};
+use crate::{Body, ClientId, Party, PolicyChange, PostedChange, ReplicaId, SignatureList, codec};
 use pbft_crypto::{Digest, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
 
@@ -104,6 +104,14 @@ pub enum ClusterOperation {
         client: ClientId,
         /// A signature on the [digest](Self::suspension_digest), by that client or a gateway key of its account.
         signed: Approval,
+    },
+    /// Withdraws the sending operator's approval of a change, or lets it count again (R36). The result is an encoded
+    /// `Result<Vec<ClientId>, WithdrawalError>` with all operators that have withdrawn, unless the cluster's versions lack this.
+    SetWithdrawn {
+        /// The change.
+        change: PostedChange,
+        /// Whether the operator's signature on it is void from now on.
+        is_withdrawn: bool,
     },
 }
 

@@ -3,7 +3,7 @@
 use super::{PostedChange, Posting};
 use crate::{Approval, Configuration, codec};
 use pbft_crypto::Digest;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most by which an operator's clock may be ahead: an hour, in microseconds. A later posting would outlast its lifetime.
 const MAX_CLOCK_LEAD: u64 = 3_600_000_000;
@@ -92,13 +92,17 @@ impl Board {
         self.postings.iter().filter(|posting| context.is_current(posting)).cloned().collect()
     }
 
-    /// The changes that have an approval, by id.
+    /// The changes that have an approval, by id. A withdrawal also removes the copies of that approval in other postings.
     pub fn pending(&self, context: &BoardContext<'_>) -> BTreeMap<Digest, PendingChange> {
+        let current = || self.postings.iter().rev().filter(|posting| context.is_current(posting));
+        let withdrawals = current().filter(|posting| posting.approvals.is_empty());
+        let withdrawn: BTreeSet<_> = withdrawals.map(|posting| (posting.change.digest(), posting.author.operator)).collect();
         let mut all = BTreeMap::new();
-        for posting in self.postings.iter().rev().filter(|posting| context.is_current(posting) && !posting.approvals.is_empty()) {
-            let new = || PendingChange { change: posting.change.clone(), approvals: Vec::new(), expiry: posting.expiry() };
-            let pending = all.entry(posting.change.digest()).or_insert_with(new);
-            for approval in &posting.approvals {
+        for posting in current() {
+            let id = posting.change.digest();
+            for approval in posting.approvals.iter().filter(|approval| !withdrawn.contains(&(id, approval.operator))) {
+                let new = || PendingChange { change: posting.change.clone(), approvals: Vec::new(), expiry: posting.expiry() };
+                let pending = all.entry(id).or_insert_with(new);
                 if pending.approvals.iter().all(|known| known.operator != approval.operator) {
                     pending.approvals.push(*approval);
                 }

@@ -35,6 +35,17 @@ impl PostedChange {
     }
 }
 
+/// The reason why an operator cannot withdraw its approval of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum WithdrawalError {
+    /// The change has been executed, or is stale.
+    #[error("it is too late to withdraw: the proposal has taken effect, or another change came first; see pbft register")]
+    TooLate,
+    /// The operator has reached the limit on withdrawals.
+    #[error("this operator has withdrawn from too many proposals: make another change first, after which they are all stale")]
+    TooMany,
+}
+
 /// One operator's statement about a change. It replaces that operator's earlier posting of the same change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Posting {

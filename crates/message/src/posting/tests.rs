@@ -69,6 +69,8 @@ fn r36_approvals_add_up_and_a_replay_does_not_undo_a_withdrawal() {
     assert_eq!(approvals_after(posting(edits(1), 0, &[], 3)), Some(2));
     assert_eq!(approvals_after(posting(edits(1), 1, &[], 4)), None);
     assert_eq!(approvals_after(posting(edits(1), 0, &[0, 3], 1)), None);
+    assert_eq!(approvals_after(posting(edits(1), 2, &[2, 0, 1], 5)), Some(1), "copies of withdrawn approvals");
+    assert_eq!(approvals_after(posting(edits(1), 0, &[0], 6)), Some(2));
 }
 
 #[test]

@@ -1,15 +1,16 @@
-//! The part of the replicated state that describes the cluster: its changes and its clients' names (R22).
+//! The part of the replicated state that describes the cluster: its changes, its clients' names (R22) and its [`Safeguards`].
 //!
 //! It is one chunk after those of the client table. The chunk is absent until the first [`ClusterAction`], so until then every
 //! byte of the state is as in release 0.1.0.
 
 use super::client_entry::CLIENT_CHUNKS;
 use super::client_table::{ClientTable, client_status, is_in_table};
+use super::safeguards::Safeguards;
 use crate::service::{Service, Snapshot};
 use pbft_crypto::Digest;
 use pbft_message::{
-    Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, NEWEST_PROTOCOL, SequenceNumber,
-    SignatureList, SignedChange, StableCertificate, View, codec,
+    Approval, Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, NEWEST_PROTOCOL,
+    SequenceNumber, SignatureList, SignedChange, StableCertificate, View, codec,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -21,7 +22,8 @@ const MAX_NAMES: usize = 10_000;
 pub(super) struct ClusterState {
     configuration: Arc<Configuration>,
     stored: Stored,
-    /// The encoding of `stored`, or `None` while it is empty.
+    safeguards: Safeguards,
+    /// The encoding of `stored`, followed by that of `safeguards` unless they are empty. It is `None` until either has changed.
     chunk: Option<Arc<[u8]>>,
     /// Whether the chunk has changed since the last call of `changed_chunk`.
     is_changed: bool,
@@ -46,12 +48,16 @@ struct Pending {
 
 impl ClusterState {
     pub fn new(chain: &Chain) -> Self {
-        Self { configuration: chain.head().clone(), stored: Stored::default(), chunk: None, is_changed: false }
+        let (stored, safeguards) = Default::default();
+        Self { configuration: chain.head().clone(), stored, safeguards, chunk: None, is_changed: false }
     }
 
     /// Decodes the chunk of another state of the same cluster. Returns `None` if it is not one.
     pub fn restored(&self, chunk: Option<&Vec<u8>>) -> Option<Self> {
-        let stored: Stored = chunk.map(|chunk| codec::decode(chunk)).transpose().ok()?.unwrap_or_default();
+        let (stored, safeguards) = match chunk {
+            Some(chunk) => decode_chunk(chunk)?,
+            None => Default::default(),
+        };
         let mut configuration = self.configuration.clone();
         while let Some(previous) = configuration.previous() {
             configuration = previous.clone();
@@ -59,7 +65,7 @@ impl ClusterState {
         for change in &stored.changes {
             configuration = Arc::new(configuration.apply(change).ok()?);
         }
-        Some(Self { configuration, stored, chunk: chunk.map(|chunk| chunk.as_slice().into()), is_changed: false })
+        Some(Self { configuration, stored, safeguards, chunk: chunk.map(|chunk| chunk.as_slice().into()), is_changed: false })
     }
 
     pub const fn configuration(&self) -> &Arc<Configuration> {
@@ -95,6 +101,7 @@ impl ClusterState {
         match action {
             ClusterAction::Change(signed) => {
                 let next = self.configuration.apply_signed(signed)?;
+                self.standing(signed.change.digest(), &signed.approvals)?;
                 if self.stored.pending.is_some() {
                     return Err(ChangeError::Pending);
                 }
@@ -131,8 +138,28 @@ impl ClusterState {
         let change = self.stored.pending.take()?.signed.change;
         self.configuration = Arc::new(self.configuration.apply(&change).ok()?);
         self.stored.changes.push(change.clone());
+        self.safeguards.end_epoch();
         self.encode();
         Some(change)
+    }
+
+    /// The verified approvals of a change without the withdrawn ones. Fails if too few are left.
+    pub fn standing(&self, change: Digest, approvals: &[Approval]) -> Result<Vec<Approval>, ChangeError> {
+        self.safeguards.standing(change, approvals, self.configuration.threshold())
+    }
+
+    pub const fn safeguards(&self) -> &Safeguards {
+        &self.safeguards
+    }
+
+    /// Changes the safeguards. While they stay empty, the chunk stays as it is in versions without them.
+    pub fn update_safeguards<T>(&mut self, update: impl FnOnce(&mut Safeguards) -> T) -> T {
+        let was_empty = self.safeguards.is_empty();
+        let result = update(&mut self.safeguards);
+        if !was_empty || !self.safeguards.is_empty() {
+            self.encode();
+        }
+        result
     }
 
     pub fn name(&self, client: ClientId) -> Option<&String> {
@@ -152,7 +179,12 @@ impl ClusterState {
     }
 
     fn encode(&mut self) {
-        (self.chunk, self.is_changed) = (Some(codec::encode(&self.stored).into()), true);
+        let mut chunk = codec::encode(&self.stored);
+        if !self.safeguards.is_empty() {
+            chunk.extend(codec::encode(&self.safeguards));
+        }
+        self.chunk = Some(chunk.into());
+        self.is_changed = true;
     }
 
     /// The chunk's index, if it has changed since the last call.
@@ -166,6 +198,13 @@ impl ClusterState {
             Some(chunk) => Arc::new(WithClusterChunk { table: table.snapshot(), chunk: chunk.clone() }),
             None => table.snapshot(),
         }
+    }
+}
+
+fn decode_chunk(chunk: &[u8]) -> Option<(Stored, Safeguards)> {
+    match codec::decode(chunk) {
+        Ok(stored) => Some((stored, Safeguards::default())),
+        Err(_) => codec::decode(chunk).ok(),
     }
 }
 

@@ -20,6 +20,13 @@ pub enum Revocation {
     Reversible,
 }
 
+/// Whether a known client keeps its role when a change of the policy adds it again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Roles {
+    Kept,
+    Replaced,
+}
+
 /// Runs one operation of an operator. The encoded result fits in `budget` bytes, unless it is a refusal.
 pub fn run(
     table: &mut ClientTable,
@@ -42,17 +49,19 @@ pub fn run(
     done.map_or_else(MembershipResult::Refused, |()| MembershipResult::Done)
 }
 
-/// The table after the operations of a policy change. Each client ends up as they say, whatever one operator has done before (R28).
+/// The table after the operations of a policy change. Each client gets the keys that they name, whatever one operator has done before (R28).
 pub fn updated(
     table: &ClientTable,
     cluster: &ClusterState,
     operations: Vec<MembershipOperation>,
+    roles: Roles,
 ) -> Result<ClientTable, MembershipError> {
     let mut table = table.clone();
     for operation in operations {
         match operation {
             MembershipOperation::Add { client, role } => match client_status(&table, client.signing_key) {
-                Some(ClientStatus::Client { transport_key, .. }) => {
+                Some(ClientStatus::Client { transport_key, role: present }) => {
+                    let role = if roles == Roles::Kept { present } else { role };
                     if transport_key != client.transport_key {
                         rotate(&mut table, cluster, &client)?;
                     }
@@ -60,6 +69,8 @@ pub fn updated(
                 }
                 _ if table.is_suspended(client.signing_key) => {
                     check_new_key(&table, cluster, client.transport_key)?;
+                    let was_reader = cluster.safeguards().suspended_readers.contains(&client.signing_key);
+                    let role = if was_reader { ClientRole::Read } else { role };
                     table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
                 }
                 _ => add(&mut table, cluster, &client, role)?,

@@ -24,6 +24,7 @@ mod merkle;
 mod outline;
 mod poison;
 mod result_cache;
+mod safeguards;
 mod server;
 mod source;
 mod state_transfer;

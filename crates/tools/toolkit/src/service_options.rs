@@ -2,7 +2,7 @@
 
 use crate::failure::Failure;
 use pbft_files::size;
-use pbft_message::{DEFAULT_QUOTA_BYTES, Genesis, NEWEST_PROTOCOL, QUOTA_BYTES, ServiceSettings};
+use pbft_message::{DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, Genesis, NEWEST_PROTOCOL, QUOTA_BYTES, ServiceSettings};
 use pbft_node::ExitCode;
 use pbft_services::kv::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION};
 
@@ -15,11 +15,11 @@ pub struct ServiceOptions {
     /// The quota on the key-value store, such as 512MiB: from 1 KiB to 1 TiB. The default is 2GiB.
     #[arg(long = "quota", alias = "quota-bytes", value_name = "SIZE", value_parser = parse_quota)]
     quota_bytes: Option<u64>,
-    /// The version of the key-value store. The default is 4. The earlier ones run on older builds, and 1 has no history, leases or quota.
+    /// The version of the key-value store. The default is the newest. The earlier ones run on older builds, and 1 has no history, leases or quota.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(1..=i64::from(NEWEST_STORE_VERSION)))]
     service_version: Option<u32>,
-    /// The version of the protocol. 2 commits in one round of votes while all replicas take part, and 1 always takes two. The
-    /// default is 2, or 1 if --service-version is 1 or 2.
+    /// The version of the protocol. 1 always takes two rounds of votes, 2 takes one while all replicas take part, and 3 adds the
+    /// operators' safeguards. The default is the newest that the builds of --service-version have.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
     protocol_version: Option<u16>,
 }
@@ -47,8 +47,12 @@ impl ServiceOptions {
     /// Writes the settings into the genesis of a new cluster.
     pub fn apply(self, genesis: &mut Genesis) -> Result<(), Failure> {
         self.apply_to_store(genesis)?;
-        let is_for_older_builds = self.service_version.is_some_and(|version| version < ACCESS_STORE_VERSION);
-        genesis.set_protocol_version(self.protocol_version.unwrap_or(if is_for_older_builds { 1 } else { NEWEST_PROTOCOL }));
+        let default_protocol = match self.service_version {
+            Some(..ACCESS_STORE_VERSION) => 1,
+            Some(..NEWEST_STORE_VERSION) => FAST_PATH_PROTOCOL,
+            _ => NEWEST_PROTOCOL,
+        };
+        genesis.set_protocol_version(self.protocol_version.unwrap_or(default_protocol));
         Ok(())
     }
 

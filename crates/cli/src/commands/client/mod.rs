@@ -85,7 +85,7 @@ struct Revoke {
     client: ClientOptions,
 }
 
-/// Replace the transport key of a client or operator.
+/// Replace the transport key of a client, or this operator's own.
 ///
 /// The change takes effect starting with the next request. Connections that use the old key are closed.
 #[derive(clap::Args)]

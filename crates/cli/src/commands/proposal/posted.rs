@@ -7,6 +7,7 @@ use crate::membership::liars::Liars;
 use crate::membership::proposal::{Proposal, Subject, operators_of};
 use crate::membership::propose::Outcome;
 use crate::membership::signers::Signers;
+use crate::membership::withdraw::{not_withdrawn, withdraw};
 use pbft_crypto::Digest;
 use pbft_message::{Approval, Chain, Change, ChangeError, ClientId, PendingChange, PostedChange};
 use pbft_node::ExitCode;
@@ -38,15 +39,15 @@ pub struct Approve {
     client: ClientOptions,
 }
 
-/// Remove your approval from the replicas. A proposal without approvals is no longer listed.
+/// Withdraw your approval. A proposal without approvals is no longer listed.
 ///
-/// This does not cancel your signature. A copy of it stays valid until another change makes the proposal stale.
+/// The replicas then count no copy of your signature, such as one in an exported file, until you run `pbft proposal approve` again.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft proposal withdraw ID --home net/operator")]
 pub struct Withdraw {
-    /// The id that `pbft proposal list` shows.
-    #[arg(value_parser = parse_id)]
-    id: Digest,
+    /// The id that `pbft proposal list` shows, or a proposal file.
+    #[arg(value_name = "ID|FILE")]
+    proposal: PathBuf,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -255,22 +256,35 @@ impl Approve {
 
 impl Withdraw {
     pub fn run(self) -> ExitCode {
-        let left = self.client.run(async |cluster| {
-            let all = Pending::fetch(&cluster).await?;
-            let PendingChange { change, approvals, .. } = all.find(self.id)?.clone();
-            if approvals.iter().all(|approval| approval.operator != cluster.client.id()) {
-                return Err(Failure::new(ExitCode::Refused, "NotWithdrawn", "the proposal has no approval from this home's key"));
-            }
-            let key = SigningKey::of_home(&self.client.home)?;
-            let postings = Postings::post(&cluster.client, &key, change, Vec::new(), cluster.timeout).await?;
-            let left = postings.pending(all.chain.head()).remove(&self.id).map(|pending| pending.approvals).unwrap_or_default();
-            if left.iter().any(|approval| approval.operator == cluster.client.id()) {
-                let message = "another operator has posted your signature from a file: ask the other signers to withdraw too";
-                return Err(Failure::new(ExitCode::Refused, "NotWithdrawn", message));
-            }
-            Ok((json!({ "ok": true, "digest": self.id, "signatures": left.len() }), ExitCode::Yes))
+        let withdrawn = self.client.run(async |cluster| {
+            let change = self.change(&cluster).await?;
+            let digest = change.digest();
+            let signatures = withdraw(&cluster, &self.client.home, change).await?;
+            Ok((json!({ "ok": true, "digest": digest, "signatures": signatures }), ExitCode::Yes))
         });
-        self.client.format.end(left, |_| print_text("The replicas no longer list your approval."))
+        self.client.format.end(withdrawn, |_| print_text("Your approval is withdrawn. No copy of your signature counts."))
+    }
+
+    async fn change(&self, cluster: &Cluster) -> Result<PostedChange, Failure> {
+        let own = cluster.client.id();
+        let Some(id) = as_id(&self.proposal)? else {
+            if !cluster.current_chain().await?.head().is_operator(own) {
+                return Err(refusal(&ChangeError::NotAnOperator(own)));
+            }
+            return match Proposal::read(&self.proposal)?.subject {
+                Subject::Change(change) => Ok(PostedChange::Configuration(change)),
+                Subject::Policy(change) => Ok(PostedChange::Policy(change)),
+                Subject::Succession(_) => {
+                    Err(not_withdrawn("a lost cluster cannot record a withdrawal: do not adopt its successor"))
+                }
+            };
+        };
+        let all = Pending::fetch(cluster).await?;
+        let pending = all.find(id)?;
+        if !operators_of(&pending.approvals).contains(&own) {
+            return Err(not_withdrawn("no approval from this home's key is posted: if you have signed a file, give that file"));
+        }
+        Ok(pending.change.clone())
     }
 }
 

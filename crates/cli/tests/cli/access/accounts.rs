@@ -53,7 +53,7 @@ fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
     // Before there is a policy, one operator registers the victim's signing key with its own transport key.
     let stolen = json!({ "signing_key": victim, "transport_key": network.succeed("key show --home thief")["transport_key"] });
     fs::write(network.folder().join("stolen.json"), stolen.to_string()).unwrap();
-    network.succeed(&format!("client add stolen.json --role read {AS_OPERATOR}"));
+    network.succeed(&format!("client add stolen.json {AS_OPERATOR}"));
 
     assert_eq!(network.succeed(&format!("account create alpha --key victim.toml --read-write a {AS_OPERATOR}"))["applied"], false);
     assert_eq!(network.succeed("account revoke default --all")["proposal"], "policy-1.toml");

@@ -1,15 +1,16 @@
 //! The executor's part in access control: it checks the signatures on a policy, and keeps clients apart (R28).
 
 use super::BatchExecutor;
-use crate::execution::membership::{self, Revocation};
+use crate::execution::membership::{self, Revocation, Roles};
 use crate::service::{Context, FetchProgress, FetchStep, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    AccessEvent, Approval, ClientId, ClientStatus, ClusterOperation, Founders, Genesis, MembershipError, MembershipOperation,
-    MembershipResult, PolicyChange, PolicyRefusal, SequenceNumber,
+    AccessEvent, Approval, ClientId, ClientRole, ClientStatus, ClusterOperation, Founders, Genesis, MembershipError,
+    MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, SequenceNumber,
 };
 
 const READMITTING_STORE_VERSION: u32 = 4;
+const SAFEGUARDS_STORE_VERSION: u32 = 6;
 
 /// Sets the policy with which a cluster starts.
 pub(super) fn set_first_policy(service: &mut impl Service, genesis: &Genesis) {
@@ -90,6 +91,26 @@ impl<S: Service> BatchExecutor<S> {
         self.service.starts_at_genesis_version() && self.configuration().service_version() >= AccessEvent::STORE_VERSION
     }
 
+    /// Whether operators can withdraw approvals and cannot re-key each other, and a change of the policy keeps the clients' roles.
+    pub(super) fn has_safeguards(&self) -> bool {
+        let configuration = self.configuration();
+        let by_store = self.service.starts_at_genesis_version() && configuration.service_version() >= SAFEGUARDS_STORE_VERSION;
+        by_store || configuration.protocol_version() >= SAFEGUARDS_PROTOCOL
+    }
+
+    /// Whether `sender` may not replace the transport key of `target`, because that would lock another operator out.
+    fn is_protected_from(&self, target: ClientId, sender: ClientId) -> bool {
+        target != sender && self.has_safeguards() && self.configuration().is_operator(target)
+    }
+
+    /// Records that a client which is about to be suspended may only read, so that a readmission does not make it a writer.
+    fn remember_role(&mut self, client: ClientId) {
+        let is_reader = matches!(self.clients.status(client), Some(ClientStatus::Client { role: ClientRole::Read, .. }));
+        if is_reader && self.has_safeguards() {
+            self.cluster.update_safeguards(|safeguards| safeguards.suspended_readers.insert(client));
+        }
+    }
+
     /// Tells the store of an event that it cannot refuse, and that `client` has caused.
     pub(super) fn report(&mut self, client: ClientId, event: &AccessEvent) {
         if self.has_register() {
@@ -111,6 +132,13 @@ impl<S: Service> BatchExecutor<S> {
     /// Runs an operator's operation on the clients.
     pub(super) fn manage_clients(&mut self, operator: ClientId, operation: &[u8], budget: usize) -> MembershipResult {
         let revocation = self.revocation_by_one_operator();
+        match (MembershipOperation::decode(operation), revocation) {
+            (Ok(MembershipOperation::Rotate { client }), _) if self.is_protected_from(client.signing_key, operator) => {
+                return MembershipResult::Refused(MembershipError::IsOperator(client.signing_key));
+            }
+            (Ok(MembershipOperation::Revoke { client }), Revocation::Reversible) => self.remember_role(client),
+            _ => {}
+        }
         let result = membership::run(&mut self.clients, &self.cluster, operation, revocation, budget);
         if result != MembershipResult::Done {
             return result;
@@ -139,6 +167,7 @@ impl<S: Service> BatchExecutor<S> {
     ) -> Result<(), PolicyRefusal> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
+        let approvals = &self.cluster.standing(change.digest(), approvals)?;
         let edits = if self.has_register() {
             AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) }.encode()
         } else if AccessEvent::decode(&change.edits).is_some() {
@@ -149,6 +178,7 @@ impl<S: Service> BatchExecutor<S> {
             change.edits.clone()
         };
         let has_strict_policy = self.has_strict_policy();
+        let roles = if self.has_safeguards() { Roles::Kept } else { Roles::Replaced };
         let listed = self.service.policy().filter(|_| has_strict_policy).map(|policy| policy.accounts).unwrap_or_default();
         let mut update = |mut operations: Vec<MembershipOperation>| match *operations {
             // The question of `is_known_client`.
@@ -160,10 +190,12 @@ impl<S: Service> BatchExecutor<S> {
                 let is_gone = |client: ClientId| listed.contains_key(&client) && self.clients.status(client).is_none();
                 let gone = |operation: &MembershipOperation| matches!(operation, MembershipOperation::Revoke { client } if is_gone(*client));
                 operations.retain(|operation| !gone(operation));
-                membership::updated(&self.clients, &self.cluster, operations).map(|updated| self.clients = updated)
+                membership::updated(&self.clients, &self.cluster, operations, roles).map(|updated| self.clients = updated)
             }
         };
         self.service.change_policy(context, &edits, &mut update)?;
+        let revision = self.policy_revision();
+        self.cluster.update_safeguards(|safeguards| safeguards.reach_policy_revision(revision));
         self.clients.follow_policy(self.service.policy());
         self.clients_changed = true;
         Ok(())
@@ -183,6 +215,7 @@ impl<S: Service> BatchExecutor<S> {
         if verdict.as_deref() != Some(ClusterOperation::DONE) || !signed.is_for(&digest) {
             return false;
         }
+        self.remember_role(client);
         self.clients.suspend(client);
         self.report(signed.operator, &AccessEvent::Revocation(vec![client]));
         self.clients_changed = true;

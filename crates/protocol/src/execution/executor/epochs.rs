@@ -5,7 +5,7 @@ use crate::execution::cluster_state::{check_versions, configure};
 use crate::service::{Context, Service};
 use pbft_message::{
     AccessEvent, Amendment, ChangeError, ClientId, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff,
-    Ready, Request, SequenceNumber, SignatureList, codec,
+    PostedChange, Ready, Request, SequenceNumber, SignatureList, WithdrawalError, codec,
 };
 use std::sync::Arc;
 
@@ -79,8 +79,29 @@ impl<S: Service> BatchExecutor<S> {
             ClusterOperation::Suspend { client, signed } if is_operator || signed.operator == request.client => {
                 self.suspend(client, signed).then(|| ClusterOperation::DONE.to_vec())
             }
+            ClusterOperation::SetWithdrawn { change, is_withdrawn } if is_operator && self.has_safeguards() => {
+                Some(codec::encode(&self.set_withdrawn(request.client, &change, is_withdrawn)))
+            }
             _ => None,
         }
+    }
+
+    /// An operator must not be told that it has withdrawn from a change that was executed before.
+    fn set_withdrawn(
+        &mut self,
+        operator: ClientId,
+        change: &PostedChange,
+        is_withdrawn: bool,
+    ) -> Result<Vec<ClientId>, WithdrawalError> {
+        let current = self.configuration().digest();
+        let is_open = match change {
+            PostedChange::Configuration(change) => change.configuration == current && self.cluster.pending() != Some(change),
+            PostedChange::Policy(change) => change.configuration == current && change.revision >= self.policy_revision(),
+        };
+        if !is_open {
+            return Err(WithdrawalError::TooLate);
+        }
+        self.cluster.update_safeguards(|safeguards| safeguards.set_withdrawn(operator, change, is_withdrawn))
     }
 
     /// The result must not depend on the build, so versions are checked only before READY is signed.
@@ -93,7 +114,8 @@ impl<S: Service> BatchExecutor<S> {
     ) -> Result<(), ChangeError> {
         Ready::check_quorum(&action, ready, self.configuration())?;
         match (self.cluster.check(&action, &self.clients)?, action) {
-            (Some(next), ClusterAction::Change(signed)) => {
+            (Some(next), ClusterAction::Change(mut signed)) => {
+                signed.approvals = self.cluster.standing(signed.change.digest(), &signed.approvals)?;
                 let approvers = AccessEvent::approvers(&signed.approvals);
                 self.report(submitter, &AccessEvent::ConfigurationChange { change: signed.change.clone(), approvers });
                 self.cluster.begin_change(*signed, &next, ready, sequence);

@@ -9,6 +9,7 @@ mod executor;
 mod fixture;
 mod membership;
 mod merkle;
+mod safeguards;
 mod saved;
 mod serving;
 mod transfer;

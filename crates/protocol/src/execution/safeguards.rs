@@ -1,0 +1,79 @@
+//! The replicated state that keeps operators from gaining a right by accident or alone: withdrawn approvals (R36), and the role of
+//! suspended clients (R28).
+
+use pbft_crypto::Digest;
+use pbft_message::{Approval, ChangeError, ClientId, PostedChange, WithdrawalError};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The most approvals that one operator can have withdrawn from changes that are not stale.
+const MAX_WITHDRAWALS: usize = 256;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Safeguards {
+    withdrawals: BTreeSet<Withdrawal>,
+    /// The read-only clients that have been suspended. The client table does not keep their role.
+    pub suspended_readers: BTreeSet<ClientId>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Withdrawal {
+    change: Digest,
+    operator: ClientId,
+    /// The revision that the change replaces, if it changes the policy.
+    policy_revision: Option<u64>,
+}
+
+impl Safeguards {
+    pub fn is_empty(&self) -> bool {
+        self.withdrawals.is_empty() && self.suspended_readers.is_empty()
+    }
+
+    /// Makes an operator's signature on a change void, or valid again. Returns all operators whose signature on it is void.
+    pub fn set_withdrawn(
+        &mut self,
+        operator: ClientId,
+        change: &PostedChange,
+        is_withdrawn: bool,
+    ) -> Result<Vec<ClientId>, WithdrawalError> {
+        let policy_revision = match change {
+            PostedChange::Configuration(_) => None,
+            PostedChange::Policy(change) => Some(change.revision),
+        };
+        let digest = change.digest();
+        let withdrawal = Withdrawal { change: digest, operator, policy_revision };
+        self.withdrawals.remove(&withdrawal);
+        if is_withdrawn {
+            let own = self.withdrawals.iter().filter(|other| other.operator == operator);
+            if own.count() >= MAX_WITHDRAWALS {
+                return Err(WithdrawalError::TooMany);
+            }
+            self.withdrawals.insert(withdrawal);
+        }
+        Ok(self.withdrawn_from(digest))
+    }
+
+    /// The verified approvals of a change without the withdrawn ones. Fails if fewer than `required` are left.
+    pub fn standing(&self, change: Digest, approvals: &[Approval], required: u32) -> Result<Vec<Approval>, ChangeError> {
+        let withdrawn = self.withdrawn_from(change);
+        let mut standing = approvals.to_vec();
+        standing.retain(|approval| !withdrawn.contains(&approval.operator));
+        let found = u32::try_from(standing.len()).unwrap_or(u32::MAX);
+        if found < required { Err(ChangeError::TooFewSignatures { found, required }) } else { Ok(standing) }
+    }
+
+    /// Forgets the withdrawals from changes of the policy that are stale at this revision.
+    pub fn reach_policy_revision(&mut self, revision: u64) {
+        self.withdrawals.retain(|withdrawal| withdrawal.policy_revision.is_none_or(|replaced| replaced >= revision));
+    }
+
+    /// Forgets all withdrawals, because every change of the old epoch is stale.
+    pub fn end_epoch(&mut self) {
+        self.withdrawals.clear();
+    }
+
+    fn withdrawn_from(&self, change: Digest) -> Vec<ClientId> {
+        let of_change = self.withdrawals.iter().filter(|withdrawal| withdrawal.change == change);
+        of_change.map(|withdrawal| withdrawal.operator).collect()
+    }
+}
