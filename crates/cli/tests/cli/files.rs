@@ -117,7 +117,7 @@ fn a_draft_keeps_its_comments_and_a_finalised_genesis_stays_unchanged() {
     assert_eq!(fs::read_to_string(&draft).unwrap(), added);
 
     let genesis = folder.join("final.toml");
-    assert_eq!(pbft(&["genesis", "finalize", path(&draft), path(&genesis)]).code, 0);
+    assert_eq!(pbft(&["genesis", "finalize", path(&draft), path(&genesis), "--open"]).code, 0);
     assert!(fs::read_to_string(&genesis).unwrap().contains("max_value_bytes = 524288\n"));
     for finalised in [genesis, testnet(folder).join("genesis.toml")] {
         let before = fs::read(&finalised).unwrap();
@@ -131,7 +131,7 @@ fn finalise_refuses_what_a_start_would_and_warns_of_an_unusable_cluster() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let (draft, genesis) = (draft(folder, "draft.toml"), folder.join("genesis.toml"));
-    let finalise = ["genesis", "finalise", path(&draft), path(&genesis)];
+    let finalise = ["genesis", "finalise", path(&draft), path(&genesis), "--open"];
     edit(&draft, "\"kv\"", "\"KV\"");
     let (code, _, message) = error(&finalise);
     assert!(code == 3 && message.contains("write name = \"kv\"") && !genesis.exists(), "{message}");

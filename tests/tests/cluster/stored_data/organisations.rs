@@ -33,7 +33,7 @@ fn the_cards_the_cluster_file_and_the_proposal_read_as_they_did() {
         stored.assert_output("ceremony show cluster.toml", "cluster");
         stored.assert_output("proposal show policy.toml --genesis net/genesis.toml", "proposal");
 
-        stored.pbft("ceremony combine alpha.card beta.card gamma.card delta.card --output new.toml");
+        stored.pbft("ceremony combine alpha.card beta.card gamma.card delta.card --open --output new.toml");
         let read = |name| fs::read_to_string(stored.folder.join(name)).unwrap().parse::<toml::Table>().unwrap();
         assert_eq!(read("new.toml")["cards"], read("cluster.toml")["cards"]);
     }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 /// Anyone can do this, and need not be trusted. The replicas of a new cluster get their ids in the order of the cards.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
-        \n  pbft ceremony combine *.card --name registry --founder-accounts\
+        \n  pbft ceremony combine *.card --name registry\
         \n  pbft ceremony combine epsilon.card --join alpha/client")]
 pub struct Combine {
     /// The files that `pbft ceremony card` wrote.
@@ -28,7 +28,7 @@ pub struct Combine {
     cards: Vec<PathBuf>,
     /// Add the cards to the running cluster of this client's or operator's home. Its operators must still admit the new keys.
     #[arg(long, value_name = "HOME")]
-    #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "test_network", "quota_bytes", "service_version", "protocol_version"])]
+    #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "open", "test_network", "quota_bytes", "service_version", "protocol_version"])]
     join: Option<PathBuf>,
     /// The cluster's name.
     #[arg(long, default_value = "cluster", value_parser = parse_name)]
@@ -36,12 +36,16 @@ pub struct Combine {
     /// The network between the replicas, which sets the timers. The default is wan, or with --join that of the home.
     #[arg(long, value_enum)]
     profile: Option<Profile>,
-    /// Give each organisation an account from the start, with the keys under NAME/ and shared/, and an equal part of the quota.
+    /// Give each organisation an account from the start, with the keys under NAME/ and shared/, and an equal part of the quota. This
+    /// is the default.
     #[arg(long)]
     founder_accounts: bool,
     /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
     #[arg(long)]
     accounts: bool,
+    /// Found a cluster without accounts, in which every client may read and erase every key, and any one operator manages the clients.
+    #[arg(long, conflicts_with_all = ["accounts", "founder_accounts"])]
+    open: bool,
     /// Found a cluster for trials, in which `pbft byzantine` may run.
     #[arg(long)]
     test_network: bool,
@@ -91,9 +95,9 @@ impl Combine {
         if self.accounts {
             genesis.require_accounts();
         }
-        if self.founder_accounts {
+        if self.founder_accounts || !(self.accounts || self.open) {
             Founders::add_to(&mut genesis, &founders(&cards));
-            let message = "--founder-accounts needs store version 4: leave out --service-version";
+            let message = "the founders' accounts need store version 4: leave out --service-version, or give --accounts or --open";
             Founders::of(&genesis).ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", message))?;
         }
         genesis.check().map_err(Failure::configuration)?;

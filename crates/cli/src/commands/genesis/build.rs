@@ -50,6 +50,9 @@ pub struct Finalise {
     /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
     #[arg(long)]
     accounts: bool,
+    /// Found a cluster without accounts, in which every client may read and erase every key, and any one operator manages the clients.
+    #[arg(long, conflicts_with = "accounts")]
+    open: bool,
     #[command(flatten)]
     service_options: ServiceOptions,
     #[command(flatten)]
@@ -156,6 +159,11 @@ impl Finalise {
             genesis.require_accounts();
         }
         check_accounts(&genesis).map_err(|problem| self.failure(problem))?;
+        if is_open(&genesis) && !self.open {
+            let message = "without accounts, any one client could read and erase every key: give --accounts, or --open if all \
+                           participants trust each other. pbft ceremony gives each founder an account instead";
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
         write_finalised(&self.genesis, &genesis)?;
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));
@@ -205,7 +213,10 @@ impl Finalise {
 /// Refuses a genesis that requires accounts which nobody could create.
 pub fn check_accounts(genesis: &Genesis) -> Result<(), &'static str> {
     if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
-        return Err("accounts need at least one operator to sign them, and the key-value store in version 3 or later");
+        return Err(
+            "accounts need at least one operator to sign them, and the key-value store in version 3 or later: add an operator, or \
+                    give --open for a cluster in which every client may read and erase every key",
+        );
     }
     Ok(())
 }
@@ -223,12 +234,17 @@ pub fn warnings(genesis: &Genesis) -> Vec<String> {
     if !BUILT_IN_SERVICES.contains(&service.as_str()) {
         warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
     }
-    if service == "kv" && !genesis.has_accounts() && !genesis.test_network && genesis.initial_state().is_none() {
-        let warning = "without --accounts, any one client can read and erase every key, and any one operator can add or revoke \
-                       clients, until the operators have signed a policy: prefer pbft ceremony combine --founder-accounts";
+    if is_open(genesis) {
+        let warning = "this cluster is founded with --open: any one client can read and erase every key, and any one operator can add \
+                       or revoke clients, until the operators have signed a policy";
         warnings.push(warning.to_owned());
     }
     warnings
+}
+
+/// Whether a store that is meant for production starts without a policy. A successor inherits its policy.
+fn is_open(genesis: &Genesis) -> bool {
+    genesis.service.name == "kv" && !genesis.has_accounts() && !genesis.test_network && genesis.initial_state().is_none()
 }
 
 fn all_keys(genesis: &Genesis) -> impl Iterator<Item = PublicKey> {

@@ -38,8 +38,8 @@ enum GenesisSubcommand {
     #[command(
         visible_alias = "finalize",
         after_help = "Examples:\
-            \n  pbft genesis finalise draft.toml genesis.toml\
-            \n  pbft genesis finalise draft.toml genesis.toml --quota 512MiB"
+            \n  pbft genesis finalise draft.toml genesis.toml --accounts\
+            \n  pbft genesis finalise draft.toml genesis.toml --accounts --quota 512MiB"
     )]
     Finalise(build::Finalise),
     /// Show the cluster id, the number of faults tolerated, and the fingerprints of all keys.

@@ -20,7 +20,8 @@ fn a_clients_card_is_never_taken_for_a_replicas() {
         "changed after it was signed",
     );
 
-    shell.succeed(&format!("ceremony combine {CARDS} shop/shop.card"));
+    assert_contains(shell.fail(&format!("ceremony combine {CARDS} shop/shop.card"), 3, "Configuration"), "--open");
+    shell.succeed(&format!("ceremony combine {CARDS} shop/shop.card --open"));
     let (client, replica) = (signing_key(&shell, "shop/client"), signing_key(&shell, "delta/replica"));
     shell.write("cluster.toml", shell.read("cluster.toml").replacen(&client, &replica, 1).replacen(&replica, &client, 1));
     assert_contains(
@@ -33,10 +34,9 @@ fn a_clients_card_is_never_taken_for_a_replicas() {
 fn any_change_to_the_cluster_file_changes_its_words_and_is_pointed_out() {
     let (founders, shell) = Founders::new("replica,operator");
     assert_eq!(shell.succeed(&format!("ceremony combine {CARDS} --accounts"))["warnings"], json!([]));
-    assert_contains(
-        shell.line(&format!("ceremony combine {CARDS}")).stderr,
-        "without --accounts, any one client can read and erase",
-    );
+    let explicit = shell.succeed(&format!("ceremony combine {CARDS} --founder-accounts"));
+    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS}")), explicit);
+    assert_contains(shell.line(&format!("ceremony combine {CARDS} --open")).stderr, "any one client can read and erase");
     let (genuine, command) = (shell.read("cluster.toml"), adopt(&shell, "cluster.toml", "alpha"));
     shell.succeed("keygen --output stranger");
     for (from, to, sign) in [
@@ -79,19 +79,19 @@ fn an_organisation_notices_a_card_that_only_has_its_name() {
 #[test]
 fn a_repeated_ceremony_corrects_an_address_and_keeps_keys_and_own_settings() {
     let (_founders, shell) = Founders::new("replica,client");
-    let first = shell.succeed(&format!("ceremony combine {CARDS}"));
+    let first = shell.succeed(&format!("ceremony combine {CARDS} --open"));
     shell.succeed(&adopt(&shell, "cluster.toml", "beta"));
     shell.write("beta/replica/config.toml", shell.read("beta/replica/config.toml") + "[limits]\npipeline = 3\n");
     let card = "ceremony card beta --roles replica,client --address 127.0.0.1:1 --client-address 127.0.0.1:2";
     assert_eq!(shell.succeed(card)["created"], json!([]));
     assert_contains(shell.line(card).text(), "Kept the existing keys in beta/replica.\nKept the existing keys in beta/client.\n");
-    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS}"))["cluster_id"], first["cluster_id"]);
+    assert_eq!(shell.succeed(&format!("ceremony combine {CARDS} --open"))["cluster_id"], first["cluster_id"]);
     assert_contains(shell.line(&adopt(&shell, "cluster.toml", "beta")).stderr, "changes to 127.0.0.1:2");
     let config = pbft_node::Home::load(&shell.path("beta/replica")).unwrap().config;
     assert_eq!((config.listen.port(), config.listen_clients.unwrap().port(), config.limits.pipeline), (1, 2, 3));
     assert_eq!(pbft_client::ClientHome::load(shell.path("beta/client")).unwrap().config.addresses[1], "127.0.0.1:2");
 
-    shell.succeed(&format!("ceremony combine {CARDS} --name other"));
+    shell.succeed(&format!("ceremony combine {CARDS} --name other --open"));
     shell.fail(&adopt(&shell, "cluster.toml", "beta/client"), 3, "Foreign");
     shell.script("mv beta/client moved");
     assert_contains(shell.fail(card, 3, "Configuration"), "beta/client is missing");
@@ -100,7 +100,7 @@ fn a_repeated_ceremony_corrects_an_address_and_keeps_keys_and_own_settings() {
 #[test]
 fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
     let (_founders, shell) = Founders::new("replica,client");
-    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&format!("ceremony combine {CARDS} --open"));
     shell.succeed(&adopt(&shell, "cluster.toml", "alpha"));
     for (command, variable, value) in [
         ("snapshot restore none --home alpha/replica", "PBFT_CONFIG_LIMITS__PIPELIME", "4"),
@@ -121,11 +121,11 @@ fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
 #[test]
 fn cards_and_the_cluster_file_survive_being_pasted_into_a_mail() {
     let (_founders, shell) = Founders::new("replica,operator");
-    let words = shell.succeed(&format!("ceremony combine {CARDS}"))["words"].clone();
+    let words = shell.succeed(&format!("ceremony combine {CARDS} --open"))["words"].clone();
     let mailers = ["sed 's/^/> /'", "fold -w 72", "fmt -s -w 72", "fold -s -w 76 | sed 's/^/>> /'"];
     for (number, (card, mailer)) in CARDS.split(' ').zip(mailers).enumerate() {
         shell.script(&format!("cat {card} | {mailer} > {number}.card; cat cluster.toml | {mailer} > mailed.toml"));
         assert_eq!(shell.succeed("ceremony show mailed.toml")["words"], words, "{mailer}");
     }
-    assert_eq!(shell.succeed("ceremony combine 0.card 1.card 2.card 3.card")["words"], words);
+    assert_eq!(shell.succeed("ceremony combine 0.card 1.card 2.card 3.card --open")["words"], words);
 }

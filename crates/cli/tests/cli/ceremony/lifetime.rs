@@ -13,7 +13,7 @@ fn organisations(shell: &Shell, home: &str) -> Value {
 #[test]
 fn a_newcomer_replaces_a_liar_and_both_are_shown_by_name() {
     let (founders, shell) = Founders::new("replica,operator,client");
-    shell.succeed(&format!("ceremony combine {CARDS} --test-network"));
+    shell.succeed(&format!("ceremony combine {CARDS} --test-network --open"));
     let mut network = founders.start(&shell);
     let shell = shell.with("PBFT_HOME", "beta/client");
     assert_eq!(organisations(&shell, "beta/client"), json!(NAMES));
@@ -57,7 +57,7 @@ fn a_newcomer_replaces_a_liar_and_both_are_shown_by_name() {
 #[test]
 fn r22_after_the_loss_of_every_disk_a_successor_is_adopted_once_the_operators_have_signed() {
     let (founders, shell) = Founders::new("replica,operator,client");
-    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&format!("ceremony combine {CARDS} --open"));
     let mut network = founders.start(&shell);
     shell.succeed("put key kept --home delta/client");
     eventually("a current backup", || (shell.line("backup run vault --home alpha/replica").code == 0).then_some(()));
@@ -111,7 +111,7 @@ fn a_cluster_that_was_founded_without_cards_gains_names_and_a_client() {
 #[test]
 fn the_list_of_clients_names_the_organisation_of_each_key_on_a_card() {
     let (founders, shell) = Founders::new("replica,operator,client");
-    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&format!("ceremony combine {CARDS} --open"));
     let _network = founders.start(&shell);
     let shell = shell.with("PBFT_HOME", "beta/operator");
     shell.write("other.toml", shell.line("keygen --output other").text());

@@ -39,7 +39,7 @@ fn operators_sign_proposals_and_requests_with_a_passphrase_or_through_the_agent(
     with_agent.succeed("ceremony card one --roles operator --operator-key held.pub");
     with_passphrase.succeed("ceremony card two --roles operator --operator-key locked");
     shell.script("cmp held.pub one/operator/keys/signing.key; cmp locked two/operator/keys/signing.key");
-    shell.succeed(&format!("ceremony combine {CARDS} one/one.card two/two.card"));
+    shell.succeed(&format!("ceremony combine {CARDS} one/one.card two/two.card --open"));
     ["one", "two"].iter().for_each(|name| drop(shell.succeed(&adopt(&shell, "cluster.toml", name))));
     let _network = founders.start(&shell);
 

@@ -17,7 +17,7 @@ fn volume_id(shell: &Shell, volume: &str) -> String {
 #[test]
 fn r16_a_replica_that_loses_its_volume_gets_no_second_journal() {
     let (_founders, shell) = Founders::new("replica");
-    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&format!("ceremony combine {CARDS} --open"));
     shell.succeed(&adopt(&shell, "cluster.toml", "alpha"));
     let (first, second) = (volume_id(&shell, "first"), volume_id(&shell, "second"));
     assert_eq!(volume_id(&shell, "first"), first);
@@ -45,7 +45,7 @@ fn r16_a_replica_that_loses_its_volume_gets_no_second_journal() {
 #[test]
 fn r16_a_replica_that_has_run_cannot_grant_an_empty_journal() {
     let (founders, shell) = Founders::new("replica,client");
-    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&format!("ceremony combine {CARDS} --open"));
     let mut network = founders.start(&shell);
     network.kill(3);
     shell.succeed("put key value --home alpha/client");
