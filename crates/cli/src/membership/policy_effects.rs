@@ -223,6 +223,10 @@ impl<'a> Comparison<'a, '_> {
         let users = self.accounts_at_any_time(|account| account.read.overlaps(keys) || account.write.overlaps(keys));
         let subject = if users.is_empty() { "clients".to_owned() } else { list_names(&users) };
         self.add(format!("{subject} can then use the values of {keys} only with the secret {secret}"), users);
+        let mut seals = self.after.sealed.all().iter().chain(self.before.sealed.all());
+        if let Some(other) = seals.find(|other| other.secret == *secret && other.keys != *keys) {
+            self.add(format!("the same secret seals {}, so whoever holds it can read both ranges", other.keys), Vec::new());
+        }
         if !self.after.accounts.iter().any(|account| account.write.overlaps(keys)) {
             self.add(format!("no account may write {keys}, so the seal protects nothing yet: check its spelling"), Vec::new());
         }

@@ -94,7 +94,9 @@ fn a_genesis_is_assembled_from_separately_generated_public_keys() {
     let (code, _, message) = error(&["genesis", "add", path(&draft), "client", path(&replicas[1])]);
     assert!(code == 3 && message.contains("is already in") && message.contains("draft.toml"), "{message}");
 
-    let made = pbft(&["genesis", "finalise", path(&draft), path(&genesis), "-o", "json"]).json();
+    let (code, _, message) = error(&["genesis", "finalise", path(&draft), path(&genesis)]);
+    assert!(code == 2 && message.contains("give --accounts, or --open") && !genesis.exists(), "{message}");
+    let made = pbft(&["genesis", "finalise", path(&draft), path(&genesis), "--open", "-o", "json"]).json();
     let shown = pbft(&["genesis", "show", path(&genesis), "-o", "json"]).json();
     assert_eq!(made, shown);
     assert_eq!((&made["n"], &made["test_network"]), (&json!(4), &json!(false)));
@@ -102,7 +104,7 @@ fn a_genesis_is_assembled_from_separately_generated_public_keys() {
     for (id, keys) in replicas.iter().enumerate() {
         assert!(fs::read_to_string(keys).unwrap().contains(made["replicas"][id]["signing_key"].as_str().unwrap()));
     }
-    let (code, name, _) = error(&["genesis", "finalise", path(&draft), path(&genesis)]);
+    let (code, name, _) = error(&["genesis", "finalise", path(&draft), path(&genesis), "--accounts"]);
     assert_eq!((code, name.as_str()), (6, "Exists"));
 }
 
@@ -292,7 +294,7 @@ fn every_command_has_help_with_examples() {
         assert!(help.text().contains("Example") && help.text().len() > 200, "{command:?}: {}", help.text());
     }
     let version = pbft(&["version", "-o", "json"]);
-    assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(2)));
+    assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(3)));
 }
 
 #[test]
@@ -304,13 +306,4 @@ fn the_examples_of_changes_use_cards_and_post_their_proposals() {
         let (_, examples) = help.text().split_once("Example").unwrap();
         assert!(examples.contains("--post") && !examples.contains("keygen"), "{examples}");
     }
-}
-
-#[test]
-fn a_range_with_a_comma_causes_a_warning() {
-    let warnings = |range| {
-        let outcome = pbft(&["account", "create", "shop", "--read-write", range, "--home", "missing"]);
-        outcome.stderr.matches("is one range, with the comma in it").count()
-    };
-    assert_eq!(["a/,b/", "a/"].map(warnings), [1, 0]);
 }

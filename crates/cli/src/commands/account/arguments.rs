@@ -3,13 +3,12 @@
 use crate::commands::client::read_entry;
 use pbft_services::kv::{AccountEdit, Interval, KeyRange, RangeEnd, Right};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_warning;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Keys {
     /// A client's card, or its public keys as printed by `pbft key show`. The client is authorised with exactly these
-    /// keys, and leaves any other account. May be repeated.
+    /// keys, and leaves any other account. A read-only client stays read-only. May be repeated.
     #[arg(long, value_name = "FILE")]
     key: Vec<PathBuf>,
     /// Bind these clients to one of the account's etcd users. Otherwise they may act for any user, as a gateway must.
@@ -55,10 +54,6 @@ impl Rights {
 }
 
 pub fn parse_range(text: &str) -> Result<Interval, &'static str> {
-    // Keys may contain commas, so this is not an error.
-    if text.contains(',') {
-        print_warning(&format!("\"{text}\" is one range, with the comma in it: give each range separately if you meant several"));
-    }
     let keys = match (text.strip_prefix('='), text.split_once("..")) {
         // An unset variable in a script must not grant everything.
         _ if text.is_empty() => return Err("it is empty: write a prefix, or .. for all keys"),
@@ -66,6 +61,10 @@ pub fn parse_range(text: &str) -> Result<Interval, &'static str> {
         (None, Some((start, ""))) => KeyRange { end: RangeEnd::Last, ..KeyRange::key(start) },
         (None, Some((start, end))) => KeyRange { end: RangeEnd::before(end), ..KeyRange::key(start) },
         (None, None) if text.ends_with('*') => return Err("a range is a prefix, not a pattern: leave out the *"),
+        // A guard or seal on "a/,b/" would protect neither range.
+        (None, None) if text.contains(',') => {
+            return Err("give each range separately. If the comma is part of the keys, write the range as START..END");
+        }
         (None, None) => KeyRange::prefix(text),
     };
     Some(Interval::from(&keys)).filter(|keys| !keys.is_empty()).ok_or("it holds no key: its end must be above its start")
@@ -83,9 +82,10 @@ mod tests {
             ("a..d", r#"the keys from "a" to before "d""#),
             ("a..", r#"the keys from "a" on"#),
             ("..", "all keys"),
+            ("a,b..a,c", r#"the keys that begin with "a,b""#),
         ] {
             assert_eq!(parse_range(text).unwrap().to_string(), meaning);
         }
-        assert_eq!(["", "=", "a..a", "b..a", "a/*"].map(|text| parse_range(text).is_ok()), [false; 5]);
+        assert_eq!(["", "=", "a..a", "b..a", "a/*", "a/,b/"].map(|text| parse_range(text).is_ok()), [false; 6]);
     }
 }

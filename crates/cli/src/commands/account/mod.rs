@@ -5,6 +5,7 @@ mod list;
 mod logins;
 mod password;
 mod propose;
+mod secret_reuse;
 mod suspend;
 
 pub use arguments::parse_range;
@@ -162,6 +163,9 @@ struct Seal {
     /// Whom a client without the secret should ask for it: an organisation or an e-mail address.
     #[arg(long, value_name = "NAME")]
     contact: String,
+    /// Allow a secret that has sealed another range, or this one before its last change of secret. All its holders can then read both.
+    #[arg(long)]
+    reuse_secret: bool,
     #[command(flatten)]
     options: PolicyOptions,
 }
@@ -196,7 +200,8 @@ impl AccountCommand {
                 options.run(vec![if append { PolicyEdit::AppendOnly(guard) } else { PolicyEdit::Guard(guard) }])
             }
             AccountSubcommand::Unguard(Unguard { range, options }) => options.run(vec![PolicyEdit::Unguard(range)]),
-            AccountSubcommand::Seal(Seal { range, secret, contact, options }) => {
+            AccountSubcommand::Seal(Seal { range, secret, contact, reuse_secret, mut options }) => {
+                options.needs_new_secret = !reuse_secret;
                 options.run(vec![PolicyEdit::Seal(SealedRange { keys: range, secret, contact })])
             }
             AccountSubcommand::Unseal(Unseal { range, options }) => options.run(vec![PolicyEdit::Unseal(range)]),

@@ -1,6 +1,7 @@
 //! Posts a change of the policy, writes it to a proposal file, or makes it if it has enough signatures.
 
 use super::logins::Logins;
+use super::secret_reuse::{self, past_seals, seals_in};
 use crate::commands::kv::{require_store, store_failure};
 use crate::membership::approve::{Approved, Posted, approve};
 use crate::membership::describe::Description;
@@ -14,8 +15,8 @@ use pbft_kv::{SEALING_DELAY, Store};
 use pbft_message::{Approval, Chain, Configuration, PolicyChange, PostedChange, codec};
 use pbft_node::ExitCode;
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, ApprovedAction, Policy, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, StoreError,
-    Transition,
+    ACCESS_STORE_VERSION, ApprovedAction, Policy, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, SealedRange,
+    StoreError, Transition,
 };
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
@@ -42,6 +43,9 @@ pub struct PolicyOptions {
     /// Propose the first policy of a cluster that is not running yet. The home needs only genesis.toml.
     #[arg(long)]
     offline: bool,
+    /// Whether the command seals a range, and must refuse a secret that has been used before.
+    #[arg(skip)]
+    pub needs_new_secret: bool,
     #[command(flatten)]
     pub client: ClientOptions,
 }
@@ -80,25 +84,48 @@ impl PolicyOptions {
 
     fn propose_first(&self, edits: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
         let chain = known_chain(None, Some(&self.client.home))?;
-        self.write(&CurrentPolicy { policy: first_policy(chain.head()), chain, logins: Logins::default() }, edits)
+        self.write(&CurrentPolicy { policy: first_policy(chain.head()), chain, logins: Logins::default() }, edits, &[])
     }
 
     async fn propose(&self, cluster: Cluster, edits: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
         let current = CurrentPolicy::fetch(&cluster).await?;
         let head = current.chain.head();
+        let past_seals = self.past_seals(&cluster, &current).await?;
         let decides_alone = head.threshold() == 1 && head.is_operator(cluster.client.id());
         if self.proposal.is_some() || !(self.post || decides_alone) {
-            return self.write(&current, edits);
+            return self.write(&current, edits, &past_seals);
         }
+        self.check_secrets(&edits, past_seals.iter())?;
         let change = PolicyChange::new(head, current.policy.revision, codec::encode(&edits));
         let signers = Signers { names: Names::of_home(&self.client.home), operators: vec![cluster.client.id()] };
         Outcome::of(&edits, &current, &signers)?.approved(&cluster, &self.client, &change, &[]).await
     }
 
-    fn write(&self, current: &CurrentPolicy, added: Vec<PolicyEdit>) -> Result<Outcome, Failure> {
+    /// The seals against which a new one is checked, oldest first.
+    async fn past_seals(&self, cluster: &Cluster, current: &CurrentPolicy) -> Result<Vec<SealedRange>, Failure> {
+        if !self.needs_new_secret || current.chain.head().service_version() < REGISTER_STORE_VERSION {
+            return Ok(Vec::new());
+        }
+        let store = Store::new(cluster.client.clone());
+        let mut seals = past_seals(&store).await.map_err(|error| store_failure(&store, error))?;
+        // The register omits the edits of a very large change.
+        seals.extend_from_slice(current.policy.sealed.all());
+        Ok(seals)
+    }
+
+    fn check_secrets<'a>(&self, edits: &[PolicyEdit], earlier: impl Iterator<Item = &'a SealedRange>) -> Result<(), Failure> {
+        if !self.needs_new_secret {
+            return Ok(());
+        }
+        let earlier: Vec<&SealedRange> = earlier.collect();
+        seals_in(edits).try_for_each(|new| secret_reuse::check(new, &earlier))
+    }
+
+    fn write(&self, current: &CurrentPolicy, added: Vec<PolicyEdit>, past_seals: &[SealedRange]) -> Result<Outcome, Failure> {
         let CurrentPolicy { chain, policy, .. } = current;
         let file = self.proposal.clone().unwrap_or_else(|| format!("policy-{}.toml", policy.revision.saturating_add(1)).into());
         let earlier = if file.is_file() { unsigned_edits(&file, chain.head(), policy)? } else { Vec::new() };
+        self.check_secrets(&added, past_seals.iter().chain(seals_in(&earlier)))?;
         let edits = [earlier.as_slice(), &added].concat();
         // The file keeps these warnings while others sign it.
         let mut outcome = Outcome::of(&edits, current, &Signers::default())?;
