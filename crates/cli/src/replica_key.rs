@@ -7,7 +7,7 @@ use pbft_node::{ExitCode, read_signing_key, try_signer};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::testnet::random_key;
 use std::fmt::Display;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 #[derive(Clone, clap::Args)]
 pub struct ReplicaKey {
@@ -36,6 +36,29 @@ impl ReplicaKey {
     /// That key, or else a new one for a file.
     pub fn given_or_new(&self) -> Result<SecretKey, Failure> {
         self.given()?.map_or_else(random_key, Ok)
+    }
+}
+
+/// The options for the signing key that replaces a replica's present one.
+#[derive(Clone, clap::Args)]
+pub struct NextReplicaKey {
+    #[command(flatten)]
+    pub key: ReplicaKey,
+    /// Create the new signing key as a file, although ssh-agent holds the present one.
+    #[arg(long, conflicts_with = "replica_key")]
+    leave_agent: bool,
+}
+
+impl NextReplicaKey {
+    /// Refuses to follow a key that cannot be copied with one that can, unless that is asked for.
+    pub fn check_protection(&self, home: &Path) -> Result<(), Failure> {
+        let is_external = read_signing_key(&home.join("keys/signing.key")).is_ok_and(|present| present.is_external());
+        if is_external && self.key.replica_key.is_none() && !self.leave_agent {
+            let message = "ssh-agent holds this replica's signing key: name the next one with --replica-key, or give --leave-agent \
+                           for a key in a file. Nothing was changed";
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
+        Ok(())
     }
 }
 

@@ -2,14 +2,14 @@
 
 use super::replica::home_failure;
 use crate::public_keys::PREDECESSOR_COMMENT;
-use crate::replica_key::{ReplicaKey, used_before};
+use crate::replica_key::{NextReplicaKey, used_before};
 use pbft_crypto::{PublicKey, SecretKey, key_path, read_secret_key, write_secret_key};
 use pbft_files::sync_directory;
 use pbft_node::{ExitCode, Home, NEXT_KEY_FILES, read_signing_key};
 use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, load_client_home, local_chain};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
+use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::testnet::random_key;
 use serde::Serialize;
@@ -41,7 +41,7 @@ enum KeySubcommand {
         #[command(flatten)]
         show: Show,
         #[command(flatten)]
-        signing_key: ReplicaKey,
+        signing_key: NextReplicaKey,
     },
     RotateTransport(RotateTransport),
 }
@@ -73,7 +73,8 @@ struct Shown {
 /// new key can connect. With --finish, this tests the new key against the cluster and replaces keys/transport.key with it. The signing
 /// key, which identifies the client, does not change.
 ///
-/// For a replica, use `pbft key rotate`. With accounts and a threshold above 1, replace an operator instead: see `pbft operator`.
+/// For a replica, use `pbft key rotate`. An operator submits its own new key. With accounts and a threshold above 1, replace an
+/// operator instead: see `pbft operator`.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft key rotate-transport --home net/client-0 > new.toml\
@@ -124,7 +125,7 @@ fn print_keys(output: FormatOption, keys: Result<PublicKeys, Failure>) -> ExitCo
 }
 
 /// Creates a replica's next keys. Existing ones are reused, because operators may already have signed for them.
-fn next_replica_keys(home: &Path, option: &ReplicaKey) -> Result<PublicKeys, Failure> {
+fn next_replica_keys(home: &Path, option: &NextReplicaKey) -> Result<PublicKeys, Failure> {
     Home::read_config(home).map_err(home_failure)?;
     if !home.join("keys/signing.key").exists() {
         let message = "the replica's keys are not in keys/, so it cannot switch them: replace it instead (pbft member replace)";
@@ -134,12 +135,12 @@ fn next_replica_keys(home: &Path, option: &ReplicaKey) -> Result<PublicKeys, Fai
     if transport.exists() && !signing.exists() {
         return Err(Failure::configuration("the last rotation was interrupted: start the replica to complete it"));
     }
-    let given = option.given()?;
-    check_next_signing_key(home, &signing, given.as_ref())?;
-    if given.is_some() {
-        print_stderr(
-            "Before the operators approve, make sure that the replica runs with this agent's SSH_AUTH_SOCK. Otherwise it will stop.",
-        );
+    if !signing.exists() {
+        option.check_protection(home)?;
+    }
+    let given = option.key.given()?;
+    if let Some(key) = &given {
+        check_next_signing_key(home, &signing, key)?;
     }
     let public = |file: &Path, key: Option<SecretKey>| {
         if !file.exists() {
@@ -153,17 +154,9 @@ fn next_replica_keys(home: &Path, option: &ReplicaKey) -> Result<PublicKeys, Fai
     Ok(PublicKeys { signing_key: public(&signing, given)?, transport_key: public(&transport, None)? })
 }
 
-/// Refuses a `given` key that is not new, or that would be ignored because another one waits in the file `next`.
-fn check_next_signing_key(home: &Path, next: &Path, given: Option<&SecretKey>) -> Result<(), Failure> {
+/// Refuses a given key that is not new, or that would be ignored because another one waits in the file `next`.
+fn check_next_signing_key(home: &Path, next: &Path, key: &SecretKey) -> Result<(), Failure> {
     let present = read_signing_key(&home.join("keys/signing.key"));
-    let Some(key) = given else {
-        if !next.exists() && present.is_ok_and(|key| key.is_external()) {
-            print_warning(
-                "the present signing key is in ssh-agent, but the next one is a file: to stay in the HSM, see --replica-key",
-            );
-        }
-        return Ok(());
-    };
     if next.exists() {
         let message = format!(
             "another key waits in {}: finish that rotation, or delete both next keys if no operator has approved them",

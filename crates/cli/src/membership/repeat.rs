@@ -3,12 +3,11 @@
 //! The hand-offs list every change, so most repeats can be recognised from any home. The exception is a removal by id: ids move
 //! down, so the same words can also ask for the removal of the next replica.
 
-use pbft_crypto::{Digest, PublicKey};
+use pbft_crypto::Digest;
 use pbft_files::{create_directory, sync_directory};
 use pbft_message::{Amendment, Chain, Change, Configuration, ReplicaId};
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_warning;
 use pbft_toolkit::submit_change::newest_change;
 use std::fs::File;
 use std::io;
@@ -40,20 +39,15 @@ impl Intent {
             return Ok(Self::Done(earlier.clone()));
         };
         let digest = earlier.digest();
-        match removals.stage(digest) {
-            Some(Stage::Reported) => Ok(Self::Make(amendment)),
-            Some(Stage::Sent) if digest == chain.head().digest() => Ok(Self::Done(earlier.clone())),
-            None if !was_member(holder, earlier, chain) => Ok(Self::Make(amendment)),
-            _ => {
-                let message = format!(
-                    "if this repeats an earlier command, it is already done: a replica {replica} was removed in the change to epoch \
-                     {}. Another replica has that id now; to remove it too, name it by its key: pbft member remove {holder}. \
-                     Nothing was changed",
-                    earlier.epoch.0.saturating_add(1)
-                );
-                Err(Failure::new(ExitCode::Refused, "AlreadyRemoved", message))
-            }
+        if removals.stage(digest) == Some(Stage::Sent) && digest == chain.head().digest() {
+            return Ok(Self::Done(earlier.clone()));
         }
+        let message = format!(
+            "if this repeats an earlier command, it is already done: a replica {replica} was removed in the change to epoch {}. \
+             Another replica has that id now; to remove it too, name it by its key: pbft member remove {holder}. Nothing was changed",
+            earlier.epoch.0.saturating_add(1)
+        );
+        Err(Failure::new(ExitCode::Refused, "AlreadyRemoved", message))
     }
 }
 
@@ -70,12 +64,6 @@ fn is_in_effect(amendment: &Amendment, current: &Configuration) -> bool {
         Amendment::Quota { bytes } => *bytes == current.service_settings().quota_bytes,
         _ => false,
     }
-}
-
-/// Whether the replica with this key, or one whose place it took, was a member when `change` was made.
-fn was_member(key: PublicKey, change: &Change, chain: &Chain) -> bool {
-    let then = chain.head().history().filter(|configuration| configuration.epoch() == change.epoch);
-    then.flat_map(|configuration| &configuration.amended().replicas).any(|entry| chain.lineage(entry.signing_key).contains(&key))
 }
 
 /// The id whose keys an amendment takes out of the cluster.
@@ -131,13 +119,9 @@ impl Removals {
 
     /// Records the stage of a change, if it removes or replaces a replica.
     pub fn record(&self, change: &Change, stage: Stage) {
-        let Some(replica) = leaver(&change.amendment) else { return };
-        if let Err(error) = self.create(change.digest(), stage)
-            && stage == Stage::Reported
-            && matches!(change.amendment, Amendment::RemoveReplica { .. })
-        {
-            let folder = self.folder.display();
-            print_warning(&format!("cannot write to {folder} ({error}), so name the next replica {replica} to remove by its key"));
+        if leaver(&change.amendment).is_some() {
+            // Without the record, a repeat is refused instead of being reported as done.
+            let _ = self.create(change.digest(), stage);
         }
     }
 

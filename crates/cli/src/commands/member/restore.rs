@@ -6,15 +6,15 @@ use super::target::{ReplicaArgument, Target};
 use crate::commands::ceremony::current_cluster_file;
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Intent;
-use crate::replica_key::ReplicaKey;
+use crate::replica_key::NextReplicaKey;
 use pbft_crypto::PublicKey;
 use pbft_files::parent_directory;
 use pbft_message::{Amendment, Change, ChangeError, ClientId, ReplicaId};
-use pbft_node::{ExitCode, read_signing_key};
+use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{ClusterFile, Names};
 use pbft_toolkit::doctor::observation::is_voting;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{escape_path, print_stderr, print_warning};
+use pbft_toolkit::output::{escape_path, print_stderr};
 use pbft_toolkit::signing_key::SigningKey;
 use pbft_toolkit::submit_change::refusal;
 use pbft_toolkit::testnet::random_key;
@@ -40,7 +40,7 @@ pub struct Restore {
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
     #[command(flatten)]
-    signing_key: ReplicaKey,
+    signing_key: NextReplicaKey,
     #[command(flatten)]
     place: Place,
     #[command(flatten)]
@@ -99,7 +99,7 @@ impl Restore {
         }
         let address = self.place.address(chain.head(), &file.addresses.for_replicas, Some(replica))?;
         let new_home = NewHome { path: home, file, replica, address };
-        let given_key = self.signing_key.given()?;
+        let given_key = self.signing_key.key.given()?;
         if let Some(Change { epoch, amendment: Amendment::ReplaceReplica { replica: then, keys, address }, .. }) =
             earlier_proposal(home, chain)
         {
@@ -112,11 +112,7 @@ impl Restore {
                 return Ok(Intent::of(Amendment::ReplaceReplica { replica, keys, address }, chain));
             }
         }
-        if given_key.is_none() && read_signing_key(&home.join("keys/signing.key")).is_ok_and(|old| old.is_external()) {
-            print_warning(
-                "the old signing key was in ssh-agent, but the new one is a file: to use the HSM, repeat this with --replica-key",
-            );
-        }
+        self.signing_key.check_protection(home)?;
         new_home.create(given_key.map_or_else(random_key, Ok)?).map(Intent::Make)
     }
 

@@ -77,6 +77,11 @@ fn r22_a_repeated_removal_does_not_remove_the_replica_that_has_replaced_its_own(
     // Once this home has removed a replica 4, its earlier attempt is settled.
     twice(&network, &format!("member remove {}", signing_keys(&network)[4].as_str().unwrap()), 3);
     assert_eq!(network.succeed(&format!("member remove 4 {AS_OPERATOR}"))["already_done"], true);
+
+    // A late repeat does not remove a newcomer that has got the same id.
+    let address = new_replica(&network, "later");
+    network.succeed(&format!("member add later.toml --address {address} {AS_OPERATOR}"));
+    network.refuse(&format!("member remove 4 {AS_OPERATOR}"), "AlreadyRemoved");
 }
 
 #[test]
@@ -95,7 +100,7 @@ fn r22_every_other_change_is_made_once() {
     }
     twice(&network, "change quota 1GiB", 5);
     network.redirect("keygen --output second", "second.toml");
-    twice(&network, "operator add second.toml", 6);
+    twice(&network, "operator add second.toml --threshold 1", 6);
     let second = network.succeed("key show --home second")["signing_key"].as_str().unwrap()[..8].to_owned();
     twice(&network, &format!("operator remove {second}"), 7);
     network.refuse(&format!("operator add second.toml {AS_OPERATOR}"), "KeyInUse");
