@@ -4,24 +4,24 @@ use super::{CARDS, Founders, NAMES, adopt, signing_key};
 use crate::harness::{Network, Outcome, Shell, assert_contains, eventually};
 use serde_json::{Value, json};
 
-fn start() -> (Network, Shell) {
+pub(super) fn start() -> (Network, Shell) {
     start_with("")
 }
 
-fn start_with(options: &str) -> (Network, Shell) {
+pub(super) fn start_with(options: &str) -> (Network, Shell) {
     let (founders, shell) = Founders::new("replica,operator,client");
-    shell.succeed(&format!("ceremony combine {CARDS} --founder-accounts --profile lan{options}"));
+    shell.succeed(&format!("ceremony combine {CARDS} --profile lan{options}"));
     (founders.start(&shell), shell.with("PBFT_HOME", "alpha/operator"))
 }
 
-fn post(shell: &Shell, line: &str) -> String {
+pub(super) fn post(shell: &Shell, line: &str) -> String {
     let posted = shell.succeed(line);
     assert_eq!(posted["applied"], false);
     posted["digest"].as_str().unwrap().to_owned()
 }
 
 /// Returns whether the change is then applied.
-fn approve(shell: &Shell, id: &str, name: &str) -> bool {
+pub(super) fn approve(shell: &Shell, id: &str, name: &str) -> bool {
     shell.succeed(&format!("proposal approve {id} --home {name}/operator"))["applied"] == true
 }
 
@@ -35,7 +35,7 @@ fn approve_together(shell: &Shell, id: &str, names: [&str; 2]) -> [Outcome; 2] {
     outcomes
 }
 
-fn pending(shell: &Shell) -> Vec<Value> {
+pub(super) fn pending(shell: &Shell) -> Vec<Value> {
     shell.succeed("proposal list --home delta/client")["proposals"].as_array().unwrap().clone()
 }
 
