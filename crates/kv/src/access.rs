@@ -106,10 +106,11 @@ impl Store {
         self.joint(&Command::Approve { id, digest }).await
     }
 
-    /// Removes a pending joint write of this client's account.
+    /// Removes a pending joint write of this client's account. From another account's, it removes this account's approval, which
+    /// needs store version 6.
     pub async fn withdraw(&self, id: LeaseId) -> Result<(), Error> {
         // The id of an ordinary lease must not delete that lease's keys.
-        self.joint_write(id).await?;
+        self.as_stored().joint_write(id).await?;
         self.execute(&Command::Revoke { id }).await.map(drop)
     }
 

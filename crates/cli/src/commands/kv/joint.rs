@@ -62,7 +62,7 @@ enum JointSubcommand {
         #[arg(value_parser = parse_digest)]
         digest: Digest,
     },
-    /// Remove a pending write that this account has proposed.
+    /// Remove a pending write that this account has proposed, or withdraw its approval of another account's.
     #[command(after_help = "Example:\n  pbft joint withdraw ID --home alpha")]
     Withdraw(Selected),
 }
@@ -89,7 +89,8 @@ impl JointCommand {
             JointSubcommand::Withdraw(Selected { id, options }) => {
                 let done = with_store(&options, async |store| store.withdraw(id).await);
                 let output = done.map(|()| (json!({ "ok": true, "id": lease_hex(id) }), ExitCode::Yes));
-                options.client.format.end(output, |_| print_text(&format!("joint write {} is withdrawn", lease_hex(id))))
+                let text = format!("this account has withdrawn from joint write {}", lease_hex(id));
+                options.client.format.end(output, |_| print_text(&text))
             }
         }
     }

@@ -3,7 +3,7 @@
 //! A pending joint write has a lease of the proposer's account, which nobody can renew. The end of that lease removes it.
 
 use super::call::Call;
-use crate::kv::access::{Caller, DEFAULT_ID, Proposal, Writer};
+use crate::kv::access::{AccountId, Caller, DEFAULT_ID, Proposal, Writer};
 use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::refusal::Refusal;
 use crate::kv::state::State;
@@ -72,6 +72,25 @@ impl State {
         })?;
         let report = self.run_joint(&proposal, report, call.work)?;
         self.revoke(id, None).map(|()| report)
+    }
+
+    /// Whether `id` is another account's pending joint write, from which this account can withdraw its approval.
+    pub(super) fn has_approved(&self, account: AccountId, id: LeaseId) -> bool {
+        let owner = self.leases.get(id).map(|lease| lease.account).filter(|owner| *owner != account);
+        let proposal = owner.and_then(|owner| self.access.proposal(owner, id));
+        self.rules().withdraws_approvals && proposal.is_some_and(|proposal| proposal.approvals.contains_key(&account))
+    }
+
+    /// Removes the approval of the sender's account. The joint write stays pending, and the account may approve it again.
+    pub(super) fn withdraw_approval(&mut self, call: &Call<'_>, id: LeaseId) -> Result<(), StoreError> {
+        let owner = self.leases.get(id).ok_or(JointError::NotFound)?.account;
+        call.work.pay(Task::ChangeAccount(self.access.data(owner).map_or(0, |data| data.bytes())))?;
+        self.access.change(owner, |data| {
+            if let Some(proposal) = data.proposals.get_mut(&id) {
+                proposal.approvals.remove(&call.writer.account);
+            }
+        });
+        Ok(())
     }
 
     pub(super) fn joint_write(&self, call: &Call<'_>, id: LeaseId) -> Result<JointWrite, StoreError> {
