@@ -36,6 +36,10 @@ class Endpoint:
         with inside(self.site):
             wait_until(f"{self.process.name} listens", lambda: http_get(self.port, "/version"))
 
+    def wait_until_healthy(self) -> None:
+        """Unlike a read, this needs no login."""
+        wait_until(f"{self.process.name} is healthy", lambda: http_get(self.port, "/health")[0] == 200)
+
     def wait_until_serving(self, timeout: float = TIMEOUT) -> None:
         with inside(self.site):
             wait_until(f"{self.process.name} serves reads", lambda: revision(self.port), timeout)
@@ -155,7 +159,7 @@ def restore_etcd(space: Workspace, snapshot: Path) -> Endpoint:
     output_of("etcdutl", "snapshot", "restore", snapshot, *member)
     urls = [f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}"]
     endpoint = Endpoint(space.spawn(name, "etcd", *member, *urls), port)
-    endpoint.wait_until_serving()
+    endpoint.wait_until_healthy()
     return endpoint
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from clusters import Endpoint, restore_etcd, start_etcd
-from harness import HOST, Failure, Workspace, call, encode, expect, expect_equal, free_ports, output_of, revision, wait_until
+from harness import HOST, Failure, Workspace, attempt, call, encode, expect, expect_equal, free_ports, output_of, revision, wait_until
 from kube_server import Failed, Server
 from scenarios import Healthy
 
@@ -81,6 +81,8 @@ def keys(scenario: Healthy) -> str:
         output_of("etcdctl", f"--endpoints={etcd.url}", *words.split())
 
     command = _import_command(scenario, f"--endpoints={etcd.url}", "--user=root:secret")
+    expect("WouldLoseProtection" in output_of(*command, code=4), "the import did not refuse to drop etcd's passwords")
+    command.append("--drop-protection")
     importer = space.spawn("import", *command)
     wait_until("the import writes", lambda: revision(gateway.port) > 1)
     importer.stop()
@@ -110,9 +112,44 @@ def keys(scenario: Healthy) -> str:
     output_of("etcdutl", "snapshot", "status", _save(space, restored, "emptied.db"))
 
     call(gateway.port, "kv/deleterange", ALL_KEYS)
-    output_of(*_import_command(scenario, "--snapshot", _save(space, etcd, "theirs.db", "--user=root:secret")))
+    command = _import_command(scenario, "--snapshot", _save(space, etcd, "theirs.db", "--user=root:secret"))
+    expect("WouldLoseProtection" in output_of(*command, code=4), "the import did not refuse to drop the snapshot's passwords")
+    output_of(*command, "--drop-protection")
     expect(_entries(gateway) == entries, "the keys from etcd's snapshot differ from etcd's")
     return f"{len(entries)} keys, of which a resumed import found {summary['unchanged_keys']}, moved in, out and in again"
+
+
+def passwords(scenario: Healthy) -> str:
+    """A restored etcd asks for passwords, and its owner sets them as the manual says."""
+    space, gateway = scenario.space, scenario.endpoint
+    call(gateway.port, "kv/put", {"key": encode("shop/tea"), "value": encode("3")})
+    setup = ["user add root:old", "user grant-role root root", "role add shop", "role grant-permission shop read shop/ --prefix"]
+    for words in [*setup, "user add till:old", "user grant-role till shop", "auth enable"]:
+        output_of("etcdctl", f"--endpoints={gateway.url}", *words.split())
+    restored = restore_etcd(space, _save(space, gateway, "ours.db", "--user=root:old"))
+    expect_equal("a read without a login", attempt(restored.port, "kv/range", ALL_KEYS)[0], 400)
+    for password in ("", "old"):
+        expect_equal("a login", attempt(restored.port, "auth/authenticate", {"name": "root", "password": password})[0], 400)
+    restored.process.stop()
+
+    key, certificate, url = space.folder / "root.key", space.folder / "root.crt", f"https://{HOST}:{restored.port}"
+    subject = ["-subj", "/CN=root", "-addext", f"subjectAltName=IP:{HOST}"]
+    output_of("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", key, "-out", certificate, *subject)
+    urls = [f"--listen-client-urls={url}", f"--advertise-client-urls={url}", f"--listen-peer-urls=http://{HOST}:{restored.port + 1}"]
+    tls = [f"--cert-file={certificate}", f"--key-file={key}", "--client-cert-auth", f"--trusted-ca-file={certificate}"]
+    secure = space.spawn("secure", "etcd", f"--data-dir=etcd-{restored.port}", *urls, *tls)
+    wait_until("etcd serves", lambda: "serving client traffic securely" in secure.log())
+    as_root = ["etcdctl", f"--endpoints={url}", f"--cacert={certificate}", f"--cert={certificate}", f"--key={key}"]
+    output_of(*as_root, "user", "passwd", "root", "--interactive=false", stdin="new\n")
+    secure.stop()
+
+    restored.process.start()
+    restored.wait_until_healthy()
+    etcdctl = ["etcdctl", f"--endpoints={restored.url}"]
+    output_of(*etcdctl, "--user=root:new", "user", "passwd", "till", "--interactive=false", stdin="new\n")
+    expect_equal("the user's key", output_of(*etcdctl, "--user=till:new", "get", "shop/tea").split(), ["shop/tea", "3"])
+    output_of(*etcdctl, "--user=till:new", "put", "shop/tea", "4", code=1)
+    return "the restored etcd kept the roles, and let nobody in until root had set the passwords"
 
 
 def kubernetes(scenario: Healthy) -> str:

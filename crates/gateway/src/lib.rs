@@ -30,6 +30,7 @@ mod login;
 mod methods;
 mod metrics;
 mod pem;
+mod protection;
 mod proto;
 mod server;
 mod snapshot;

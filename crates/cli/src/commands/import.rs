@@ -2,13 +2,13 @@
 
 use super::kv::{require_data_access, store_failure};
 use pbft_files::size;
-use pbft_gateway::import::{ImportError, SourceConfig, Summary, import, import_snapshot};
+use pbft_gateway::import::{CopyError, ImportError, ImportOptions, SourceConfig, Summary, import, import_snapshot};
 use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_kv::Store;
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_text, print_warning};
+use pbft_toolkit::output::print_text;
 use pbft_toolkit::progress::Progress;
 use serde::Serialize;
 use std::io::ErrorKind;
@@ -16,11 +16,13 @@ use std::path::PathBuf;
 
 /// Copy the keys of a running etcd, or of its snapshot, into the store.
 ///
-/// All keys are read at one etcd revision, so stop etcd's writers first: later changes are not copied. In an empty store, the keys
-/// keep their revisions and versions, and repeating an interrupted import resumes it. In any other store they get new ones.
+/// All keys are read at one etcd revision, so stop etcd's writers first: the import fails if they change the keys. In an empty
+/// store, the keys keep their revisions and versions, and repeating an interrupted import resumes it. Elsewhere they get new ones.
 /// Leases keep their ids and their granted time to live. The history is not copied.
 ///
 /// Roles, permissions and users are copied to the client's account, if etcd lets the given user list them. Passwords are not.
+///
+/// Nothing is copied unless this cluster protects the keys as their source did, with passwords, guards, seals and accounts.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft import --home net/client-0 --endpoints 127.0.0.1:2379\n  \
                         pbft import --home net/client-0 --snapshot etcd.db\n  \
@@ -37,8 +39,15 @@ pub struct Import {
     #[arg(long)]
     prefix: Option<String>,
     /// Import even if the store has keys under the prefix. Those that etcd has too are replaced; the others stay.
+    /// Existing roles and users gain the rights of their namesakes in etcd.
     #[arg(long)]
     overwrite: bool,
+    /// Copy the keys although this cluster lacks the passwords, guards, seals or accounts that protected them.
+    #[arg(long)]
+    drop_protection: bool,
+    /// Copy guarded keys although that loses their authors, and the register's joint writes.
+    #[arg(long)]
+    without_register: bool,
     /// Use TLS, and verify etcd's certificate with these authorities (PEM).
     #[arg(long, env = "ETCDCTL_CACERT", value_name = "FILE")]
     cacert: Option<PathBuf>,
@@ -82,36 +91,26 @@ impl Import {
             last = *summary;
             progress.set_message(format!("copied {} of {} keys", summary.keys, summary.source_keys));
         };
-        let prefix = self.prefix.as_deref().unwrap_or_default().as_bytes();
+        let options = ImportOptions {
+            prefix: self.prefix.clone().unwrap_or_default().into(),
+            overwrite: self.overwrite,
+            drop_protection: self.drop_protection,
+            without_register: self.without_register,
+        };
         let result = match &self.snapshot {
-            Some(file) => import_snapshot(file, &store, prefix, self.overwrite, report).await,
-            None => import(&source, &store, prefix, self.overwrite, report).await,
+            Some(file) => import_snapshot(file, &store, &options, report).await,
+            None => import(&source, &store, &options, report).await,
         };
         progress.end();
-        warn_of_wider_access(result.as_ref().unwrap_or(&last));
         result.map_err(|error| {
+            let has_own_remedy = matches!(error, ImportError::SourceChanged | ImportError::Protection(_));
             let mut failure = failure(&store, error);
-            if last.keys > 0 {
+            if last.keys > 0 && !has_own_remedy {
                 let remedy = if last.keeps_revisions { "to resume it" } else { "with --overwrite" };
                 failure.message.push_str(&format!("; {} keys were copied and stay: repeat the import {remedy}", last.keys));
             }
             failure
         })
-    }
-}
-
-fn warn_of_wider_access(summary: &Summary) {
-    if summary.drops_logins {
-        print_warning(
-            "etcd has users, but authentication is disabled here: anyone who reaches a gateway can read and delete the copied keys \
-             without a password, until you run etcdctl auth enable",
-        );
-    }
-    if summary.extended_grants > 0 {
-        print_warning(&format!(
-            "{} roles and users existed already, and now also have the rights of their namesakes in etcd",
-            summary.extended_grants
-        ));
     }
 }
 
@@ -140,7 +139,32 @@ fn failure(store: &Store, error: ImportError) -> Failure {
             let remedy = "have the operators run `pbft account grant NAME --compact`, or give --overwrite to accept new revisions";
             Failure::new(ExitCode::Refused, "PermissionDenied", format!("{error}: {remedy}"))
         }
+        ImportError::GuardedRevisions => {
+            Failure::new(ExitCode::Refused, "PermissionDenied", format!("{error}: give --overwrite to accept new revisions"))
+        }
+        ImportError::Namesake(_) => Failure::new(
+            ExitCode::Refused,
+            "NotEmpty",
+            format!("{error}: delete it, or give --overwrite to add etcd's rights to it"),
+        ),
+        ImportError::WouldLoseRecords => {
+            let remedy = "use pbft recover, which keeps them, or give --without-register. Nothing was copied";
+            Failure::new(ExitCode::Refused, "WouldLoseRecords", format!("{error}: {remedy}"))
+        }
+        ImportError::UnknownProtection => {
+            Failure::new(ExitCode::Refused, "WouldLoseProtection", format!("{error}: upgrade it, or give --drop-protection"))
+        }
+        ImportError::SourceChanged => Failure::new(ExitCode::No, "SourceChanged", error),
+        ImportError::Protection(error) => copy_failure(error),
         _ => Failure::configuration(error),
+    }
+}
+
+pub(super) fn copy_failure(error: CopyError) -> Failure {
+    match error {
+        CopyError::Unprotected(_) => Failure::new(ExitCode::Refused, "WouldLoseProtection", error),
+        CopyError::GuardClosed(_) | CopyError::GuardedValue(_) => Failure::new(ExitCode::Refused, "PermissionDenied", error),
+        CopyError::GuardOpen(_) => Failure::new(ExitCode::No, "GuardOpen", error),
     }
 }
 
@@ -151,9 +175,10 @@ fn show(Output { summary, .. }: &Output) {
     }
     if summary.roles > 0 || summary.users > 0 {
         let Summary { roles, users, .. } = summary;
-        print_text(&format!(
-            "copied roles {roles}, users {users}; set their passwords with etcdctl user passwd, then run etcdctl auth enable"
-        ));
+        print_text(&format!("copied roles {roles}, users {users}; set the passwords of new users with etcdctl user passwd"));
+    }
+    if summary.extended_grants > 0 {
+        print_text(&format!("roles and users that were there before, now also with etcd's rights: {}", summary.extended_grants));
     }
     if summary.source_keys == 0 {
         return print_text("no key was copied: etcd has none, or none under --prefix");
@@ -168,12 +193,6 @@ fn show(Output { summary, .. }: &Output) {
     }
     if summary.is_resumed {
         print_text(&format!("keys that an interrupted import had copied already: {}", summary.unchanged_keys));
-    }
-    if summary.missed_revisions > 0 {
-        print_text(&format!(
-            "warning: revisions that etcd made during the import, which were not copied: {}",
-            summary.missed_revisions
-        ));
     }
     let consequence = if summary.keeps_revisions {
         "the keys have kept their revisions"

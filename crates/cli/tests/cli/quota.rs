@@ -151,7 +151,8 @@ fn backups_and_a_successor_keep_the_version_and_the_quota() {
     network.succeed(&format!("lease revoke {lease}"));
     network.succeed("delete a");
 
-    let loaded = network.succeed("snapshot load backup --genesis net/genesis.toml");
+    network.refuse("snapshot load backup --genesis net/genesis.toml", "WouldLoseKeys");
+    let loaded = network.succeed("snapshot load backup --genesis net/genesis.toml --without-leased-keys");
     assert_eq!(loaded, json!({ "ok": true, "loaded": 1, "already_there": 0, "leased": 1 }));
     assert_eq!((network.line("get a").text().trim(), network.line("get held").code), ("2", 1));
 }

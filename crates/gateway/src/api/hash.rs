@@ -1,22 +1,24 @@
-//! Hash and HashKV, with which operators compare endpoints.
+//! Hash and HashKV, with which operators compare endpoints, and the check that they and snapshots cover the whole store.
 
 use super::Api;
 use super::responses::{key_value, signed};
-use crate::errors::{EtcdError, to_status};
+use crate::errors::{EtcdError, gateway_error, to_status};
 use crate::proto::{EmptyRequest, HashRequest, HashResponse};
 use crc32c::{crc32c, crc32c_append};
+use pbft_services::kv::{KeySet, Range};
 use prost::Message;
-use tonic::Status;
+use tonic::{Code, Status};
 
 impl Api {
     pub async fn hash_store(&self, _: EmptyRequest) -> Result<HashResponse, Status> {
         Ok(HashResponse { compact_revision: 0, ..self.hash_keys(HashRequest::default()).await? })
     }
 
-    /// The checksum of the entries that the caller may read, as of one revision. It depends neither on the history nor on the
+    /// The checksum of all entries, as of one revision. It depends neither on the history nor on the
     /// secrets that this gateway holds.
     pub async fn hash_keys(&self, request: HashRequest) -> Result<HashResponse, Status> {
         let (_permit, readable) = self.begin_scan().await?;
+        self.check_whole_store(&readable).await?;
         let status = self.store_status().await?;
         let revision = match u64::try_from(request.revision) {
             Ok(0) | Err(_) => status.revision,
@@ -35,5 +37,32 @@ impl Api {
         }
         let compact_revision = if status.compacted == 0 { -1 } else { signed(status.compacted) };
         Ok(HashResponse { header: self.header(status.revision), hash, compact_revision })
+    }
+
+    /// Fails unless `readable` holds every key that the store has, and every key that an account may write.
+    pub async fn check_whole_store(&self, readable: &KeySet) -> Result<(), Status> {
+        if *readable == KeySet::all() || (self.covers_writers(readable).await? && self.covers_entries(readable).await?) {
+            return Ok(());
+        }
+        let message = "a snapshot or hash covers the whole store, and this caller may read only a part: log in as a user who may \
+                       read all keys, at a gateway whose account may too. The operators create such an account with \
+                       `pbft account create backup --key FILE --read .. --post`";
+        Err(gateway_error(Code::PermissionDenied, message))
+    }
+
+    async fn covers_writers(&self, readable: &KeySet) -> Result<bool, Status> {
+        let accounts = self.store.policy().await.map_err(to_status)?.policy.accounts;
+        Ok(accounts.iter().flat_map(|account| account.write.intervals()).all(|keys| readable.covers(keys)))
+    }
+
+    /// A key stays when the right to write it is revoked, so only a count shows that no key lies elsewhere.
+    async fn covers_entries(&self, readable: &KeySet) -> Result<bool, Status> {
+        let status = self.store_status().await?;
+        let mut count = 0_u64;
+        for keys in readable.intervals() {
+            let range = Range { count_only: true, revision: status.revision, ..Range::new(keys.clone().into_range()) };
+            count = count.saturating_add(self.store.range(range).await.map_err(to_status)?.count);
+        }
+        Ok(count == status.keys)
     }
 }

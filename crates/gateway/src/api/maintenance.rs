@@ -2,20 +2,23 @@
 
 use super::responses::signed;
 use super::{Api, RAFT_TERM, StoreStatus};
-use crate::errors::{EtcdError, gateway_error};
+use crate::errors::{EtcdError, gateway_error, to_status};
+use crate::protection::Protection;
 use crate::proto::alarm_request::AlarmAction;
 use crate::proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DowngradeInfo, EmptyRequest, EmptyResponse, Member, MemberListResponse,
-    MoveLeaderRequest, StatusResponse,
+    MoveLeaderRequest, StatusRequest, StatusResponse,
 };
 use crate::{ETCD_CLUSTER_VERSION, ETCD_VERSION, lock};
+use pbft_message::codec;
 use tonic::{Code, Status};
 
 /// The lowest size that is reported, because clients take 0 for an unknown one.
 const EMPTY_DATABASE_BYTES: u64 = 4096;
 
 impl Api {
-    pub async fn status(&self, _: EmptyRequest) -> Result<StatusResponse, Status> {
+    pub async fn status(&self, request: StatusRequest) -> Result<StatusResponse, Status> {
+        let protection = if request.pbft_protection { codec::encode(&self.protection().await?) } else { Vec::new() };
         let status = self.store_status().await?;
         let size = signed(status.bytes.saturating_add(status.history_bytes).max(EMPTY_DATABASE_BYTES));
         Ok(StatusResponse {
@@ -35,7 +38,14 @@ impl Api {
                 .then(|| format!("memberID:{} alarm:NOSPACE ", self.common.member_id))
                 .into_iter()
                 .collect(),
+            pbft_protection: protection.into(),
         })
+    }
+
+    /// The protection of the store's keys. Unlike the rest of the status, it needs a login.
+    pub async fn protection(&self) -> Result<Protection, Status> {
+        self.rights().await?.readable.map_err(EtcdError::from)?;
+        Protection::read(&self.store).await.map_err(to_status)
     }
 
     pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse, Status> {

@@ -8,5 +8,8 @@ mod schema;
 mod writer;
 
 pub use reader::{Location, Reader};
-pub use schema::{KEYS, LEASES, META, ROLES, Record, SCHEDULED_COMPACTION, USERS, decode_revision, write_database};
+pub use schema::{
+    AUTH, AUTH_ENABLED, Contents, KEYS, LEASES, META, OWN, PROTECTION, ROLES, Record, SCHEDULED_COMPACTION, USERS, Users,
+    decode_revision, write_database,
+};
 pub use writer::Layout;

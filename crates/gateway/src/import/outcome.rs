@@ -1,5 +1,6 @@
 //! The results of an import: its summary, or its error.
 
+use super::check::CopyError;
 use crate::pem::PemError;
 use std::io;
 use std::path::PathBuf;
@@ -36,15 +37,13 @@ pub struct Summary {
     pub is_resumed: bool,
     /// The number of keys that the interrupted import had copied already. They count towards `keys`.
     pub unchanged_keys: u64,
-    /// The number of revisions that etcd made during the import, which were not copied.
+    /// The number of revisions that etcd made during the import, by changing other keys or ending leases.
     pub missed_revisions: u64,
-    /// Whether etcd has users, while the client's account asks for no login.
-    pub drops_logins: bool,
-    /// The number of roles and users that the store had already, and that have gained etcd's grants.
+    /// The number of roles and users that the store had already with other grants, and that have gained etcd's grants.
     pub extended_grants: u64,
 }
 
-/// A failed import. The keys copied before the failure stay.
+/// A failed import. Unless the variant says otherwise, the keys copied before the failure stay.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ImportError {
@@ -84,6 +83,24 @@ pub enum ImportError {
     /// The store is empty, but the policy does not let this client keep the revisions.
     #[error("keeping etcd's revisions needs an account that may compact, and the role root if it has users")]
     NotAllowed,
+    /// The store is empty, but some keys would go under its guards, where no write keeps its revision.
+    #[error("keys that go under a guard cannot keep etcd's revisions")]
+    GuardedRevisions,
+    /// The store would not take or protect the keys, or its operators must still close a guard.
+    #[error(transparent)]
+    Protection(#[from] CopyError),
+    /// The source is a gateway that does not report the protection of its keys.
+    #[error("the source is a gateway of an earlier release, which does not report its guards and seals")]
+    UnknownProtection,
+    /// The source has guarded keys, whose authors and approvals cannot be copied.
+    #[error("the source has guarded keys, and an import copies neither their authors nor the register")]
+    WouldLoseRecords,
+    /// The store has a role or a user of this name with other grants than etcd's, and overwriting was not allowed.
+    #[error("the role or user {0:?} exists already with other rights than in etcd, so nothing was copied")]
+    Namesake(String),
+    /// etcd has changed keys under the prefix since they were read. If the import cannot be resumed, it has removed its keys.
+    #[error("etcd took writes during the import, so the copy is not complete: stop its writers, and repeat the command")]
+    SourceChanged,
     /// The prefix has keys that this client may not read.
     #[error("this client's account or user may not use all keys that the import covers")]
     OutsideRights,

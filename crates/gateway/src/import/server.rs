@@ -1,21 +1,23 @@
 //! Reads a prefix of a running etcd in pages, all at one revision.
 
 use super::outcome::ImportError;
-use super::users::Users;
+use crate::database::Users;
 use crate::errors::EtcdError;
 use crate::etcd_address::parse_endpoint;
 use crate::limits::MAX_CONCURRENT_AUTH_COMMANDS;
 use crate::lock;
 use crate::pem::{read_certificates, read_key};
+use crate::protection::Protection;
 use crate::proto::auth_client::AuthClient;
 use crate::proto::kv_client::KvClient;
 use crate::proto::lease_client::LeaseClient;
+use crate::proto::maintenance_client::MaintenanceClient;
 use crate::proto::{
-    AuthenticateRequest, EmptyRequest, KeyValue, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, RoleRequest, StoredRole,
-    StoredUser, UserRequest,
+    AuthenticateRequest, EmptyRequest, KeyValue, LeaseTimeToLiveRequest, RangeRequest, RangeResponse, RoleRequest, StatusRequest,
+    StoredRole, StoredUser, UserRequest,
 };
 use futures_util::{StreamExt, TryStreamExt, stream};
-use pbft_message::Blob;
+use pbft_message::codec;
 use pbft_services::kv::Interval;
 use prost::Message;
 use std::error::Error;
@@ -59,10 +61,14 @@ pub struct Server {
     timeout: Duration,
     user: Option<(String, String)>,
     token: Mutex<Option<AsciiMetadataValue>>,
+    /// The request for the first page, without a revision.
+    first: RangeRequest,
     /// The request for the next page, or `None` after the last.
     next: Option<RangeRequest>,
     /// The revision and the number of keys, as the first page reported them.
     snapshot: Option<(i64, i64)>,
+    /// The protection that a gateway has reported. etcd reports none.
+    reported: Option<Protection>,
 }
 
 impl SourceConfig {
@@ -100,9 +106,10 @@ impl Server {
     pub async fn connect(config: &SourceConfig, prefix: &[u8]) -> Result<Self, ImportError> {
         let Interval { start, end } = Interval::prefix(prefix);
         let range_end = end.map_or_else(|| vec![0].into(), |end| end.0);
-        let next = Some(RangeRequest { key: start.0, range_end, limit: FIRST_PAGE_KEYS, ..RangeRequest::default() });
+        let first = RangeRequest { key: start.0, range_end, limit: FIRST_PAGE_KEYS, ..RangeRequest::default() };
+        let next = Some(first.clone());
         let (channel, timeout, user) = (config.connect().await?, config.timeout, config.user.clone());
-        let server = Self { channel, timeout, user, token: Mutex::new(None), next, snapshot: None };
+        let server = Self { channel, timeout, user, token: Mutex::new(None), first, next, snapshot: None, reported: None };
         server.log_in().await.map_err(|status| failure(&status)).map(|()| server)
     }
 
@@ -111,10 +118,21 @@ impl Server {
         self.snapshot.map_or((0, 0), |(revision, count)| (revision.unsigned_abs(), count.unsigned_abs()))
     }
 
+    /// Reads the same entries again.
+    pub fn rewind(&mut self) {
+        self.next = Some(RangeRequest { revision: self.snapshot().0.cast_signed(), ..self.first.clone() });
+    }
+
+    /// Reads the prefix again, at another revision and without values.
+    pub fn list_keys_at(&mut self, revision: u64) {
+        self.next = Some(RangeRequest { revision: revision.cast_signed(), keys_only: true, ..self.first.clone() });
+    }
+
     pub async fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, ImportError> {
         let Some(mut request) = self.next.take() else { return Ok(None) };
         let page = self.fetch(&mut request).await?;
-        let (revision, _) = *self.snapshot.get_or_insert((page.header.unwrap_or_default().revision, page.count));
+        let (first_revision, _) = *self.snapshot.get_or_insert((page.header.unwrap_or_default().revision, page.count));
+        let revision = if request.revision == 0 { first_revision } else { request.revision };
         if let Some(last) = page.kvs.last().filter(|_| page.more) {
             let is_small = page.encoded_len() < TARGET_PAGE_BYTES;
             let limit = if is_small { request.limit.saturating_mul(2) } else { request.limit / 2 }.clamp(1, MAX_PAGE_KEYS);
@@ -139,10 +157,45 @@ impl Server {
         }
     }
 
-    /// The revision that etcd has now. `key` is one that the user may read.
-    pub async fn current_revision(&self, key: Blob) -> Result<u64, ImportError> {
-        let response = self.range(RangeRequest { key: key.0, count_only: true, ..RangeRequest::default() }).await;
-        Ok(response.map_err(|status| failure(&status))?.header.unwrap_or_default().revision.unsigned_abs())
+    /// The revision that etcd has now.
+    pub async fn current_revision(&self) -> Result<u64, ImportError> {
+        Ok(self.count(&self.first.key).await?.header.unwrap_or_default().revision.unsigned_abs())
+    }
+
+    /// Whether a key whose lease has ended is permanent. That happens only behind a gateway, to a key that was guarded at the time.
+    pub async fn has_outlived_lease(&self, key: &[u8]) -> Result<bool, ImportError> {
+        Ok(self.reported.is_some() && self.count(key).await?.count > 0)
+    }
+
+    async fn count(&self, key: &[u8]) -> Result<RangeResponse, ImportError> {
+        let request = RangeRequest { key: key.to_vec().into(), count_only: true, ..RangeRequest::default() };
+        self.range(request).await.map_err(|status| failure(&status))
+    }
+
+    /// The protection of the keys. `users` are those that etcd has listed.
+    pub async fn protection(&mut self, users: Option<&Users>) -> Result<Protection, ImportError> {
+        let client = |channel| MaintenanceClient::new(channel).max_decoding_message_size(MAX_PAGE_BYTES);
+        let send = |channel, request| async move { client(channel).status(request).await };
+        let status = if_allowed(self.call(StatusRequest { pbft_protection: true }, send).await)?.unwrap_or_default();
+        if status.pbft_protection.is_empty() {
+            // Every gateway reports the Raft term 1, whereas etcd's first leader has the term 2.
+            if status.raft_term == 1 {
+                return Err(ImportError::UnknownProtection);
+            }
+            return Ok(Protection::of_etcd(self.needs_login(users).await?));
+        }
+        let unreadable = |_| ImportError::Source("its gateway's report of guards and seals is malformed".to_owned());
+        let reported = codec::decode(&status.pbft_protection).map_err(unreadable)?;
+        Ok(Protection::clone(self.reported.insert(reported)))
+    }
+
+    async fn needs_login(&self, users: Option<&Users>) -> Result<bool, ImportError> {
+        let send = |channel, request| async move { AuthClient::new(channel).auth_status(request).await };
+        Ok(match if_allowed(self.call(EmptyRequest {}, send).await)? {
+            Some(status) => status.enabled,
+            // etcd 3.4 lacks the call. Any etcd hides its users only if it asks for logins.
+            None => users.is_none_or(|all| !all.users.is_empty()),
+        })
     }
 
     async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {

@@ -3,9 +3,13 @@
 //! The file is a log by revision, so the reader first indexes the last record of each key. Only the keys stay in memory.
 
 use super::outcome::ImportError;
-use super::users::Users;
-use crate::database::{KEYS, LEASES, Location, META, ROLES, Reader, SCHEDULED_COMPACTION, USERS, decode_revision};
+use crate::database::{
+    AUTH, AUTH_ENABLED, KEYS, LEASES, Location, META, OWN, PROTECTION, ROLES, Reader, SCHEDULED_COMPACTION, USERS, Users,
+    decode_revision,
+};
+use crate::protection::Protection;
 use crate::proto::{KeyValue, StoredLease};
+use pbft_message::codec;
 use prost::Message;
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -17,13 +21,15 @@ const PAGE_BYTES: usize = 4 << 20;
 pub struct SnapshotFile {
     path: PathBuf,
     reader: Reader,
-    /// The keys that are still to be read.
-    unread: BTreeMap<Vec<u8>, Location>,
+    /// The places of the entries, in the order of their keys, and the number of those that have been read.
+    entries: Vec<Location>,
+    read: usize,
     /// The snapshot's revision, and its number of keys under the prefix.
     pub snapshot: (u64, u64),
     /// The granted time to live of each lease.
     pub leases: BTreeMap<i64, u64>,
     pub users: Users,
+    pub protection: Protection,
 }
 
 impl SnapshotFile {
@@ -32,15 +38,15 @@ impl SnapshotFile {
     }
 
     fn index(path: &Path, prefix: &[u8]) -> io::Result<Self> {
-        let (reader, mut unread, mut revision) = (Reader::open(path)?, BTreeMap::new(), 1_u64);
+        let (reader, mut latest, mut revision) = (Reader::open(path)?, BTreeMap::new(), 1_u64);
         reader.for_each(KEYS, |position, entry, location| {
             let (changed, is_deletion) = decode_revision(position).ok_or_else(malformed)?;
             revision = revision.max(changed);
             match KeyValue::decode(entry).map_err(|_| malformed())?.key.to_vec() {
                 // A restore with --bump-revision leaves an empty record, which only raises the revision.
                 key if key.is_empty() => {}
-                key if is_deletion => _ = unread.remove(&key),
-                key if key.starts_with(prefix) => _ = unread.insert(key, location),
+                key if is_deletion => _ = latest.remove(&key),
+                key if key.starts_with(prefix) => _ = latest.insert(key, location),
                 _ => {}
             }
             Ok(())
@@ -52,14 +58,22 @@ impl SnapshotFile {
         })?;
         let leases = decode_all(&reader, LEASES)?.into_iter().map(|StoredLease { id, ttl }| (id, ttl.unsigned_abs())).collect();
         let users = Users { roles: decode_all(&reader, ROLES)?, users: decode_all(&reader, USERS)? };
-        Ok(Self { path: path.to_owned(), reader, snapshot: (revision, unread.len() as u64), unread, leases, users })
+        let protection = read_protection(&reader)?;
+        let entries: Vec<Location> = latest.into_values().collect();
+        let snapshot = (revision, entries.len() as u64);
+        Ok(Self { path: path.to_owned(), reader, entries, read: 0, snapshot, leases, users, protection })
+    }
+
+    pub const fn rewind(&mut self) {
+        self.read = 0;
     }
 
     pub fn next_page(&mut self) -> Result<Option<Vec<KeyValue>>, ImportError> {
         let (mut page, mut bytes) = (Vec::new(), 0_usize);
         while bytes < PAGE_BYTES
-            && let Some((_, location)) = self.unread.pop_first()
+            && let Some(location) = self.entries.get(self.read).copied()
         {
+            self.read = self.read.saturating_add(1);
             let entry = self.reader.read(location).and_then(|entry| KeyValue::decode(&*entry).map_err(|_| malformed()));
             let mut entry = entry.map_err(|source| ImportError::Snapshot { path: self.path.clone(), source })?;
             bytes = bytes.saturating_add(entry.encoded_len());
@@ -71,6 +85,28 @@ impl SnapshotFile {
         }
         Ok(Some(page).filter(|page| !page.is_empty()))
     }
+}
+
+/// The protection that a gateway has recorded, or else that of etcd's passwords.
+fn read_protection(reader: &Reader) -> io::Result<Protection> {
+    let mut needs_login = false;
+    reader.for_each(AUTH, |name, value, _| {
+        needs_login |= name == AUTH_ENABLED.as_bytes() && value == [1];
+        Ok(())
+    })?;
+    let mut protection = Protection::of_etcd(false);
+    reader.for_each(OWN, |name, value, _| {
+        if name != PROTECTION.as_bytes() {
+            return Err(io::Error::new(ErrorKind::InvalidData, "a later release has written it: import it with that release"));
+        }
+        protection = codec::decode(value).map_err(|_| malformed())?;
+        Ok(())
+    })?;
+    // An etcd that was restored from a gateway's snapshot keeps the record, and may have enabled authentication since.
+    if needs_login && !protection.has_logins() {
+        protection = Protection { guards: protection.guards, sealed: protection.sealed, ..Protection::of_etcd(true) };
+    }
+    Ok(protection)
 }
 
 fn decode_all<T: Message + Default>(reader: &Reader, bucket: &str) -> io::Result<Vec<T>> {
@@ -86,16 +122,18 @@ fn malformed() -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::database::{Layout, Record, write_database};
+    use crate::database::{Contents, Layout, Record, write_database};
 
     #[test]
     fn a_key_whose_lease_the_snapshot_lacks_becomes_permanent_and_an_empty_record_is_no_key() {
         let entry = |key: &'static str, lease| KeyValue { key: key.into(), mod_revision: 2, lease, ..KeyValue::default() };
         let record = |entry: KeyValue| Ok(Record { revision: 2, is_deletion: false, entry: entry.encode_to_vec() });
         let records = || [entry("held", 7), entry("orphan", 8), KeyValue::default()].into_iter().map(record);
-        let (leases, mut file) = (BTreeMap::from([(7, 600)]), tempfile::NamedTempFile::new().unwrap());
-        let layout = write_database(&mut io::sink(), Layout::default(), 2, records(), &leases).unwrap();
-        write_database(&mut file, layout, 2, records(), &leases).unwrap();
+        let leases = BTreeMap::from([(7, 600)]);
+        let contents = Contents { revision: 2, leases, users: Users::default(), protection: Protection::of_etcd(false) };
+        let mut file = tempfile::NamedTempFile::new().unwrap();
+        let layout = write_database(&mut io::sink(), Layout::default(), records(), &contents).unwrap();
+        write_database(&mut file, layout, records(), &contents).unwrap();
         let page = SnapshotFile::open(file.path(), b"").unwrap().next_page().unwrap();
         assert_eq!(page, Some(vec![entry("held", 7), entry("orphan", 0)]));
     }

@@ -1,15 +1,16 @@
 //! The two sources of an import, behind one interface.
 
+use super::changes::{KeysByLease, later_revisions};
 use super::outcome::ImportError;
 use super::server::Server;
 use super::snapshot_file::SnapshotFile;
-use super::users::Users;
+use crate::database::Users;
+use crate::protection::Protection;
 use crate::proto::KeyValue;
-use pbft_message::Blob;
 
 pub enum Source {
-    Server(Server),
-    File(SnapshotFile),
+    Server(Box<Server>),
+    File(Box<SnapshotFile>),
 }
 
 impl Source {
@@ -29,11 +30,35 @@ impl Source {
         }
     }
 
-    /// The number of revisions that the source has made since. `key` is one that the import may read.
-    pub async fn later_revisions(&self, key: Blob) -> Result<u64, ImportError> {
+    /// Reads the same entries again.
+    pub fn rewind(&mut self) {
         match self {
-            Self::Server(server) => Ok(server.current_revision(key).await?.saturating_sub(server.snapshot().0)),
+            Self::Server(server) => server.rewind(),
+            Self::File(file) => file.rewind(),
+        }
+    }
+
+    /// The number of revisions that the source has made since. Fails if it has changed the `copied` keys.
+    pub async fn later_revisions(&mut self, copied: &KeysByLease) -> Result<u64, ImportError> {
+        match self {
+            Self::Server(server) => later_revisions(server, copied).await,
             Self::File(_) => Ok(0),
+        }
+    }
+
+    /// The protection of the keys. `users` are those that the source has listed.
+    pub async fn protection(&mut self, users: Option<&Users>) -> Result<Protection, ImportError> {
+        match self {
+            Self::Server(server) => server.protection(users).await,
+            Self::File(file) => Ok(file.protection.clone()),
+        }
+    }
+
+    /// Whether a key whose lease has ended is permanent. A file gives such a key no lease.
+    pub async fn has_outlived_lease(&self, key: &[u8]) -> Result<bool, ImportError> {
+        match self {
+            Self::Server(server) => server.has_outlived_lease(key).await,
+            Self::File(_) => Ok(false),
         }
     }
 

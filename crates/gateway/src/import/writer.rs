@@ -1,5 +1,6 @@
 //! Writes imported entries to the store: with their own revisions if it is empty (R30), and otherwise as ordinary puts.
 
+use super::check::CopyCheck;
 use super::outcome::{ImportError, Summary};
 use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_TXN_OPERATIONS};
 use crate::proto::KeyValue;
@@ -10,7 +11,7 @@ use pbft_services::kv::{
     Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, SEALING_OVERHEAD, SealedRanges,
     SecretId, StoreError, Transaction, max_command_value_bytes,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of a key's bytes that an error shows.
 const SHOWN_KEY_BYTES: usize = 60;
@@ -21,51 +22,57 @@ const MAX_PAGE_KEYS: usize = 4096;
 const REQUEST_OVERHEAD_BYTES: usize = 256;
 
 /// The store's side of an import.
-pub struct Writer {
+pub struct Writer<'a> {
     store: Store,
+    check: &'a CopyCheck,
     waves: Waves,
     max_request_bytes: usize,
     max_value_bytes: usize,
     max_key_bytes: usize,
     /// The keys that an interrupted import may have written, and that have not been compared with the source yet.
     unchecked: Option<Interval>,
+    /// The revisions at which the import has written.
+    own_revisions: BTreeSet<u64>,
     pub summary: Summary,
 }
 
-impl Writer {
+impl<'a> Writer<'a> {
     /// Begins or resumes an import that keeps the revisions, if the store allows that.
-    pub async fn begin(store: &Store, prefix: &[u8], overwrite: bool) -> Result<Self, ImportError> {
-        if matches!(store.rights().await?.check_read(&KeyRange::prefix(prefix)), Err(Denial::Account | Denial::User)) {
-            return Err(ImportError::OutsideRights);
-        }
+    pub async fn begin(store: &Store, check: &'a CopyCheck, prefix: &[u8], overwrite: bool) -> Result<Self, ImportError> {
         let status = store.execute(&Command::Status).await?;
         let is_empty = matches!(status.body, ResponseBody::Status { keys: 0, .. });
         let mut summary = Summary { revision: status.revision, ..Summary::default() };
-        // Discarding the history of an emptied store may take all the work of a command, so a page without entries does it.
-        let revision = if is_empty && status.revision > 1 { status.revision.saturating_add(1) } else { 0 };
-        match store.execute(&Command::Import(ImportPage { revision, ..ImportPage::default() })).await {
-            Ok(_) => (summary.keeps_revisions, summary.is_resumed) = (true, !is_empty),
-            Err(Error::Store(StoreError::Denied(Denial::Account | Denial::User))) if is_empty && !overwrite => {
-                return Err(ImportError::NotAllowed);
-            }
-            Err(Error::Store(StoreError::NotEmpty | StoreError::Unsupported | StoreError::Denied(_))) => {
-                summary.existing_keys =
-                    store.range(Range { count_only: true, ..Range::new(KeyRange::prefix(prefix)) }).await?.count;
-                if summary.existing_keys > 0 && !overwrite {
-                    return Err(ImportError::NotEmpty(summary.existing_keys));
+        if !check.meets_guard() {
+            // Discarding the history of an emptied store may take all the work of a command, so a page without entries does it.
+            let revision = if is_empty && status.revision > 1 { status.revision.saturating_add(1) } else { 0 };
+            match store.execute(&Command::Import(ImportPage { revision, ..ImportPage::default() })).await {
+                Ok(_) => (summary.keeps_revisions, summary.is_resumed) = (true, !is_empty),
+                Err(Error::Store(StoreError::Denied(Denial::Account | Denial::User))) if is_empty && !overwrite => {
+                    return Err(ImportError::NotAllowed);
                 }
+                Err(Error::Store(StoreError::NotEmpty | StoreError::Unsupported | StoreError::Denied(_))) => {}
+                Err(error) => return Err(error.into()),
             }
-            Err(error) => return Err(error.into()),
+        } else if is_empty && !overwrite {
+            return Err(ImportError::GuardedRevisions);
+        }
+        if !summary.keeps_revisions {
+            summary.existing_keys = store.range(Range { count_only: true, ..Range::new(KeyRange::prefix(prefix)) }).await?.count;
+            if summary.existing_keys > 0 && !overwrite {
+                return Err(ImportError::NotEmpty(summary.existing_keys));
+            }
         }
         let genesis = store.client().chain().head().amended().clone();
         Ok(Self {
-            // A snapshot from a gateway without the secret holds sealed values.
+            // A gateway's snapshot holds sealed values.
             store: store.as_stored(),
+            check,
             waves: Waves::new(store.client()),
             max_request_bytes: genesis.parameters.max_request_bytes,
             max_value_bytes: max_command_value_bytes(&genesis.service),
             max_key_bytes: genesis.service.max_key_bytes,
             unchecked: summary.is_resumed.then(|| Interval::prefix(prefix)),
+            own_revisions: BTreeSet::new(),
             summary,
         })
     }
@@ -78,8 +85,10 @@ impl Writer {
         }
         let sealed = self.store.sealed_ranges().await?;
         page.iter().try_for_each(|entry| self.check_value(entry, &sealed))?;
-        let mut entries: BTreeMap<Vec<u8>, Entry> = page.into_iter().map(|entry| (entry.key.to_vec(), convert(entry))).collect();
-        let (keys, bytes) = (entries.len() as u64, entries.values().map(size).sum::<usize>() as u64);
+        let mut entries: Vec<Entry> = page.into_iter().map(convert).collect();
+        let (keys, bytes) = (entries.len() as u64, entries.iter().map(size).sum::<usize>() as u64);
+        self.check.remove_copied(&mut entries).await?;
+        let mut entries: BTreeMap<Vec<u8>, Entry> = entries.into_iter().map(|entry| (entry.key.to_vec(), entry)).collect();
         if let Some((unchecked, (last, _))) = self.unchecked.as_mut().zip(entries.last_key_value()) {
             let end = Blob::from([last, &[0][..]].concat());
             let covered = Interval { start: std::mem::replace(&mut unchecked.start, end.clone()), end: Some(end) };
@@ -92,6 +101,7 @@ impl Writer {
         while let Some(wave) = self.waves.take(&mut waiting, codec::encoded_size) {
             let responses = try_join_all(wave.iter().map(|command| self.store.execute(command))).await?;
             self.summary.revision = responses.iter().map(|response| response.revision).fold(self.summary.revision, u64::max);
+            self.own_revisions.extend(responses.iter().map(|response| response.revision));
         }
         self.summary.keys = self.summary.keys.saturating_add(keys);
         self.summary.bytes = self.summary.bytes.saturating_add(bytes);
@@ -128,6 +138,25 @@ impl Writer {
             self.send(Command::Import(ImportPage { revision, is_last: true, ..ImportPage::default() })).await?;
         }
         Ok(self.summary)
+    }
+
+    /// Prepares the store for a repetition of the import. One that cannot resume would keep the keys that the source has deleted
+    /// by then, so this removes the keys that the import has created.
+    pub async fn abandon(mut self, prefix: &[u8]) -> Result<(), Error> {
+        if self.summary.keeps_revisions {
+            return Ok(());
+        }
+        let mut scan = self.store.scan(Interval::prefix(prefix), 0);
+        while let Some(mut page) = scan.next().await? {
+            page.retain(|entry| entry.version == 1 && self.own_revisions.contains(&entry.create_revision));
+            page.retain(|entry| !self.check.will_be_guarded(&entry.key));
+            for batch in self.batches(page, |entry| entry.key.len(), MAX_TXN_OPERATIONS) {
+                let delete = |entry: Entry| Action::Delete { keys: KeyRange::key(&entry.key), previous: false };
+                let success = batch.into_iter().map(delete).collect();
+                self.send(Command::Transaction(vec![Transaction { success, ..Transaction::default() }])).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Drops the `entries` that the store has already, and removes the store's keys in `covered` that the source no longer has.
@@ -184,7 +213,7 @@ impl Writer {
     }
 }
 
-fn convert(KeyValue { key, value, create_revision, mod_revision, version, lease }: KeyValue) -> Entry {
+pub fn convert(KeyValue { key, value, create_revision, mod_revision, version, lease }: KeyValue) -> Entry {
     let [create_revision, mod_revision, version, lease] = [create_revision, mod_revision, version, lease].map(i64::cast_unsigned);
     Entry { key: Blob(key), value: Blob(value), create_revision, mod_revision, version, lease }
 }

@@ -1,13 +1,15 @@
-//! Reads the caller's keys and leases as of one revision, without needing that revision to stay readable.
+//! Reads the store's keys and leases as of one revision, without needing that revision to stay readable.
 //!
 //! The scan reads each page at the current revision, and keeps the entries that are older than its start. Meanwhile a feed records
 //! every change from that start on. Together they are a log like etcd's, whose last record of each key is its final state.
+//! Sealed values stay sealed.
 
 use crate::api::{Api, key_value};
 use crate::database::Record;
 use crate::errors::{EtcdError, gateway_error, to_status};
 use crate::limits::MAX_CONCURRENT_LEASE_COMMANDS;
 use crate::lock;
+use crate::protection::Protection;
 use crate::proto::KeyValue;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_kv::{Error, Store, Update};
@@ -23,7 +25,7 @@ const FOREIGN_TTL: u64 = 60;
 /// The seconds given to a lease that was granted and has ended while the snapshot was taken.
 const ENDED_TTL: u64 = 2;
 
-/// The parts of a snapshot besides its records.
+/// The revision of the records, and their leases.
 pub struct Captured {
     pub revision: u64,
     /// The granted time to live of each lease.
@@ -31,19 +33,25 @@ pub struct Captured {
 }
 
 struct Capture<'a> {
-    store: &'a Store,
+    store: Store,
     readable: &'a KeySet,
+    protection: &'a Protection,
     records: mpsc::Sender<Vec<Record>>,
     /// The leases of the recorded entries that have not been looked up yet.
     unknown_leases: Mutex<BTreeSet<LeaseId>>,
 }
 
 /// Sends the records of the `readable` keys to `records`, in no particular order.
-pub async fn capture(api: &Api, readable: &KeySet, records: mpsc::Sender<Vec<Record>>) -> Result<Captured, Status> {
+pub async fn capture(
+    api: &Api,
+    readable: &KeySet,
+    protection: &Protection,
+    records: mpsc::Sender<Vec<Record>>,
+) -> Result<Captured, Status> {
     let status = api.store_status().await?;
     // If it is kept, the change that made the current revision is recorded too, because `etcdutl` reports the last record's.
     let start = status.revision.saturating_add((status.compacted >= status.revision || status.revision == 1).into());
-    let capture = Capture { store: api.store(), readable, records, unknown_leases: Mutex::default() };
+    let capture = Capture { store: api.store().as_stored(), readable, protection, records, unknown_leases: Mutex::default() };
     let (end, known_end) = watch::channel(None);
     let read = async {
         capture.scan(start).await?;
@@ -62,9 +70,8 @@ pub async fn capture(api: &Api, readable: &KeySet, records: mpsc::Sender<Vec<Rec
 impl Capture<'_> {
     async fn scan(&self, start: u64) -> Result<(), Status> {
         for keys in self.readable.intervals() {
-            let mut scan = self.store.as_stored().scan(keys.clone(), 0);
-            while let Some(mut entries) = scan.next().await.map_err(to_status)? {
-                self.store.open_where_possible(&mut entries);
+            let mut scan = self.store.scan(keys.clone(), 0);
+            while let Some(entries) = scan.next().await.map_err(to_status)? {
                 self.send(entries.into_iter().filter(|entry| entry.mod_revision < start).map(|entry| self.put(entry)).collect())
                     .await?;
             }
@@ -106,7 +113,11 @@ impl Capture<'_> {
         }
     }
 
-    fn put(&self, entry: Entry) -> Record {
+    fn put(&self, mut entry: Entry) -> Record {
+        // A guarded key outlives its lease, but etcd would delete it.
+        if self.protection.guard_around(&entry.key).is_some() {
+            entry.lease = 0;
+        }
         lock(&self.unknown_leases).extend(Some(entry.lease).filter(|id| *id != 0));
         Record { revision: entry.mod_revision, is_deletion: false, entry: key_value(entry).encode_to_vec() }
     }

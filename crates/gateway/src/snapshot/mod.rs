@@ -1,13 +1,14 @@
 //! etcd's Snapshot call, which gives a file that `etcdutl` restores.
 //!
-//! `capture` reads the caller's keys while writes go on, `spool` sorts them by revision in a temporary file, and this module streams
-//! them as etcd's database, followed by its SHA-256.
+//! `capture` reads all keys while writes go on, `spool` sorts them by revision in a temporary file, and this module streams
+//! them as etcd's database, followed by its SHA-256. The file also has the account's `users`, and the protection of the keys.
 
 mod capture;
 mod spool;
+mod users;
 
 use crate::api::Api;
-use crate::database::{Layout, write_database};
+use crate::database::{Contents, Layout, write_database};
 use crate::errors::gateway_error;
 use crate::limits::DOWNLOAD_STALL_TIMEOUT;
 use crate::proto::{EmptyRequest, SnapshotResponse};
@@ -21,6 +22,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 use tonic::{Code, Status};
+use users::read_users;
 
 /// The most bytes in one message.
 const BLOB_BYTES: usize = 64 << 10;
@@ -34,13 +36,27 @@ pub async fn serve(api: Arc<Api>, mut inbound: Inbound, outbound: Outbound) -> R
 
 async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let (_permit, readable) = api.begin_scan().await?;
+    api.check_whole_store(&readable).await?;
+    let protection = api.protection().await?;
+    let users = read_users(api, protection.has_logins()).await?;
+
     let (records, mut received) = mpsc::channel(1);
     let spooling = spawn_blocking(move || Spool::collect(std::iter::from_fn(|| received.blocking_recv()).flatten(), RUN_BYTES));
-    let captured = capture(api, &readable, records).await;
+    let captured = capture(api, &readable, &protection, records).await;
     // If the spool has failed, that is why the capture has too.
-    let (spool, captured) = (file_result(spooling.await)?, captured?);
-    let (header, (messages, mut ready)) = (api.header(captured.revision), mpsc::channel(1));
-    let encoding = spawn_blocking(move || encode(&spool, &captured, messages));
+    let spool = file_result(spooling.await)?;
+    let Captured { revision, leases } = captured?;
+
+    // The policy may have changed meanwhile.
+    api.check_whole_store(&readable).await?;
+    if api.protection().await? != protection {
+        return Err(gateway_error(Code::Aborted, "the protection of the keys has changed during the snapshot: repeat it"));
+    }
+
+    let contents = Contents { revision, leases, users, protection };
+    let header = api.header(revision);
+    let (messages, mut ready) = mpsc::channel(1);
+    let encoding = spawn_blocking(move || encode(&spool, &contents, messages));
     while let Some(message) = ready.recv().await {
         let sent = timeout(DOWNLOAD_STALL_TIMEOUT, outbound.send(&SnapshotResponse { header, ..message })).await;
         sent.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the snapshot"))??;
@@ -55,11 +71,11 @@ fn file_result<T>(result: Result<io::Result<T>, JoinError>) -> Result<T, Status>
     })
 }
 
-fn encode(spool: &Spool, Captured { revision, leases }: &Captured, messages: mpsc::Sender<SnapshotResponse>) -> io::Result<()> {
-    let layout = write_database(&mut io::sink(), Layout::default(), *revision, spool.sorted()?, leases)?;
+fn encode(spool: &Spool, contents: &Contents, messages: mpsc::Sender<SnapshotResponse>) -> io::Result<()> {
+    let layout = write_database(&mut io::sink(), Layout::default(), spool.sorted()?, contents)?;
     let blobs = Blobs { messages, remaining_bytes: layout.bytes(), hash: Context::new(&SHA256) };
     let mut output = BufWriter::with_capacity(BLOB_BYTES, blobs);
-    write_database(&mut output, layout, *revision, spool.sorted()?, leases)?;
+    write_database(&mut output, layout, spool.sorted()?, contents)?;
     let mut blobs = output.into_inner()?;
     blobs.write_all(blobs.hash.clone().finish().as_ref())
 }

@@ -2,22 +2,24 @@
 
 use super::backup_file::{invalid, open};
 use crate::commands::data::chunk_files;
+use crate::commands::import::copy_failure;
 use crate::commands::kv::{require_data_access, store_failure};
 use futures_util::future::try_join_all;
 use pbft_backup::FetchOptions;
+use pbft_gateway::import::{CopyCheck, Protection, login_for_copy};
 use pbft_kv::{Retries, Store, Waves};
-use pbft_message::{Authenticator, Blob, Genesis, ServiceParameters, codec};
+use pbft_message::{Authenticator, Blob, Configuration, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
-    AccountStatus, Action, ActionResult, Command, Compare, Condition, Entry, KeyRange, KeyValueStore, KvResult, Operand, Operation,
-    Put, Query, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
+    Action, ActionResult, Command, Compare, Condition, Entry, Interval, KeyRange, KeyValueStore, KvResult, Login, Operand,
+    Operation, Put, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
 };
 use pbft_storage::ChunkFiles;
 use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_text, print_warning};
+use pbft_toolkit::output::{print_stderr, print_text};
 use serde::Serialize;
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -38,6 +40,12 @@ pub struct Load {
     /// Load the keys although that loses the register's joint writes, or the authors in an append-only range.
     #[arg(long)]
     without_register: bool,
+    /// Load the keys although this cluster lacks the passwords, guards, seals or accounts that protected them.
+    #[arg(long)]
+    drop_protection: bool,
+    /// Leave out the keys that would have ended with a lease, such as locks. Leases are not copied.
+    #[arg(long)]
+    without_leased_keys: bool,
     #[command(flatten)]
     fetch: FetchOptions,
     #[command(flatten)]
@@ -50,9 +58,17 @@ struct Output {
     ok: bool,
     loaded: u64,
     already_there: u64,
-    /// Keys that were attached to a lease. Without it they would never expire, and a lock would be held for ever.
+    /// Keys that would have ended with their lease. Without it they would never expire, and a lock would be held for ever.
     #[serde(skip_serializing_if = "is_zero")]
     leased: u64,
+}
+
+/// The cluster that gets the keys.
+struct Destination {
+    store: Store,
+    login: Option<Login>,
+    check: CopyCheck,
+    configuration: Arc<Configuration>,
 }
 
 const fn is_zero(count: &u64) -> bool {
@@ -73,13 +89,54 @@ impl Load {
                            register. Use pbft recover, which keeps them, or give --without-register. Nothing was loaded";
             return Err(Failure::new(ExitCode::Refused, "WouldLoseRecords", message));
         }
-        if restricts_access(&store) {
-            print_warning(
-                "the backup has a policy or passwords, which are not copied, and neither are authors or the register: only this cluster's accounts, guards and users protect \
-                 the keys. pbft recover keeps them",
-            );
+        self.client.run(|cluster| self.copy(cluster, store, &lost.service))
+    }
+
+    async fn copy(&self, cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Output, Failure> {
+        if cluster.genesis.service.name != "kv" {
+            return Err(wrong_service(&cluster.genesis.service.name));
         }
-        self.client.run(|cluster| put_all(cluster, store, &lost.service))
+        // A change may have lowered the limits of the genesis.
+        let chain = cluster.current_chain().await?;
+        require_data_access(&cluster.client)?;
+        let mut destination = Store::new(cluster.client.clone()).as_stored();
+        let login = login_for_copy(&destination).await.map_err(|error| store_failure(&destination, error))?;
+        if let Some(login) = &login {
+            destination = destination.with_login(login.clone());
+        }
+        let check = self.check(&mut store, lost, &destination).await?;
+        let destination = Destination { store: destination, login, check, configuration: chain.head().clone() };
+        let output = put_all(&cluster, store, lost, &destination).await?;
+        destination.check.finish().map_err(copy_failure)?;
+        Ok(output)
+    }
+
+    /// Fails unless the destination would get all keys, and protect them as the lost cluster did.
+    async fn check(&self, store: &mut KeyValueStore, lost: &ServiceParameters, destination: &Store) -> Result<CopyCheck, Failure> {
+        let failure = |error| store_failure(destination, error);
+        let (policy, needs_login) = store.policy_and_logins();
+        let protection = Protection::new(policy, &needs_login);
+        let mut check =
+            CopyCheck::new(destination, protection, Interval::prefix(""), self.drop_protection).await.map_err(failure)?;
+        let mut first_leased = None;
+        let mut next = Some(Vec::new());
+        while let Some(start) = next {
+            let (entries, following) = page(store, &start, lost)?;
+            next = following;
+            let (leased, entries): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| store.will_expire(entry));
+            first_leased = first_leased.or(leased.into_iter().next());
+            check.inspect(&entries).await.map_err(failure)?;
+        }
+        check.conclude().map_err(copy_failure)?;
+        if let Some(Entry { key, .. }) = first_leased.filter(|_| !self.without_leased_keys) {
+            let message = format!(
+                "the backup has keys with a lease, such as \"{}\", and this command copies no leases. Use pbft recover, which keeps \
+                 them, or give --without-leased-keys. Nothing was loaded",
+                key.escape_ascii()
+            );
+            return Err(Failure::new(ExitCode::Refused, "WouldLoseKeys", message));
+        }
+        Ok(check)
     }
 
     /// Verifies the backup, and returns the store as it was after the backup's last batch. Its large chunks go to `files`.
@@ -98,12 +155,6 @@ impl Load {
         store.restore_stored(chunks).map_err(|error| Failure::new(ExitCode::No, "Invalid", error))?;
         Ok(store)
     }
-}
-
-fn restricts_access(store: &KeyValueStore) -> bool {
-    let answer = store.query(&Query::Accounts.encode()).unwrap_or_default();
-    let accounts: Vec<AccountStatus> = codec::decode(&answer).unwrap_or_default();
-    store.policy().is_some_and(|policy| policy.revision > 0) || accounts.iter().any(|account| account.needs_login)
 }
 
 /// An empty store with the lost cluster's limits, plus one byte of key length: [`page`] appends a byte to continue after a key.
@@ -130,14 +181,14 @@ fn wrong_service(name: &str) -> Failure {
 }
 
 /// Writes every key that does not exist yet, so the command can be repeated and never overwrites newer data.
-async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Output, Failure> {
-    if cluster.genesis.service.name != "kv" {
-        return Err(wrong_service(&cluster.genesis.service.name));
-    }
-    // A change may have lowered the limits of the genesis.
-    let chain = cluster.current_chain().await?;
-    require_data_access(&cluster.client)?;
-    let destination = Store::new(cluster.client.clone()).as_stored();
+async fn put_all(
+    cluster: &Cluster,
+    mut store: KeyValueStore,
+    lost: &ServiceParameters,
+    destination: &Destination,
+) -> Result<Output, Failure> {
+    let Destination { login, check, configuration, .. } = destination;
+    let failure = |error| store_failure(&destination.store, error);
     let mut output = Output { ok: true, ..Output::default() };
     let mut next = Some(Vec::new());
     let mut waves = Waves::new(&cluster.client);
@@ -147,13 +198,15 @@ async fn put_all(cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParam
         {
             let (entries, following) = page(&mut store, &start, lost)?;
             next = following;
-            let (mut entries, leased): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| entry.lease == 0);
-            destination.seal_entries(&mut entries).await.map_err(|error| store_failure(&destination, error))?;
+            let (leased, mut entries): (Vec<_>, Vec<_>) = entries.into_iter().partition(|entry| store.will_expire(entry));
             output.leased = output.leased.saturating_add(leased.len() as u64);
-            waiting.extend(pack_requests(entries, chain.head().amended(), chain.head().service_version()));
+            let copied = check.remove_copied(&mut entries).await.map_err(failure)?;
+            output.already_there = output.already_there.saturating_add(copied);
+            destination.store.seal_entries(&mut entries).await.map_err(failure)?;
+            waiting.extend(pack_requests(entries, configuration.amended(), configuration.service_version(), login.as_ref()));
         }
         let Some(wave) = waves.take(&mut waiting, |request| weight(request)) else { return Ok(output) };
-        put(&cluster, wave, &mut output).await.map_err(|failure| Failure {
+        put(cluster, wave, &mut output).await.map_err(|failure| Failure {
             message: format!(
                 "{failure}; at least {} keys were loaded and stay, and it is safe to repeat this command",
                 output.loaded
@@ -173,12 +226,12 @@ fn weight_of_all(requests: &VecDeque<Vec<Vec<u8>>>) -> usize {
 }
 
 /// Packs one operation per entry into requests that respect the cluster's limits on operations and bytes.
-fn pack_requests(entries: Vec<Entry>, genesis: &Genesis, store_version: u32) -> Vec<Vec<Vec<u8>>> {
+fn pack_requests(entries: Vec<Entry>, genesis: &Genesis, store_version: u32, login: Option<&Login>) -> Vec<Vec<Vec<u8>>> {
     let (max_operations, max_bytes) =
         (genesis.parameters.max_operations, genesis.parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD));
     let (mut requests, mut bytes) = (vec![Vec::new()], 0_usize);
     for Entry { key, value, .. } in entries {
-        let operation = put_if_absent(&key, &value, store_version);
+        let operation = put_if_absent(&key, &value, store_version, login);
         let size = operation.len().saturating_add(8);
         bytes = bytes.saturating_add(size);
         match requests.last_mut().filter(|last| last.is_empty() || (bytes <= max_bytes && last.len() < max_operations)) {
@@ -194,14 +247,14 @@ fn pack_requests(entries: Vec<Entry>, genesis: &Genesis, store_version: u32) -> 
 }
 
 /// Uses a transaction because compare-and-swap returns the existing value, and many of those could exceed the reply limit.
-fn put_if_absent(key: &[u8], value: &[u8], store_version: u32) -> Vec<u8> {
+fn put_if_absent(key: &[u8], value: &[u8], store_version: u32, login: Option<&Login>) -> Vec<u8> {
     if store_version == 1 {
         let compare = vec![Compare::new(key, Relation::Equal, Target::Version(0))];
         return Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }.encode();
     }
     let conditions = vec![Condition { keys: KeyRange::key(key), relation: Relation::Equal, operand: Operand::Version(0) }];
     Command::Transaction(vec![Transaction { conditions, success: vec![Action::Put(Put::new(key, value))], failure: vec![] }])
-        .encode()
+        .encode_as(login)
 }
 
 /// Sends the requests, and repeats the operations that find the store busy for as long as some of them run.
@@ -297,7 +350,7 @@ mod tests {
         let limits = ServiceParameters::default();
         let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
         let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1000 };
-        let (mut store, put) = (KeyValueStore::new(&limits), |version| put_if_absent(b"key", &vec![0; 1_500_000], version));
+        let (mut store, put) = (KeyValueStore::new(&limits), |version| put_if_absent(b"key", &vec![0; 1_500_000], version, None));
         assert_eq!(was_written(&store.execute(&context, &put(1))).map_err(|failure| failure.code), Err("Refused"));
         store.set_version(2);
         assert_eq!([(); 2].map(|()| was_written(&store.execute(&context, &put(2)))), [Ok(true), Ok(false)]);
@@ -309,8 +362,8 @@ mod tests {
         let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
         let (mut store, mut output) = (KeyValueStore::new(&limits), Output::default());
         store.set_version(3);
-        let mut operations: Vec<_> = (0..1000).map(|key| put_if_absent(format!("{key:4096}").as_bytes(), b"", 3)).collect();
-        operations.push(put_if_absent(&[b'k'; 4096], &vec![0; 1_500_000], 3));
+        let mut operations: Vec<_> = (0..1000).map(|key| put_if_absent(format!("{key:4096}").as_bytes(), b"", 3, None)).collect();
+        operations.push(put_if_absent(&[b'k'; 4096], &vec![0; 1_500_000], 3, None));
         for (sequence, is_done) in [(1, false), (2, true)] {
             let context =
                 Context { client, time: sequence * 1_000_000, sequence: SequenceNumber(sequence), max_result_bytes: 1000 };
@@ -334,7 +387,7 @@ mod tests {
             lease: 0,
         };
         let entries = (0..4).map(|number| entry(number, 10)).chain([entry(4, 2000), entry(5, 2000), entry(6, 10)]).collect();
-        let sizes: Vec<usize> = pack_requests(entries, &genesis, 4).iter().map(Vec::len).collect();
+        let sizes: Vec<usize> = pack_requests(entries, &genesis, 4, None).iter().map(Vec::len).collect();
         assert_eq!(sizes, [3, 2, 2]);
     }
 }

@@ -2,10 +2,9 @@
 
 use super::http::{Gateway, base64};
 use super::{CA, CERTIFICATE, KEY};
-use crate::harness::{Network, assert_error, command, eventually, path};
+use crate::harness::{Network, assert_error, path};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use pbft_localnet::Process;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::PathBuf;
@@ -174,25 +173,6 @@ fn a_snapshot_taken_during_writes_holds_the_keys_and_leases_of_one_revision() {
     bytes[20_000] ^= 1;
     fs::write(&file, bytes).unwrap();
     assert_error(source.json(&["import", "--snapshot", path(&file), "--overwrite"]), 3, "Configuration");
-}
-
-#[test]
-fn r30_an_import_from_a_source_that_has_moved_on_ends_above_its_revision() {
-    let (source, mut target) = (Network::start(None), Network::start(None));
-    let old = Gateway::start(&source, "net/client-0", &[]);
-    old.put("a", "1");
-    // The import reads its first page, and then waits for the target.
-    target.kill_all();
-    let (mut import, home) = (command(), target.client());
-    import.args(["import", "--endpoints", &old.url, "--timeout", "60s", "-o", "json", "--home", path(&home)]);
-    let mut import = Process::spawn(&mut import, target.folder().join("import.log")).unwrap();
-    eventually("the first page", || old.get("/metrics").1.contains(r#"{method="Range",code="Ok"} 1"#).then_some(()));
-    ["2", "3"].into_iter().for_each(|value| drop(old.put("a", value)));
-    (0..4).for_each(|replica| target.restart(replica));
-    assert!(import.wait().unwrap().success(), "{}", import.log());
-    // The log includes standard error, where a slow import reports its progress.
-    let summary: Value = serde_json::from_str(import.log().lines().last().unwrap()).unwrap();
-    assert_eq!(json!(["source_revision", "missed_revisions", "revision"].map(|name| &summary[name])), json!([2, 2, 5]));
 }
 
 #[test]

@@ -5,11 +5,25 @@ use super::call::Call;
 use crate::kv::access::{Account, AccountId, Interval, Move, Transition, founding_edits};
 use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
-use crate::kv::{AccountEdit, AccountStatus, AuthCommand, AuthResult, Denial, Login, PolicyEdit, PolicyReport, Rights, StoreError};
+use crate::kv::{
+    AccountEdit, AccountStatus, AuthCommand, AuthResult, Denial, Entry, Login, Policy, PolicyEdit, PolicyReport, Rights, StoreError,
+};
 use pbft_message::{ClientId, Founders, PolicyRefusal, codec};
 use pbft_protocol::service::{Context, UpdateClients, is_known_client};
 
 impl KeyValueStore {
+    /// The policy, and whether each of its accounts has enabled authentication.
+    #[doc(hidden)]
+    pub fn policy_and_logins(&self) -> (&Policy, Vec<bool>) {
+        (self.state.access.policy(), self.state.account_statuses(None).iter().map(|account| account.needs_login).collect())
+    }
+
+    /// Whether an entry ends with its lease. A guard keeps its keys, which then name a lease that no longer exists (R29).
+    #[doc(hidden)]
+    pub fn will_expire(&self, entry: &Entry) -> bool {
+        self.state.leases.get(entry.lease).is_some() && !self.state.access.is_guarded(&entry.key)
+    }
+
     /// Anyone who holds a signed change that does not apply can send it again and again, so a refusal leaves a debt.
     pub(super) fn edit_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
         let debtor = self.policy_debtor(context.client);
