@@ -2,7 +2,7 @@
 
 use super::key_set::{Interval, KeySet};
 use super::policy::{Account, AccountId, Right};
-use super::sealed::SealedRanges;
+use super::sealed::{SealedFormat, SealedRanges};
 use super::users::Users;
 use super::writer::Writer;
 use crate::kv::work::{Task, Work};
@@ -29,6 +29,8 @@ pub(in crate::kv) struct Caller<'a> {
     /// The guarded keys that it may create. The store checks after the evaluation that they are new.
     pub(super) append_only: &'a KeySet,
     pub sealed: &'a SealedRanges,
+    /// The newest format in which it may write sealed values.
+    pub sealed_format: SealedFormat,
 }
 
 impl<'a> Caller<'a> {
@@ -116,7 +118,7 @@ impl<'a> Caller<'a> {
             self.check(Right::Write, start, end, work)?;
         }
         if let Action::Put(Put { key, value: Some(value), .. }) = action {
-            self.sealed.check_value(key, value)?;
+            self.sealed.check_value(key, value, self.sealed_format)?;
         }
         if returns_previous { self.check(Right::Read, start, end, work) } else { Ok(()) }
     }
@@ -129,7 +131,7 @@ impl<'a> Caller<'a> {
             } else {
                 check_one(Right::Write, key)?;
             }
-            self.sealed.check_value(key, value)
+            self.sealed.check_value(key, value, self.sealed_format)
         };
         let check_compare = |key: &[u8], is_of_value: bool| {
             check_one(Right::Read, key)?;

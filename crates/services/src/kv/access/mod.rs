@@ -25,7 +25,7 @@ pub(super) use joint::Proposal;
 pub use key_set::{Interval, KeySet};
 pub use policy::{Account, AccountId, AccountKey, DEFAULT_ACCOUNT, Guard, MAX_USER_NAME_BYTES, Policy, Right};
 pub(super) use policy::{DEFAULT_ID, MAX_LEASES};
-pub use sealed::{SEALED_MARKER, SEALING_OVERHEAD, SealedRange, SealedRanges, SecretId};
+pub use sealed::{SEALING_OVERHEAD, SealedFormat, SealedRange, SealedRanges, SecretId};
 pub(super) use state::{ACCESS_CHUNKS, Access, AccessChunks};
 pub use transition::{Move, Transition};
 pub(super) use writer::{EncodedStamp, Stamp, Writer};

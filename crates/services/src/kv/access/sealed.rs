@@ -2,15 +2,22 @@
 
 use super::key_set::Interval;
 use crate::kv::Denial;
+use crate::kv::version::{Rules, StoreVersion};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
 
-/// The first bytes of a sealed value. The last character is the version of the format.
-#[doc(hidden)]
-pub const SEALED_MARKER: &[u8; 12] = b"pbft-sealed1";
-/// The number of bytes by which sealing lengthens a value: the marker, the secret's ID, a salt, a commitment and a tag.
-pub const SEALING_OVERHEAD: usize = SEALED_MARKER.len() + 16 + 32 + 32 + 16;
+/// The number of bytes by which sealing lengthens a value, in either format.
+pub const SEALING_OVERHEAD: usize = 108;
+
+/// A format of sealed values, as docs/reference/sealed-format.md specifies it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SealedFormat {
+    /// One key decrypts and authenticates a value, so whoever is given that key can forge the value.
+    V1,
+    /// A second key, which is never revealed, also authenticates the value.
+    V2,
+}
 
 /// The public name of a secret, which is a hash of it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -31,11 +38,41 @@ pub struct SealedRange {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SealedRanges(Vec<SealedRange>);
 
-impl SecretId {
-    /// The secret that a value names, or `None` if the value does not have the form of a sealed one.
+impl SealedFormat {
+    /// The format of a value, or `None` if the value does not have the form of a sealed one.
     pub fn of_value(value: &[u8]) -> Option<Self> {
-        let id = value.strip_prefix(SEALED_MARKER)?.first_chunk()?;
-        (value.len() >= SEALING_OVERHEAD).then_some(Self(*id))
+        let format = [Self::V2, Self::V1].into_iter().find(|format| value.starts_with(format.marker()))?;
+        (value.len() >= SEALING_OVERHEAD).then_some(format)
+    }
+
+    /// The newest format that a store of this version accepts. It accepts the older ones too.
+    pub fn newest_in(store_version: u32) -> Self {
+        Self::newest_under(StoreVersion::nearest(store_version).rules())
+    }
+
+    pub(in crate::kv) const fn newest_under(rules: Rules) -> Self {
+        if rules.accepts_sealed_value_2 { Self::V2 } else { Self::V1 }
+    }
+
+    /// The first bytes of a value in this format.
+    pub const fn marker(self) -> &'static [u8; 12] {
+        match self {
+            Self::V1 => b"pbft-sealed1",
+            Self::V2 => b"pbft-sealed2",
+        }
+    }
+
+    /// Whether a value has the form of a sealed one, in this format or an older one.
+    pub fn covers(self, value: &[u8]) -> bool {
+        Self::of_value(value).is_some_and(|format| format <= self)
+    }
+}
+
+impl SecretId {
+    /// The secret that a value of any format names, or `None` if the value does not have the form of a sealed one.
+    pub fn of_value(value: &[u8]) -> Option<Self> {
+        let marker = SealedFormat::of_value(value)?.marker();
+        value.strip_prefix(marker)?.first_chunk().copied().map(Self)
     }
 }
 
@@ -84,13 +121,10 @@ impl SealedRanges {
         self.0.get(self.0.partition_point(|range| range.keys.ends_by(key)))
     }
 
-    /// Whether a value may be written to a key. An empty value is never sealed, because its length shows anyway.
-    pub fn admits(&self, key: &[u8], value: &[u8]) -> bool {
-        value.is_empty() || self.around(key).is_none_or(|range| SecretId::of_value(value) == Some(range.secret))
-    }
-
-    pub(in crate::kv) fn check_value(&self, key: &[u8], value: &[u8]) -> Result<(), Denial> {
-        if self.admits(key, value) { Ok(()) } else { Err(Denial::Sealed) }
+    /// Checks that a value may be written to a key. An empty value is never sealed, because its length shows anyway.
+    pub(in crate::kv) fn check_value(&self, key: &[u8], value: &[u8], newest: SealedFormat) -> Result<(), Denial> {
+        let is_sealed_for = |range: &SealedRange| newest.covers(value) && SecretId::of_value(value) == Some(range.secret);
+        if value.is_empty() || self.around(key).is_none_or(is_sealed_for) { Ok(()) } else { Err(Denial::Sealed) }
     }
 
     /// A comparison with a sealed value could never hold, because each sealing gives other bytes.

@@ -4,6 +4,7 @@ use super::caller::Caller;
 use super::joint::Proposal;
 use super::key_set::KeySet;
 use super::policy::{AccountId, DEFAULT_ID, MAX_ACCOUNTS, Policy};
+use super::sealed::SealedFormat;
 use super::transition::Move;
 use super::users::Users;
 use crate::kv::{Denial, LeaseId, RightsVersion};
@@ -173,6 +174,7 @@ impl Access {
             guarded: &self.guarded,
             append_only: &self.policy().append_only,
             sealed: &self.policy().sealed,
+            sealed_format: SealedFormat::V1,
         })
     }
 

@@ -4,12 +4,19 @@ use crate::kv::access::{Caller, Right};
 use crate::kv::state::State;
 use crate::kv::work::{Task, Work};
 use crate::kv::{
-    Action, AuthCommand, Command, Denial, LeaseId, Login, Put, RegisterQuery, RegisterScope, SecretId, StoreError, Transaction,
+    Action, AuthCommand, Command, Denial, LeaseId, Login, Put, RegisterQuery, RegisterScope, SealedFormat, StoreError, Transaction,
 };
 use pbft_message::ClientId;
 use std::collections::BTreeSet;
 
 impl State {
+    /// A client with all of its account's rights, and with the formats of sealed values that the store's version accepts.
+    pub(super) fn member(&self, client: ClientId) -> Result<Caller<'_>, Denial> {
+        let mut member = self.access.member(client)?;
+        member.sealed_format = SealedFormat::newest_under(self.rules());
+        Ok(member)
+    }
+
     /// The caller of a command, if it may run it.
     pub(super) fn authorise<'a>(
         &'a self,
@@ -17,7 +24,7 @@ impl State {
         command: &Command,
         work: &Work,
     ) -> Result<Caller<'a>, StoreError> {
-        let member = self.access.member(client)?;
+        let member = self.member(client)?;
         match command {
             _ if self.access.is_open() => Ok(member),
             _ if command.reads_only_policy() => Ok(member),
@@ -48,8 +55,8 @@ impl State {
                 caller.check_root()?;
                 page.keys().try_for_each(|key| caller.check_write(key, work))?;
                 // A copy of a store may hold values that earlier secrets have sealed.
-                for entry in page.entries.iter().filter(|entry| SecretId::of_value(&entry.value).is_none()) {
-                    caller.sealed.check_value(&entry.key, &entry.value)?;
+                for entry in page.entries.iter().filter(|entry| !caller.sealed_format.covers(&entry.value)) {
+                    caller.sealed.check_value(&entry.key, &entry.value, caller.sealed_format)?;
                 }
                 let mut leases = page.entries.iter().map(|entry| entry.lease).filter(|id| *id != 0);
                 leases.try_for_each(|id| self.check_lease_use(caller, id, work))

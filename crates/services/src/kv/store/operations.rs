@@ -35,7 +35,7 @@ impl KeyValueStore {
 
     /// The writer of an operation, if the client may run it (R28).
     pub(super) fn authorise_operation(&self, client: ClientId, operation: &Operation, work: &Work) -> Result<Writer, KvError> {
-        let caller = self.state.access.member(client).and_then(|member| member.log_in(None)).map_err(KvError::denied)?;
+        let caller = self.state.member(client).and_then(|member| member.log_in(None)).map_err(KvError::denied)?;
         match if self.state.access.is_open() { Ok(()) } else { caller.check_operation(operation, work) } {
             _ if work.is_exceeded() => Err(KvError::out_of(work)),
             verdict => verdict.map(|()| caller.writer()).map_err(KvError::denied),

@@ -1,6 +1,6 @@
 //! Tests what the store checks in a sealed range (R38).
 
-use super::{client, edit, proposal};
+use super::{client, edit, edits, proposal};
 use crate::kv::tests::import::{entry, page};
 use crate::kv::tests::run;
 use crate::kv::tests::version_2::{Fixture, delete};
@@ -20,7 +20,13 @@ fn seal(prefix: &str, secret: u8) -> PolicyEdit {
 
 /// The shortest value that has the form of a sealed one.
 fn sealed(secret: u8) -> Vec<u8> {
-    [&SEALED_MARKER[..], &[secret; SEALING_OVERHEAD - SEALED_MARKER.len()]].concat()
+    sealed_in(SealedFormat::V1, secret)
+}
+
+fn sealed_in(format: SealedFormat, secret: u8) -> Vec<u8> {
+    let mut value = format.marker().to_vec();
+    value.resize(SEALING_OVERHEAD, secret);
+    value
 }
 
 fn compare(keys: KeyRange, operand: Operand) -> Command {
@@ -92,6 +98,25 @@ fn r38_a_joint_write_or_an_import_brings_no_plain_value_into_a_sealed_range() {
 
     let JointWrite { id, digest, .. } = fixture.joint(proposal(&sealed(1))).unwrap();
     assert_eq!(fixture.by(2).joint(Command::Approve { id, digest }).unwrap().state, JointState::Ran { succeeded: true });
+}
+
+#[test]
+fn r38_format_2_is_accepted_from_version_6_on_and_format_1_always() {
+    use SealedFormat::{V1, V2};
+    for (version, format, is_accepted) in [(5, V1, true), (5, V2, false), (6, V1, true), (6, V2, true)] {
+        let mut fixture = Fixture::of_version(version);
+        fixture.edit(&edits()).unwrap();
+        fixture.edit(&[seal("j", 1), seal("a", 1), edit("a", AccountEdit::Compaction(true))]).unwrap();
+        let value = sealed_in(format, 1);
+        let import = page(vec![Entry { value: sealed_in(format, 7).into(), ..entry("a", 2, 2) }]);
+        for command in [import, Put::new("a/key", &value).into(), proposal(&value)] {
+            let refusal = fixture.by(1).run(command.clone()).err();
+            assert_eq!(refusal, (!is_accepted).then_some(Denial::Sealed.into()), "version {version}: {command:?}");
+        }
+        let result = run(&mut fixture.store, &Operation::put("a/key", &value));
+        assert_eq!(result == KvResult::Error(KvError::denied(Denial::Sealed)), !is_accepted);
+        assert_eq!(fixture.run(Put::new("a/key", sealed_in(format, 2))), REFUSED);
+    }
 }
 
 #[test]
