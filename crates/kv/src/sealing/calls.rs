@@ -7,7 +7,8 @@ use crate::{Error, Retries, Store};
 use pbft_client::ClientError;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, Command, Entry, Event, Interval, KeyRange, KvResult, Operation, Response, SealedRange, SealedRanges, SecretId, Setback,
+    Action, Command, Entry, Event, Interval, KeyRange, KvResult, Operation, Response, SealedFormat, SealedRange, SealedRanges,
+    SecretId, Setback,
 };
 use std::borrow::Cow;
 use std::slice;
@@ -70,6 +71,11 @@ impl Store {
 
     pub(crate) fn forget_sealed_ranges(&self) {
         self.sealing.shared().ranges.forget();
+    }
+
+    /// The newest format of sealed values that the cluster accepts, as far as the client knows.
+    pub(super) fn sealed_format(&self) -> SealedFormat {
+        SealedFormat::newest_in(self.client().chain().head().service_version())
     }
 
     fn secret(&self, id: SecretId) -> Result<Option<Arc<Secret>>, SealError> {
@@ -146,11 +152,11 @@ impl Store {
             let plain = match sealed_with {
                 None if value.is_empty() => continue,
                 None => value.clone(),
-                Some(id) if id == range.secret || is_import => continue,
-                // An earlier secret has sealed this value, and the replicas accept only the current one.
+                Some(id) if (id == range.secret || is_import) && self.sealed_format().covers(value) => continue,
+                // The replicas accept neither an earlier secret nor a format that is newer than their store.
                 Some(id) => self.open(id, key, value).map_err(|cause| cause.into_error(key.clone(), range))?.into(),
             };
-            *value = self.secret_of(range, key)?.seal(key, &plain)?.into();
+            *value = self.secret_of(range, key)?.seal(self.sealed_format(), key, &plain)?.into();
         }
         Ok(())
     }
