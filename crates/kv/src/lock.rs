@@ -139,7 +139,7 @@ impl Lock {
 
     /// Whether the key may have changed after the revision `before`, up to `last`.
     async fn may_have_existed(&self, before: u64, last: u64) -> Result<bool, Error> {
-        let mut feed = self.store().feed(before.saturating_add(1));
+        let mut feed = self.store().as_stored().feed(before.saturating_add(1));
         while feed.position() <= last {
             match feed.advance_within(&[KeyRange::key(&self.ticket.key)]).await {
                 Ok(Update::Rights(rights)) => rights.check_read(&KeyRange::key(&self.ticket.key)).map_err(StoreError::Denied)?,
@@ -164,7 +164,7 @@ impl Lock {
 
     /// Waits until `key` or the own one is deleted after `revision`. Also returns if compaction may have hidden that, so read again.
     async fn wait_for_deletion(&self, range: KeyRange, revision: u64, key: &Blob) -> Result<(), Error> {
-        let mut watch = Watch::new(self.store(), range, revision.saturating_add(1));
+        let mut watch = Watch::new(&self.store().as_stored(), range, revision.saturating_add(1));
         loop {
             match watch.next().await {
                 Ok(next) if next.events.iter().any(|event| self.ticket.is_woken_by(event, key)) => return Ok(()),

@@ -25,6 +25,9 @@ pub struct RequestOptions {
     pub(super) timestamp: Option<u64>,
     #[command(flatten)]
     pub(super) receipt: ReceiptOption,
+    /// Whether an action leaves sealed values as they are stored.
+    #[arg(skip)]
+    pub(super) as_stored: bool,
 }
 
 /// The sequence number at which a request was ordered, and the request's timestamp.
@@ -63,6 +66,7 @@ impl RequestOptions {
         let is_deletion = matches!(action, Action::Delete { .. });
         let command = Command::Action(action);
         let store = data_store(cluster)?;
+        let store = if self.as_stored { store.as_stored() } else { store };
         let sealed = store.seal(&command).await.map_err(|error| connection::failure(&store, error))?;
         let mut retries = Retries::within(cluster.timeout);
         loop {

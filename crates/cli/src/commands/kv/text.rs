@@ -21,12 +21,13 @@ pub enum KeyJson {
     Bytes { key_base64: String },
 }
 
-/// A value in JSON: `value` if it is UTF-8, otherwise `value_base64`.
+/// A value in JSON: `value` if it is UTF-8, otherwise `value_base64`. A value that is still sealed also has `sealed_with`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum ValueJson {
     Text { value: String },
     Bytes { value_base64: String },
+    Sealed { value_base64: String, sealed_with: String },
 }
 
 /// A store entry in JSON.
@@ -64,6 +65,9 @@ impl From<&[u8]> for KeyJson {
 
 impl From<&[u8]> for ValueJson {
     fn from(bytes: &[u8]) -> Self {
+        if let Some(secret) = SecretId::of_value(bytes) {
+            return Self::Sealed { value_base64: BASE64.encode(bytes), sealed_with: secret.to_string() };
+        }
         match str::from_utf8(bytes) {
             Ok(text) => Self::Text { value: text.to_owned() },
             Err(_) => Self::Bytes { value_base64: BASE64.encode(bytes) },
