@@ -121,7 +121,7 @@ impl State {
     /// Checks that the proposer's present rights allow the transaction, apart from the guards.
     fn check_proposer(&self, proposer: &Writer, all: &[Transaction], work: &Work) -> Result<(), StoreError> {
         let login = proposer.user.clone().map(|user| Login { user, generation: None });
-        let member = self.access.member(proposer.client)?;
+        let member = self.member(proposer.client)?;
         if member.id != proposer.account {
             return Err(Denial::Account.into());
         }
