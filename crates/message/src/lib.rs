@@ -14,6 +14,7 @@ mod blob;
 mod blobs;
 mod certificate;
 mod client;
+mod client_question;
 pub mod codec;
 mod compat;
 mod envelope;
@@ -53,6 +54,7 @@ pub use blob::Blob;
 pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
 pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, PeerAddresses, ReplicaMessage, Reply, RequestState};
+pub use client_question::ClientQuestion;
 pub use compat::*;
 pub use envelope::Envelope;
 pub use epoch::{

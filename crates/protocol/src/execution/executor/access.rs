@@ -5,8 +5,9 @@ use crate::execution::membership::{self, Revocation, Roles};
 use crate::service::{Context, FetchProgress, FetchStep, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    AccessEvent, Approval, ClientId, ClientRole, ClientStatus, ClusterOperation, Founders, Genesis, MembershipError,
-    MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, SequenceNumber,
+    AccessEvent, Approval, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, Founders, Genesis,
+    MembershipError, MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, SequenceNumber,
+    codec,
 };
 
 const READMITTING_STORE_VERSION: u32 = 4;
@@ -52,6 +53,9 @@ impl<S: Service> BatchExecutor<S> {
     pub fn resume_query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
         // The client may have been revoked while its question waited.
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
+        if let Some(question) = ClientQuestion::decode(question) {
+            return (self.executed >= question.after).then(|| codec::encode(&self.clients.status(question.client)));
+        }
         let answer = self.service.resume_query(client, question, bookmark);
         if self.storage_failure().is_some() {
             *bookmark = 0;
