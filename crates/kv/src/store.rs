@@ -98,6 +98,10 @@ impl Store {
     /// In a sealed range, it seals the values that it writes and opens those that it reads. A read fails if one of its values is
     /// damaged, or if it lies within a sealed range and a secret is missing. Any other value that does not open stays sealed.
     pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
+        // An empty prefix is far more often a missing setting than the wish to delete every key.
+        if deletes(command, |keys| keys.start.is_empty()) {
+            return Err(StoreError::EmptyKey.into());
+        }
         let mut is_first_attempt = true;
         let mut response = loop {
             let sealed = self.seal(command).await?;
@@ -113,7 +117,7 @@ impl Store {
     }
 
     pub(crate) async fn execute_sealed(&self, command: &Command) -> Result<Response, Error> {
-        if self.turns.is_some() && deletes_range(command) {
+        if self.turns.is_some() && deletes(command, |keys| keys.end != RangeEnd::Start) {
             let client = self.client.with_timeout(self.client.timeout().saturating_mul(DELETION_TIMEOUTS));
             return Self { client, ..self.clone() }.order(command).await;
         }
@@ -257,11 +261,14 @@ fn is_range_read(command: &Command) -> bool {
     matches!(command, Command::Action(Action::Range(range)) if range.keys.end != RangeEnd::Start && !range.count_only)
 }
 
-fn deletes_range(command: &Command) -> bool {
-    let is_range_deletion = |action: &Action| matches!(action, Action::Delete { keys, .. } if keys.end != RangeEnd::Start);
+/// Whether a command has a deletion whose keys pass `test`.
+fn deletes(command: &Command, test: impl Fn(&KeyRange) -> bool) -> bool {
+    let is_deletion = |action: &Action| matches!(action, Action::Delete { keys, .. } if test(keys));
     match command {
-        Command::Action(action) => is_range_deletion(action),
-        Command::Transaction(all) => all.iter().flat_map(|one| one.success.iter().chain(&one.failure)).any(is_range_deletion),
+        Command::Action(action) => is_deletion(action),
+        Command::Transaction(all) | Command::Propose { transaction: all, .. } => {
+            all.iter().flat_map(|one| one.success.iter().chain(&one.failure)).any(is_deletion)
+        }
         _ => false,
     }
 }
