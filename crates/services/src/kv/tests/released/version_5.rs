@@ -7,7 +7,7 @@ use super::workloads::{bulk_writes, migrated, with_accounts, without_accounts};
 use crate::kv::tests::version_2::{SECOND, delete};
 use crate::kv::{
     Action, Command, Guard, Interval, KeyRange, Operation, PolicyEdit, Put, RegisterQuery, RegisterScope, ResponseBody,
-    SEALED_MARKER, SealedRange, SecretId, Transaction,
+    SealedFormat, SealedRange, SecretId, Transaction,
 };
 use pbft_chunkmap::Sizes;
 use pbft_message::{Approval, ClusterOperation, Founders};
@@ -58,7 +58,7 @@ fn register_and_suspension() -> Recorder {
 fn sealed_ranges() -> Recorder {
     let mut recorder = founded();
     let keys = Interval::prefix("a/sealed/");
-    let put = |secret: u8| Command::from(Put::new("a/sealed/key", [&SEALED_MARKER[..], &[secret; 100]].concat()));
+    let put = |secret: u8| Command::from(Put::new("a/sealed/key", [&SealedFormat::V1.marker()[..], &[secret; 100]].concat()));
     for secret in [1, 2] {
         let range = SealedRange { keys: keys.clone(), secret: SecretId([secret; 16]), contact: "a".to_owned() };
         recorder.edit_policy(&[PolicyEdit::Seal(range)]);
