@@ -177,6 +177,17 @@ impl Chain {
         lineage
     }
 
+    /// The oldest epoch whose receipts the retired keys cannot forge: it and each later one have at most f replicas that are no
+    /// longer members. Pass it to [`Receipt::verify`](crate::Receipt::verify).
+    pub fn oldest_trusted_epoch(&self) -> Epoch {
+        let is_trusted = |configuration: &&Configuration| {
+            let members = configuration.amended();
+            let retired = members.replicas.iter().filter(|replica| self.head.replica_with(replica.signing_key).is_none());
+            retired.count() <= members.max_faulty()
+        };
+        self.head.history().take_while(is_trusted).last().map_or(self.epoch(), Configuration::epoch)
+    }
+
     /// Verifies and appends consecutive hand-offs. Those that the chain already has are only compared.
     pub fn extend(&self, hand_offs: &[HandOff]) -> Result<Self, ChainError> {
         let (mut head, mut added) = (self.head.clone(), Vec::new());

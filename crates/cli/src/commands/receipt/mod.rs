@@ -1,7 +1,9 @@
 //! `pbft receipt`: verifies the receipts that the key-value commands write.
 
+mod trust;
 mod verify;
 
+pub use trust::TrustOptions;
 pub use verify::{decode as decode_receipts, sealed_values_of};
 
 use pbft_node::ExitCode;
@@ -15,8 +17,9 @@ pub struct ReceiptCommand {
 
 #[derive(clap::Subcommand)]
 enum ReceiptSubcommand {
-    /// Verify a receipt offline, using only the genesis, and say what it proves.
+    /// Verify a receipt offline, and say what it proves.
     ///
+    /// It needs only the genesis. With a home, it also refuses a receipt that retired keys could have forged.
     /// Exit code 0 if every receipt in the file is valid, 1 if not.
     #[command(after_help = "Examples:\
             \n  pbft put --home net/client-0 colour blue --receipt colour.receipt\

@@ -1,5 +1,6 @@
 //! `pbft receipt verify`: checks a receipt file offline against a genesis.
 
+use super::trust::TrustOptions;
 use crate::commands::kv::RECEIPT_LIMIT;
 use crate::commands::kv::{KeyJson, ValueJson, command_result_json, describe, quote, result_json};
 use base64::Engine;
@@ -7,10 +8,9 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_crypto::Digest;
 use pbft_files::{ReadError, decode_text_lossy};
 use pbft_kv::{ValueKey, sealed_values};
-use pbft_message::{Blob, ClientId, Epoch, Genesis, InvalidReceipt, Receipt, Verified};
+use pbft_message::{Blob, ClientId, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
 use pbft_services::kv::Command;
-use pbft_toolkit::client_home::find_genesis;
 use pbft_toolkit::evidence::file::is_evidence;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, read_input};
@@ -19,21 +19,16 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
     /// A file written by `--receipt`, or any text that quotes it; `-` reads standard input.
     file: PathBuf,
-    /// The genesis of the cluster.
-    #[arg(long, value_name = "FILE", required_unless_present = "home")]
-    genesis: Option<PathBuf>,
-    /// A directory that contains the cluster's genesis.toml.
+    /// A home of the cluster, or any directory that contains its genesis.toml.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: Option<PathBuf>,
-    /// Refuse a receipt that was signed before this epoch. Retired keys could forge a receipt of their own epoch.
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    min_epoch: u64,
+    #[command(flatten)]
+    trust: TrustOptions,
     /// Decrypt the one sealed value for which a holder has revealed this key with `pbft secret reveal`.
     #[arg(long, value_name = "DIGITS")]
     value_key: Option<String>,
@@ -89,7 +84,7 @@ impl Verify {
     }
 
     fn verify(&self) -> Result<Output, Failure> {
-        let genesis = Arc::new(find_genesis(self.genesis.as_deref(), self.home.as_deref())?);
+        let trust = self.trust.read(self.home.as_deref())?;
         let value_key = self.value_key.as_deref().map(str::parse::<ValueKey>).transpose();
         let value_key = value_key.map_err(|problem| Failure::new(ExitCode::Usage, "Usage", problem))?;
         let receipts = match read_input(&self.file, RECEIPT_LIMIT) {
@@ -99,21 +94,11 @@ impl Verify {
         };
         let check = |receipts: Vec<Receipt>| {
             let revealed = value_key.map(|value_key| reveal(&receipts, &value_key));
-            let receipts = self.verify_all(receipts, &genesis)?;
+            let receipts = trust.verify_all(receipts)?.iter().map(|receipt| Proven::new(receipt, trust.is_store())).collect();
             Ok(Output { ok: true, reason: None, receipts, revealed: revealed.transpose()? })
         };
         let checked = receipts.map_err(|error| error.to_string()).and_then(check);
         Ok(checked.unwrap_or_else(|reason| Output { ok: false, reason: Some(reason), receipts: Vec::new(), revealed: None }))
-    }
-
-    fn verify_all(&self, receipts: Vec<Receipt>, genesis: &Arc<Genesis>) -> Result<Vec<Proven>, String> {
-        let count = receipts.len();
-        let verify = |(number, receipt): (usize, Receipt)| match receipt.verify(genesis.clone(), Epoch(self.min_epoch)) {
-            Ok(receipt) => Ok(Proven::new(&receipt, genesis.service.name == "kv")),
-            Err(error) if count > 1 => Err(format!("receipt {number} of {count}: {error}")),
-            Err(error) => Err(error.to_string()),
-        };
-        (1..).zip(receipts).map(verify).collect()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The test vectors of docs/reference/receipt-format.md, on which `pbft` and deploy/verify_receipt.py must agree.
 
 use super::{python_verifier, repository_file};
-use crate::harness::{path, pbft};
+use crate::harness::{Shell, assert_contains, path, pbft};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
-    Address, Amendment, Approval, Blobs, Checkpoint, CheckpointState, ClientEntry, ClientId, Configuration, Epoch, Genesis,
+    Address, Amendment, Approval, Blobs, Chain, Checkpoint, CheckpointState, ClientEntry, ClientId, Configuration, Epoch, Genesis,
     HandOff, Parameters, Receipt, ReplicaEntry, ReplicaId, Request, SequenceNumber, ServiceParameters, SignedChange, Signer,
     StableCertificate, Timestamp, View, codec, sign_request,
 };
@@ -275,4 +275,39 @@ fn r27_the_python_verifier_says_what_a_receipt_proves() {
         let (_, text) = python_verifier(&[path(&file), "--genesis", path(&genesis)]);
         assert_eq!(text.lines().last().unwrap(), format!("  operation 1: {statement}"));
     }
+}
+
+#[test]
+fn r27_a_home_refuses_receipts_that_its_retired_keys_could_have_forged() {
+    let replace = |id, number| Amendment::ReplaceReplica { replica: ReplicaId(id), keys: replica(number), address: None };
+    let first = Cluster::new(genesis());
+    let second = first.amended(replace(0, 4));
+    let third = second.amended(replace(1, 5));
+    let forked = first.amended(Amendment::Quota { bytes: 1 << 32 }).amended(Amendment::Quota { bytes: 1 << 33 });
+
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    for (name, cluster) in [("first", &first), ("second", &second), ("third", &third), ("forked", &forked)] {
+        shell.write(&format!("{name}.receipt"), cluster.put().to_text());
+        fs::create_dir(shell.path(name)).unwrap();
+        shell.write(&format!("{name}/genesis.toml"), toml::to_string(&genesis()).unwrap());
+        let chain = Chain::new(Arc::new(genesis())).extend(&cluster.hand_offs).unwrap();
+        chain.write_file(&shell.path(name).join(Chain::FILE)).unwrap();
+    }
+    let retired = "signed in epoch 0, but at least epoch 1 is required, because keys that are now retired";
+    for (arguments, refusal) in [
+        ("first.receipt --home second", None),
+        ("second.receipt --home third", None),
+        ("third.receipt --home first", None),
+        ("first.receipt --home third --min-epoch 0", None),
+        ("first.receipt --home third", Some(retired)),
+        ("first.receipt --genesis third/genesis.toml", Some(retired)),
+        ("first.receipt --genesis first/genesis.toml --home third", Some(retired)),
+        ("forked.receipt --home third", Some("the hand-off that ends epoch 0 contradicts the known one")),
+    ] {
+        let outcome = shell.line(&format!("receipt verify {arguments}"));
+        assert_eq!(outcome.code, i32::from(refusal.is_some()), "{arguments}: {outcome:?}");
+        assert_contains(outcome.text(), refusal.unwrap_or("valid: cluster"));
+    }
+    assert_contains(shell.fail("secret reveal first.receipt colour --home third", 1, "Invalid"), retired);
 }
