@@ -2,6 +2,8 @@
 
 use crate::harness::{Network, assert_error, eventually, path, pbft_json};
 use serde_json::{Value, json};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
 
 fn two_proposals(item: &Value) -> bool {
     item["kind"] == "two_pre_prepares"
@@ -32,7 +34,14 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     assert_eq!((code, &export["id"], &export["kind"]), (0, &proof["id"], &json!("two_pre_prepares")), "{export}");
     let (code, valid) = verify(path(&exported));
     assert_eq!((code, &valid["ok"], &valid["cluster_id"]), (0, &json!(true), &export["cluster_id"]));
-    assert_eq!(network.json(&["evidence", "export", id, path(&exported)]).0, 0, "earlier evidence is replaced");
+    assert_eq!(network.json(&["evidence", "export", id, path(&exported)]).0, 0, "the same proof is replaced");
+    for file in [Path::new(file), &exported] {
+        assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
+    let (other, contents) = (network.folder().join("other.evidence"), b"pbft evidence 1\nanother proof");
+    std::fs::write(&other, contents).unwrap();
+    assert_error(network.json(&["evidence", "export", id, path(&other)]), 6, "Exists");
+    assert_eq!(std::fs::read(&other).unwrap(), contents);
     assert_eq!(network.json(&["evidence", "export", id, path(&exported), "--text"]).0, 0);
     let (mail, text) = (network.folder().join("mail.txt"), std::fs::read_to_string(&exported).unwrap());
     std::fs::write(&mail, format!("See this:\r\n> {}", text.replace('\n', "\r\n> "))).unwrap();
@@ -58,7 +67,10 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     }
     let listed = table.text().lines().find(|line| line.starts_with('│') && line.contains("two_pre_prepares")).unwrap();
     let short_id = listed.split_whitespace().nth(1).unwrap();
-    assert_eq!(network.json(&["evidence", "export", short_id, path(&exported)]).1["kind"], "two_pre_prepares");
+    assert_eq!(
+        network.json(&["evidence", "export", short_id, path(&network.folder().join("short"))]).1["kind"],
+        "two_pre_prepares"
+    );
     for home in [network.client(), network.home(1)] {
         let names_it = || network.json(&["status", "--home", path(&home)]).1["proven_faulty"] == json!([0]);
         eventually("status to name the liar", || names_it().then_some(()));

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 pub struct Export {
     /// The id shown by `pbft evidence list`, or a unique prefix of it.
     id: String,
-    /// The file to write, or `-` for standard output. An earlier evidence file is replaced; any other file is not.
+    /// The file to write, or `-` for standard output. An existing file is replaced only if it holds the same proof.
     file: PathBuf,
     /// Write text that survives mail and copy-paste, instead of binary data.
     #[arg(long)]

@@ -1,7 +1,7 @@
 //! The `--receipt` option of the key-value commands, and the file that it writes.
 
 use pbft_client::{Client, Receipt, ReceiptError};
-use pbft_files::{Kind, Limit, Output, armor, is_stream, read_bytes};
+use pbft_files::{Kind, Limit, Output};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
 use pbft_toolkit::client_home::client_failure;
@@ -14,14 +14,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// A listing has a receipt for each of its pages.
 pub const RECEIPT_LIMIT: Limit = Limit { name: "a receipt file", bytes: 256 << 20 };
 
-const LABEL: &str = "PBFT RECEIPT";
-const RECEIPT: Kind =
-    Kind { name: RECEIPT_LIMIT.name, private: false, replaces: Some(|start| start.starts_with(b"-----BEGIN PBFT RECEIPT")) };
+/// A receipt shows keys and values, and cannot be made again later. It therefore replaces only an empty file, as `mktemp` makes one.
+const RECEIPT: Kind = Kind { name: RECEIPT_LIMIT.name, private: true, replaces: Some(|_| false) };
 
 #[derive(Clone, Debug, Default, clap::Args)]
 pub struct ReceiptOption {
-    /// Write a proof of the request and its result to this file. Anyone can check it with `pbft receipt verify`.
-    /// An existing file is replaced only if it holds nothing but receipts.
+    /// Write a proof of the request and its result to this new file, which only its owner may read. Whoever is given it can check it
+    /// with `pbft receipt verify`.
     #[arg(long, value_name = "FILE")]
     receipt: Option<PathBuf>,
 }
@@ -40,10 +39,13 @@ impl ReceiptOption {
         if path == Path::new("-") {
             return Err(Failure::new(ExitCode::Usage, "Usage", "--receipt needs a file; for standard output, write /dev/stdout"));
         }
-        let output = RECEIPT
-            .create(&path)
-            .and_then(|output| check_replaceable(&path).map(|()| output))
-            .map_err(|error| write_failure(&path, &error))?;
+        let output = RECEIPT.create(&path).map_err(|error| match error.kind() {
+            ErrorKind::AlreadyExists => {
+                let problem = "it exists, and a receipt replaces no file, so nothing was sent; choose another name";
+                write_failure(&path, &io::Error::new(ErrorKind::AlreadyExists, problem))
+            }
+            _ => write_failure(&path, &error),
+        })?;
         Ok(Some(ReceiptFile { path, output, text: Arc::default() }))
     }
 
@@ -69,7 +71,7 @@ impl ReceiptFile {
         store.with_receipts(move |receipt| append(&text, &receipt))
     }
 
-    /// Writes the file. Without a receipt, an earlier file stays as it is.
+    /// Writes the file, unless there is no receipt.
     pub fn commit(self) -> Result<(), Failure> {
         let text = self.text.lock().unwrap_or_else(PoisonError::into_inner);
         let written = match text.len() as u64 {
@@ -79,19 +81,6 @@ impl ReceiptFile {
         };
         written.map_err(|error| Failure::io(format!("the request was executed, but cannot write {}: {error}", self.path.display())))
     }
-}
-
-/// Refuses a file to which the user has added text.
-fn check_replaceable(path: &Path) -> io::Result<()> {
-    let only_receipts = || {
-        let text = String::from_utf8(read_bytes(path, RECEIPT_LIMIT).ok()?).ok()?;
-        let blocks: String = armor::decode(LABEL, &text).ok()?.iter().map(|block| armor::encode(LABEL, block)).collect();
-        Some(blocks == text)
-    };
-    if is_stream(path) || !path.exists() || only_receipts() == Some(true) {
-        return Ok(());
-    }
-    Err(io::Error::new(ErrorKind::AlreadyExists, "it holds more than receipts, so it was left unchanged; choose another name"))
 }
 
 fn append(text: &Mutex<String>, receipt: &Receipt) {

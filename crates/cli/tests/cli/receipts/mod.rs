@@ -6,6 +6,7 @@ use crate::harness::{Network, assert_error, path};
 use pbft_message::{Blobs, Receipt};
 use serde_json::{Value, json};
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -73,12 +74,17 @@ fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
     assert!(signers.as_array().is_some_and(|all| all.len() == 2 && !all.contains(&json!(0))), "{signers}");
 
     assert_error(network.json(&["put", "d", "5", "--receipt", network.genesis().to_str().unwrap()]), 6, "Exists");
-    network.succeed("get c --receipt receipt");
-    let path = network.folder().join("receipt");
-    let annotated = fs::read_to_string(&path).unwrap() + "a note";
-    fs::write(&path, &annotated).unwrap();
-    assert_error(network.json(&["put", "d", "5", "--receipt", path.to_str().unwrap()]), 6, "Exists");
-    assert_eq!(fs::read_to_string(&path).unwrap(), annotated);
+    let shell = network.shell();
+    let earlier = shell.read("receipt");
+    for command in ["put d 5", "get c --prefix", "lock d"] {
+        shell.fail(&format!("{command} --receipt receipt"), 6, "Exists");
+    }
+    assert_eq!(shell.read("receipt"), earlier);
+    shell.write("empty", "");
+    network.succeed("get c --receipt empty");
+    for file in ["receipt", "empty"] {
+        assert_eq!(shell.path(file).metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    }
     assert_eq!(network.line("put d 5 --receipt -").code, 2);
     assert_eq!(network.line("get d").code, 1, "nothing is sent if the receipt cannot be saved");
 }

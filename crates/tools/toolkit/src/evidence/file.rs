@@ -3,11 +3,12 @@
 
 use super::Proof;
 use crate::failure::Failure;
-use crate::files::{read_input, write_failure};
+use crate::files::{read_input, write_failure, write_file};
 use crate::testnet::make_folder;
 use pbft_crypto::Digest;
-use pbft_files::{Kind, Limit, ReadError, armor, decode_text_lossy};
+use pbft_files::{Kind, Limit, ReadError, armor, decode_text_lossy, is_stream};
 use pbft_message::{Evidence, HandOff, codec};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The first bytes of a file with hand-offs.
@@ -22,9 +23,10 @@ const SIGNATURE: &[u8] = b"pbft evidence ";
 const LABEL: &str = "PBFT EVIDENCE";
 const RECEIPT_MARKER: &str = "BEGIN PBFT RECEIPT";
 
+/// The proof of an invalid batch holds that batch's keys and values.
 const EVIDENCE: Kind = Kind {
     name: "an evidence file",
-    private: false,
+    private: true,
     replaces: Some(|start| start.starts_with(SIGNATURE) || start.starts_with(b"-----BEGIN PBFT EVIDENCE")),
 };
 /// The largest encoding, as text.
@@ -34,18 +36,31 @@ const LIMIT: Limit = Limit { name: EVIDENCE.name, bytes: codec::MAX_ENCODED_BYTE
 pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
     make_folder(folder)?;
     let path = folder.join(format!("{}.evidence", proof.evidence.id()));
-    write(&path, proof)?;
+    write_file(EVIDENCE, &path, encode_proof(proof))?;
     Ok(path)
 }
 
-/// Writes a proof to `path`, unless that holds another kind of file.
+/// Writes a proof to `path`, unless that holds anything else.
 pub fn write(path: &Path, proof: &Proof) -> Result<(), Failure> {
-    EVIDENCE.write(path, &encode_proof(proof)).map_err(|error| write_failure(path, &error))
+    check_replaceable(path, proof)?;
+    write_file(EVIDENCE, path, encode_proof(proof))
 }
 
 /// Like [`write()`], in the text form.
 pub fn write_text(path: &Path, proof: &Proof) -> Result<(), Failure> {
-    EVIDENCE.write(path, to_text(proof).as_bytes()).map_err(|error| write_failure(path, &error))
+    check_replaceable(path, proof)?;
+    write_file(EVIDENCE, path, to_text(proof))
+}
+
+/// A file may be the last copy of another proof.
+fn check_replaceable(path: &Path, proof: &Proof) -> Result<(), Failure> {
+    let has_contents = !is_stream(path) && path.metadata().is_ok_and(|metadata| metadata.len() > 0);
+    let held = || Some(decode(&read(path).ok()?).ok()?.1);
+    if has_contents && held().is_none_or(|evidence| evidence.id() != proof.evidence.id()) {
+        let problem = "it exists and does not hold this proof, so it was left unchanged; choose another name";
+        return Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, problem)));
+    }
+    Ok(())
 }
 
 /// A proof as text that survives mail.
