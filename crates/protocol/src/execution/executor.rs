@@ -19,9 +19,9 @@ use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usa
 use pbft_chunkmap::{Chunk, Error as StorageError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientRole, ClientStatus, Domain, Epoch, FetchState, Genesis,
-    MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate,
-    StateReply, Timestamp, Verified, View,
+    Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientQuestion, ClientRole, ClientStatus, Domain, Epoch,
+    FetchState, Genesis, MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed,
+    StableCertificate, StateReply, Timestamp, Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -400,7 +400,9 @@ impl<S: Service> BatchExecutor<S> {
         let has_key = |operator: &ClientEntry| {
             self.clients.status(operator.signing_key).and_then(|status| status.transport_key()) == Some(peer)
         };
-        !self.genesis.operators.iter().any(has_key) || self.service.is_open_to_operators(question)
+        !self.genesis.operators.iter().any(has_key)
+            || self.service.is_open_to_operators(question)
+            || ClientQuestion::decode(question).is_some()
     }
 
     /// The service's [total of costly work](Service::extra_replay_bytes).

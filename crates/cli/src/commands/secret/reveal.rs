@@ -2,11 +2,11 @@
 
 use super::{HomeOptions, held_secret};
 use crate::commands::kv::{RECEIPT_LIMIT, argument_bytes, quote, seal_failure};
-use crate::commands::receipt::{decode_receipts, sealed_values_of};
+use crate::commands::receipt::{TrustOptions, decode_receipts, sealed_values_of};
 use pbft_kv::SealError;
 use pbft_message::Blob;
 use pbft_node::ExitCode;
-use pbft_services::kv::SecretId;
+use pbft_services::kv::{SealedFormat, SecretId};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, read_input};
 use pbft_toolkit::output::{print_stderr, print_text};
@@ -15,7 +15,7 @@ use std::path::PathBuf;
 
 /// Print the key that decrypts one sealed value in a receipt, and no other value.
 ///
-/// Give it and the receipt to an arbiter, who checks both with `pbft receipt verify --value-key`.
+/// Give it and the receipt to an arbiter, who checks both with `pbft receipt verify --value-key`. The receipt must be valid.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\
         \n  pbft get deals/7 --receipt deal.receipt --home alpha/client\
@@ -28,6 +28,12 @@ pub struct Reveal {
     /// Decode KEY from base64.
     #[arg(long)]
     key_base64: bool,
+    /// Also reveal the key of a value in format 1, which store version 5 requires. Whoever has that key and may write KEY can then
+    /// store other values that the holders accept.
+    #[arg(long)]
+    allow_forgery: bool,
+    #[command(flatten)]
+    trust: TrustOptions,
     #[command(flatten)]
     options: HomeOptions,
 }
@@ -51,7 +57,10 @@ impl Reveal {
         let sealed = self.find_value(&key)?;
         let damaged = || seal_failure(&SealError::Damaged { key: key.clone() });
         let secret = held_secret(&self.options.home, SecretId::of_value(&sealed).ok_or_else(damaged)?)?;
-        let value_key = secret.value_key(&key, &sealed).ok_or_else(damaged)?;
+        let value_key = secret.value_key_allowing_forgery(&key, &sealed).ok_or_else(damaged)?;
+        if SealedFormat::of_value(&sealed) == Some(SealedFormat::V1) && !self.allow_forgery {
+            return Err(forgeable(&key));
+        }
         Ok(Output { ok: true, value_key: value_key.to_string() })
     }
 
@@ -59,6 +68,7 @@ impl Reveal {
         let invalid = |problem: String| Failure::new(ExitCode::No, "Invalid", format!("{}: {problem}", input_name(&self.receipt)));
         let bytes = read_input(&self.receipt, RECEIPT_LIMIT).map_err(|error| invalid(error.to_string()))?;
         let receipts = decode_receipts(&bytes).map_err(|error| invalid(error.to_string()))?;
+        self.trust.read(Some(&self.options.home))?.verify_all(receipts.clone()).map_err(invalid)?;
         let mut values = sealed_values_of(&receipts).into_iter().filter(|(found, _)| found == key).map(|(_, value)| value);
         match (values.next(), values.next()) {
             (Some(value), None) => Ok(value),
@@ -66,4 +76,13 @@ impl Reveal {
             _ => Err(invalid(format!("it holds several values of {}: get a receipt for one with pbft get --rev", quote(key)))),
         }
     }
+}
+
+fn forgeable(key: &[u8]) -> Failure {
+    let message = format!(
+        "the value of {} is sealed in format 1, so its key would also let the arbiter forge it. Under store version 6, run pbft secret \
+         reseal and get a new receipt; or give --allow-forgery",
+        quote(key)
+    );
+    Failure::new(ExitCode::Refused, "ForgeableValue", message)
 }

@@ -4,6 +4,8 @@
 
 #![allow(deprecated, reason = "a card has only Ed25519 keys, which convert to X25519 keys and to no others")]
 
+mod recipient;
+
 use super::{HomeOptions, check_client_home, held_secret};
 use crate::public_keys::KeysFile;
 use age::x25519::{Identity, Recipient};
@@ -13,7 +15,8 @@ use pbft_files::{Limit, armor, decode_text_lossy};
 use pbft_kv::Secret;
 use pbft_node::ExitCode;
 use pbft_services::kv::SecretId;
-use pbft_toolkit::ceremony::{ClusterFile, PublicKeys, Role};
+use pbft_toolkit::ceremony::{Card, ClusterFile, PublicKeys, Role};
+use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, read_input};
 use pbft_toolkit::output::{print_stderr, print_text, print_warning};
@@ -29,7 +32,8 @@ const IDENTITY_PREFIX: Hrp = Hrp::parse_unchecked("age-secret-key-");
 
 /// Encrypt secrets for another organisation's client, and print them as text that is safe to mail.
 ///
-/// Only that client's home can open the text, with `pbft secret accept`.
+/// Only that client's home can open the text, with `pbft secret accept`. The cluster must confirm that the client is authorised
+/// with exactly these keys.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft secret share ID --to beta/beta.card --home alpha/client > for-beta.txt")]
 pub struct Share {
@@ -39,8 +43,11 @@ pub struct Share {
     /// The recipient's card, or its client's public keys as printed by `pbft key show`.
     #[arg(long, value_name = "FILE")]
     to: PathBuf,
+    /// Do not ask the cluster, for example before it runs. The secrets then also go to keys that are unknown, revoked or replaced.
+    #[arg(long)]
+    unchecked: bool,
     #[command(flatten)]
-    options: HomeOptions,
+    options: ClientOptions,
 }
 
 /// Put the secrets that another organisation has shared into a client's home.
@@ -70,7 +77,7 @@ struct Accepted {
 
 impl Share {
     pub fn run(self) -> ExitCode {
-        self.options.output.format.end(self.share().map(|shared| (shared, ExitCode::Yes)), |shared| {
+        self.options.format.end(self.share().map(|shared| (shared, ExitCode::Yes)), |shared| {
             print_text(shared.text.trim_end());
             print_stderr(&format!(
                 "Only the home of client {} can open this, with `pbft secret accept`.",
@@ -81,20 +88,31 @@ impl Share {
 
     fn share(&self) -> Result<Shared, Failure> {
         let file = KeysFile::read(&self.to, Role::Client)?;
-        self.warn_of_stranger(&file)?;
+        self.compare_with_cards(&file)?;
         let recipient = recipient(file.keys.transport_key)?;
         let mut text = String::new();
         for id in &self.secrets {
             let secret = held_secret(&self.options.home, *id)?;
             text.push_str(&armor::encode(LABEL, &age::encrypt(&recipient, secret.as_bytes()).map_err(Failure::io)?));
         }
+        if !self.unchecked {
+            self.options.run(|cluster| recipient::check(cluster, file.keys.into()))?;
+        }
         Ok(Shared { ok: true, recipient: file.keys, text })
     }
 
     /// Anyone can make a card with any name. Only those in the cluster file have been compared by all organisations.
-    fn warn_of_stranger(&self, file: &KeysFile) -> Result<(), Failure> {
+    fn compare_with_cards(&self, file: &KeysFile) -> Result<(), Failure> {
         let cards = ClusterFile::of_home(&self.options.home)?.map(|adopted| adopted.cards).unwrap_or_default();
-        if cards.iter().all(|card| card.member(Role::Client) != Some(file.keys)) {
+        let has_keys = |card: &&Card| card.member(Role::Client) == Some(file.keys);
+        let owner = cards.iter().rfind(has_keys);
+        if let (Some(owner), Some(card)) = (owner, &file.card)
+            && owner.name != card.name
+        {
+            let problem = format!("it is a card of {}, but has the keys of the client of {}", card.name, owner.name);
+            return Err(Failure::configuration(format!("{}: {problem}: ask for the card again", input_name(&self.to))));
+        }
+        if owner.is_none() {
             print_warning(&format!(
                 "the keys in {} are on no card of this home's cluster file. Before you send the text, confirm by another way that the \
                  recipient's transport key is {}",
