@@ -45,6 +45,10 @@ impl Lock {
     }
 
     pub(crate) async fn acquire_with_value(lease: Lease, name: &[u8], value: &[u8]) -> Result<Self, Error> {
+        // An empty name would queue behind every key that begins with a slash.
+        if name.is_empty() {
+            return Err(StoreError::EmptyKey.into());
+        }
         let queue = Queue::new(name);
         let ticket = Ticket { key: queue.key_of(lease.id()).into(), token: 0 };
         let mut lock = Self { lease, ticket, is_released: false };

@@ -2,14 +2,14 @@
 
 use super::connection::StoreOptions;
 use super::delete_in_parts;
-use super::errors::{ErrorBody, unexpected};
+use super::errors::{ErrorBody, unexpected, usage};
 use super::keys::Keys;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::EntryJson;
 use pbft_message::RequestRefusal;
 use pbft_node::ExitCode;
-use pbft_services::kv::{Action, ActionResult, Entry, KvResult, Operation, StepResult};
+use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, StepResult};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{by_ok, print_stderr};
 use pbft_toolkit::store_access::has_commands;
@@ -34,6 +34,9 @@ pub struct Delete {
     /// Delete a range of any size in many revisions, which is not atomic. It needs the right to read the range too.
     #[arg(long, conflicts_with_all = ["prev_kv", "timestamp"])]
     in_parts: bool,
+    /// Accept an empty KEY or END. With --prefix or --from-key, an empty KEY deletes every key.
+    #[arg(long)]
+    allow_empty_key: bool,
     #[command(flatten)]
     options: RequestOptions,
 }
@@ -55,7 +58,7 @@ struct Output {
 
 impl Delete {
     pub fn run(self) -> ExitCode {
-        match self.keys.range() {
+        match self.selected() {
             Ok(keys) if self.in_parts && self.keys.is_range() => {
                 delete_in_parts::run(&keys, &StoreOptions { client: self.options.client, receipt: self.options.receipt })
             }
@@ -63,8 +66,19 @@ impl Delete {
         }
     }
 
+    fn selected(&self) -> Result<KeyRange, Failure> {
+        // An unset shell variable must not wipe the store.
+        if self.keys.is_range() && self.keys.has_empty_bound() && !self.allow_empty_key {
+            return Err(usage(
+                "KEY or END is empty, so nothing was deleted: check your shell variables. To delete every key, write \
+                 \"\" --prefix --allow-empty-key",
+            ));
+        }
+        self.keys.range()
+    }
+
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {
-        let keys = self.keys.range()?;
+        let keys = self.selected()?;
         let (result, position) = self.options.run(async |cluster, receipts| {
             let is_basic = !self.keys.is_range() && !self.prev_kv;
             if !is_basic || has_commands(&cluster.client) {

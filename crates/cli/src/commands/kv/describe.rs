@@ -36,7 +36,7 @@ fn keys_text(start: &[u8], end: &RangeEnd) -> String {
         RangeEnd::Start => quote(start),
         RangeEnd::Prefix => format!("the keys that begin with {}", quote(start)),
         RangeEnd::Before(end) => format!("the keys from {} to before {}", quote(start), quote(end)),
-        RangeEnd::Last if start.is_empty() => "all keys".to_owned(),
+        RangeEnd::Last if matches!(start, [] | [0]) => "all keys".to_owned(),
         RangeEnd::Last => format!("the keys from {} on", quote(start)),
     }
 }

@@ -12,7 +12,7 @@ pub struct Keys {
     /// Select the keys from KEY up to, but not including, this one.
     #[arg(conflicts_with_all = ["prefix", "from_key"])]
     end: Option<String>,
-    /// Select all keys that begin with KEY; "" selects every key.
+    /// Select all keys that begin with KEY.
     #[arg(long, conflicts_with = "from_key")]
     prefix: bool,
     /// Select KEY and all keys after it.
@@ -27,6 +27,11 @@ impl Keys {
     /// Whether a range was selected, and not one key.
     pub const fn is_range(&self) -> bool {
         self.end.is_some() || self.prefix || self.from_key
+    }
+
+    /// Whether KEY or END is empty, as an unset shell variable makes it.
+    pub fn has_empty_bound(&self) -> bool {
+        self.key.is_empty() || self.end.as_ref().is_some_and(String::is_empty)
     }
 
     pub fn range(&self) -> Result<KeyRange, Failure> {

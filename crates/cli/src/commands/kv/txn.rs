@@ -287,11 +287,19 @@ impl StepInput {
         if is_deletion && self.limit > 0 {
             return Err(usage("a deletion has no limit: give its end with to"));
         }
+        // An unset shell variable, or a forgotten key, must not wipe the store.
+        let key = self.key.as_ref().or(self.key_base64.as_ref());
+        if is_deletion && key.map_or(self.prefix, String::is_empty) {
+            return Err(usage(
+                r#"the key of a deletion is empty or missing; to delete every key, write {"op": "delete", "all": true}"#,
+            ));
+        }
         // A deletion names its keys as a range does.
         let step = if is_deletion { Self { op: OpInput::Range, ..self } } else { self }.step()?;
         Ok(match step {
             Step::Put { key, value } => Some(Action::Put(Put::new(key, value))),
             Step::Range { start, end, .. } if is_deletion => {
+                let start = if start.is_empty() { KeyRange::all().start } else { start };
                 Some(Action::Delete { keys: KeyRange { start, end }, previous: false })
             }
             _ => None,
@@ -362,6 +370,23 @@ mod tests {
             ],
         };
         assert_eq!(parse(text), Ok(expected));
+    }
+
+    #[test]
+    fn a_joint_write_deletes_every_key_only_if_it_says_so() {
+        let deletion = |fields: &str| parse_joint(&format!(r#"{{"success": [{{"op": "delete", {fields}}}]}}"#));
+        for fields in [
+            r#""key": "", "prefix": true"#,
+            r#""key_base64": "", "prefix": true"#,
+            r#""key": "", "all": true"#,
+            r#""key": "", "to": "z""#,
+            r#""prefix": true"#,
+        ] {
+            assert!(deletion(fields).unwrap_err().message.starts_with("success[0]: the key of a deletion is empty"), "{fields}");
+        }
+        for (fields, keys) in [(r#""all": true"#, KeyRange::all()), (r#""key": "a/", "prefix": true"#, KeyRange::prefix("a/"))] {
+            assert_eq!(deletion(fields).unwrap().success, [Action::Delete { keys, previous: false }]);
+        }
     }
 
     #[test]

@@ -64,6 +64,13 @@ impl Interval {
     }
 }
 
+impl KeyRange {
+    /// Every key.
+    pub fn all() -> Self {
+        Self { start: FIRST_KEY.into(), end: RangeEnd::Last }
+    }
+}
+
 impl From<&KeyRange> for Interval {
     fn from(keys: &KeyRange) -> Self {
         Self::new(&keys.start, &keys.end)
