@@ -1,23 +1,24 @@
 //! `pbft range`: reads a range of keys, page by page.
 
+use super::connection::failure;
 use super::errors::{unexpected, usage};
 use super::input::bytes;
 use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, cells};
-use pbft_kv::Store;
+use pbft_kv::{Error, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::{self, Entry, KeyRange, KvResult, Operation, RangeEnd, RangeResult, StepResult};
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_table, print_text};
+use pbft_toolkit::output::{print_table, print_text};
+use pbft_toolkit::store_access::has_commands;
 use serde::Serialize;
 
 /// Read a range of keys.
 ///
 /// Keys compare as bytes and are returned in that order. The cluster limits the size of a reply, so a large range is read in
-/// several pages. If the store changes between them, a warning says that the result is not from one state. The table truncates
-/// long keys and values; `-o json` does not.
+/// several pages, all at one revision. The table truncates long keys and values; `-o json` does not.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft range --home net/client-0 --from-key\
@@ -50,11 +51,7 @@ struct Output {
     ok: bool,
     kvs: Vec<EntryJson>,
     more: bool,
-    /// The store's revision at the last page.
     revision: u64,
-    /// The revision at the first page, if it differs.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    first_revision: Option<u64>,
     #[serde(flatten)]
     position: Position,
     #[serde(skip)]
@@ -72,38 +69,23 @@ impl Range {
             return Err(usage("no keys selected: give START, --prefix, --to, or --from-key for every key"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
-        let end = self.end()?;
-        let output = self.options.run(async |cluster, receipts| self.read_pages(cluster, receipts, start, end).await)?;
-        if let Some(first) = output.first_revision {
-            print_stderr(&format!(
-                "pbft: warning: the revision changed from {first} to {} between pages, so the result may mix states; stop the \
-                 writers and repeat the command",
-                output.revision
-            ));
-        }
-        Ok(output)
+        let keys = KeyRange { start: start.into(), end: self.end()? };
+        self.options.run(async |cluster, receipts| self.read_pages(cluster, receipts, keys).await)
     }
 
-    async fn read_pages(
-        &self,
-        cluster: &Cluster,
-        receipts: Option<&ReceiptFile>,
-        start: Vec<u8>,
-        end: RangeEnd,
-    ) -> Result<Output, Failure> {
+    async fn read_pages(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, keys: KeyRange) -> Result<Output, Failure> {
         let mut timestamp = self.options.timestamp;
-        let may_fetch = receipts.is_none() && timestamp.is_none();
-        let mut page = async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
-        let limits = &cluster.genesis.service;
-        let page_entries = limits.max_range_entries as u64;
-        if may_fetch && (self.limit == 0 || self.limit > page_entries) {
-            let first = read_pages(start.clone(), end.clone(), page_entries, limits.max_key_bytes, &mut page).await?;
-            let keys = KeyRange { start: start.clone().into(), end: end.clone() };
-            if let Some(all) = with_fetched_rest(cluster, first, keys, self.limit).await {
-                return Ok(all);
-            }
+        let mut request =
+            async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
+        let mut output = Output::of_page(request(Operation::range(&keys.start, keys.end.clone(), self.limit)).await?)?;
+        if has_commands(&cluster.client) {
+            let store = Store::new(cluster.client.clone());
+            let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
+            output.complete(&store, keys, self.limit).await.map_err(|error| failure(&store, error))?;
+        } else {
+            output.complete_without_history(keys, self.limit, cluster.genesis.service.max_key_bytes, request).await?;
         }
-        read_pages(start, end, self.limit, limits.max_key_bytes, page).await
+        Ok(output)
     }
 
     fn end(&self) -> Result<RangeEnd, Failure> {
@@ -118,45 +100,63 @@ impl Range {
     }
 }
 
-/// Completes a read at its revision, in fewer round trips than ordered pages take (R34). Returns `None` if the store lacks that revision.
-async fn with_fetched_rest(cluster: &Cluster, mut output: Output, keys: KeyRange, limit: u64) -> Option<Output> {
-    if !output.more {
-        return Some(output);
+impl Output {
+    fn of_page((result, position): (KvResult, Position)) -> Result<Self, Failure> {
+        let KvResult::Step(StepResult::Range { revision, entries, more }) = result else { return Err(unexpected()) };
+        let kvs = entries.iter().map(EntryJson::from).collect();
+        Ok(Self { ok: true, kvs, more, revision, position, entries })
     }
-    let whole = kv::Range { limit, ..kv::Range::new(keys) };
-    let last_page = RangeResult { revision: output.revision, entries: output.entries.clone(), ..RangeResult::default() };
-    let rest = Store::new(cluster.client.clone()).range(whole.after(&last_page)).await.ok()?;
-    output.more = rest.more;
-    output.kvs.extend(rest.entries.iter().map(EntryJson::from));
-    output.entries.extend(rest.entries);
-    Some(output)
-}
 
-/// Requests pages until the range ends or `limit` entries are read. A limit of 0 is no limit.
-async fn read_pages(
-    mut start: Vec<u8>,
-    mut end: RangeEnd,
-    limit: u64,
-    max_key_bytes: usize,
-    mut request: impl AsyncFnMut(Operation) -> Result<(KvResult, Position), Failure>,
-) -> Result<Output, Failure> {
-    let (mut entries, mut first_revision) = (Vec::new(), None);
-    loop {
-        let remaining = limit.saturating_sub(entries.len() as u64);
-        let (result, position) = request(Operation::range(&start, end.clone(), remaining)).await?;
-        let KvResult::Step(StepResult::Range { revision, entries: page, more }) = result else { return Err(unexpected()) };
-        let first = *first_revision.get_or_insert(revision);
-        let is_full = limit > 0 && page.len() as u64 >= remaining;
-        let next = page.last().filter(|_| more && !is_full).and_then(|last| next_key(&last.key, max_key_bytes));
-        entries.extend(page);
-        let Some(next) = next else {
-            let (kvs, first_revision) = (entries.iter().map(EntryJson::from).collect(), (first != revision).then_some(first));
-            return Ok(Output { ok: true, kvs, more, revision, first_revision, position, entries });
-        };
+    /// Whether the range has ended or `limit` entries are read. A limit of 0 is no limit.
+    fn is_complete(&self, limit: u64) -> bool {
+        !self.more || (limit > 0 && self.entries.len() as u64 >= limit)
+    }
+
+    fn append(&mut self, entries: Vec<Entry>, more: bool) {
+        self.kvs.extend(entries.iter().map(EntryJson::from));
+        self.entries.extend(entries);
+        self.more = more;
+    }
+
+    /// Reads the rest of the range at the revision of the first page (R34).
+    async fn complete(&mut self, store: &Store, keys: KeyRange, limit: u64) -> Result<(), Error> {
+        if self.is_complete(limit) {
+            return Ok(());
+        }
+        let whole = kv::Range { limit, ..kv::Range::new(keys) };
+        let first_page = RangeResult { revision: self.revision, entries: self.entries.clone(), ..RangeResult::default() };
+        let rest = store.range(whole.after(&first_page)).await?;
+        self.append(rest.entries, rest.more);
+        Ok(())
+    }
+
+    /// Store version 1 has no earlier revisions, so the read fails if the store changes between its pages.
+    async fn complete_without_history(
+        &mut self,
+        KeyRange { start, mut end }: KeyRange,
+        limit: u64,
+        max_key_bytes: usize,
+        mut request: impl AsyncFnMut(Operation) -> Result<(KvResult, Position), Failure>,
+    ) -> Result<(), Failure> {
         if end == RangeEnd::Prefix {
             end = prefix_end(&start).map_or(RangeEnd::Last, RangeEnd::before);
         }
-        start = next;
+        while !self.is_complete(limit)
+            && let Some(next) = self.entries.last().and_then(|last| next_key(&last.key, max_key_bytes))
+        {
+            let remaining = limit.saturating_sub(self.entries.len() as u64);
+            let page = Self::of_page(request(Operation::range(&next, end.clone(), remaining)).await?)?;
+            if page.revision != self.revision {
+                let message = "the store changed between two pages, and store version 1 keeps no earlier revision: stop the writers \
+                               and repeat the command, or have the operators run pbft change version";
+                return Err(Failure::new(ExitCode::Refused, "Compacted", message));
+            }
+            if page.entries.is_empty() && page.more {
+                return Err(unexpected());
+            }
+            self.append(page.entries, page.more);
+        }
+        Ok(())
     }
 }
 
@@ -194,17 +194,20 @@ mod tests {
     const KEYS: [&[u8]; 8] = [b"a", b"a\0", b"a\x01", b"a\xff", b"b", b"\xff", b"\xff\0", b"\xff\xff"];
 
     /// Reads from a store with two entries per page and keys of at most two bytes. `meanwhile` runs before every page.
-    async fn read(start: &[u8], end: RangeEnd, limit: u64, meanwhile: Operation) -> Output {
+    async fn read(start: &[u8], end: RangeEnd, limit: u64, meanwhile: Operation) -> Result<Output, Failure> {
         let mut store = KeyValueStore::new(&ServiceParameters { max_range_entries: 2, max_key_bytes: 2, ..Default::default() });
         let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
         let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1 << 20 };
         let mut execute = |operation: &Operation| KvResult::decode(&store.execute(&context, &operation.encode())).unwrap();
         KEYS.iter().for_each(|key| drop(execute(&Operation::put(key, "value"))));
-        let request = async |operation: Operation| {
+        let mut request = async |operation: Operation| {
             execute(&meanwhile);
             Ok((execute(&operation), Position { sequence: 1, timestamp: 1 }))
         };
-        read_pages(start.to_vec(), end, limit, 2, request).await.unwrap()
+        let first_page: Result<_, Failure> = request(Operation::range(start, end.clone(), limit)).await;
+        let mut output = Output::of_page(first_page?)?;
+        output.complete_without_history(KeyRange { start: start.into(), end }, limit, 2, request).await?;
+        Ok(output)
     }
 
     #[tokio::test]
@@ -219,15 +222,15 @@ mod tests {
             (b"\xff", RangeEnd::Prefix, 0, 5..8, false),
             (b"a\0", RangeEnd::before(b"\xff"), 0, 1..5, false),
         ] {
-            let output = read(start, end, limit, Operation::get("a")).await;
+            let output = read(start, end, limit, Operation::get("a")).await.unwrap();
             let keys: Vec<&[u8]> = output.entries.iter().map(|entry| &*entry.key).collect();
-            assert_eq!((keys.as_slice(), output.more, output.first_revision), (&KEYS[expected], more, None));
+            assert_eq!((keys.as_slice(), output.more), (&KEYS[expected], more));
         }
     }
 
     #[tokio::test]
-    async fn a_write_between_pages_is_reported() {
+    async fn a_write_between_pages_fails_a_read_without_history() {
         let output = read(b"", RangeEnd::Last, 0, Operation::put("a", "new")).await;
-        assert_eq!((output.entries.len(), output.first_revision, output.revision), (8, Some(10), 13));
+        assert!(output.is_err_and(|failure| failure.code == "Compacted"));
     }
 }
