@@ -2,7 +2,7 @@
 
 use super::connection::{StoreOptions, until_signal, with_store};
 use super::stream::Lines;
-use super::text::{KeyJson, lease_hex, line, parse_lease};
+use super::text::{KeyJson, lease_hex, parse_lease, word};
 use pbft_kv::{Error, Lease, Loss, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Command, LeaseId, LeaseInfo, ResponseBody, StoreError};
@@ -144,7 +144,7 @@ fn description(lease: &LeaseInfo, revision: u64, with_keys: bool) -> Report {
     let mut text = format!("lease {id} granted with TTL({granted_ttl}s), remaining({ttl}s)");
     if let (true, Some(fields)) = (with_keys, json.as_object_mut()) {
         fields.insert("keys".to_owned(), lease.keys.iter().map(|key| json!(KeyJson::from(&**key))).collect());
-        let keys: Vec<String> = lease.keys.iter().map(|key| line(key)).collect();
+        let keys: Vec<String> = lease.keys.iter().map(|key| word(key)).collect();
         text.push_str(&format!(", attached keys([{}])", keys.join(" ")));
     }
     Report { json, text }

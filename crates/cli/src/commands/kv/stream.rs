@@ -1,14 +1,15 @@
 //! Output of the commands that print piece by piece: listings, events and renewals.
 
 use super::text::line;
-use pbft_node::{escape_json, escape_lines};
+use pbft_node::escape_json;
 use pbft_services::kv::Entry;
 use pbft_toolkit::output::record_write_error;
 use serde_json::Value;
 use std::io::{IsTerminal, Write, stdout};
 use tokio::task::spawn_blocking;
 
-/// Lines for standard output. A file or pipe gets the exact bytes of keys and values; a terminal gets them escaped.
+/// Lines for standard output. A file or pipe gets the exact bytes of keys and values; a terminal gets each escaped
+/// on one line, so that none can pose as further entries.
 pub struct Lines {
     bytes: Vec<u8>,
     is_terminal: bool,
@@ -32,12 +33,8 @@ impl Lines {
         if self.is_terminal { self.text(&line(key)) } else { self.push(key) }
     }
 
-    /// Adds a value, which keeps its line breaks.
     pub fn value(&mut self, value: &[u8]) {
-        match str::from_utf8(value) {
-            Ok(text) if self.is_terminal => self.text(&escape_lines(text)),
-            _ => self.key(value),
-        }
+        self.key(value);
     }
 
     /// Adds an entry's key and value, as etcdctl prints them.
@@ -79,7 +76,7 @@ mod tests {
 
     #[test]
     fn only_a_terminal_gets_escapes() {
-        assert_eq!(printed(true, b"a\n\x1b", b"1\n\x1b[2J"), b"a\\n\\u{1b}\n1\n\\u{1b}[2J\n");
+        assert_eq!(printed(true, b"a\n\x1b", b"1\n\x1b[2J"), b"a\\n\\u{1b}\n1\\n\\u{1b}[2J\n");
         assert_eq!(printed(true, b"\xff", b"\xff"), b"base64:/w==\nbase64:/w==\n");
         assert_eq!(printed(false, b"a\x1b", b"\xff\n"), b"a\x1b\n\xff\n\n");
     }

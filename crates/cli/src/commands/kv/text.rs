@@ -142,15 +142,22 @@ pub fn cells(entry: &Entry) -> [String; 5] {
     [truncated(&entry.key), truncated(&entry.value), create, modified, version]
 }
 
+/// Like [`line()`], for an item of a list on one line. It is quoted if it could pose as several items.
+pub fn word(bytes: &[u8]) -> String {
+    let text = line(bytes);
+    if text.contains(|char: char| char.is_whitespace() || char == '"') { quote(bytes) } else { text }
+}
+
 /// Formats a step's result as one line.
 pub fn step_line(result: &StepResult) -> String {
+    let pair = |entry: &Entry| format!("{} = {}", word(&entry.key), word(&entry.value));
     match result {
         StepResult::Put { revision, .. } => format!("put: revision {revision}"),
-        StepResult::Get { entry: Some(entry), .. } => format!("get: {} = {}", line(&entry.key), line(&entry.value)),
+        StepResult::Get { entry: Some(entry), .. } => format!("get: {}", pair(entry)),
         StepResult::Get { entry: None, .. } => "get: no such key".to_owned(),
         StepResult::Delete { deleted, .. } => format!("delete: {deleted} deleted"),
         StepResult::Range { entries, more, .. } => {
-            let list: Vec<String> = entries.iter().map(|entry| format!("{} = {}", line(&entry.key), line(&entry.value))).collect();
+            let list: Vec<String> = entries.iter().map(pair).collect();
             format!("range: {}{}", list.join(", "), if *more { ", and more" } else { "" })
         }
     }
@@ -207,6 +214,13 @@ mod tests {
     fn control_characters_are_escaped() {
         assert_eq!(line("é\u{1b}[2J\n\u{202e}".as_bytes()), "é\\u{1b}[2J\\n\\u{202e}");
         assert_eq!(line(&[0xff]), "base64:/w==");
+    }
+
+    #[test]
+    fn a_value_cannot_pose_as_further_entries_of_a_transactions_range() {
+        let listed = |entries: Vec<Entry>| step_line(&StepResult::Range { revision: 3, entries, more: false });
+        assert_eq!(listed(vec![entry(b"ann", b"guest"), entry(b"eve", b"admin")]), "range: ann = guest, eve = admin");
+        assert_eq!(listed(vec![entry(b"ann", b"guest, eve = admin")]), r#"range: ann = "guest, eve = admin""#);
     }
 
     #[test]
