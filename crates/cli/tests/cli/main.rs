@@ -10,6 +10,7 @@ mod bench;
 mod ceremony;
 mod client_commands;
 mod counter;
+mod defaults;
 mod devnet;
 mod epochs;
 mod evidence;
