@@ -24,14 +24,14 @@ fn only_authorised_keys_get_a_secret(network: &Network, secret: &str) {
     network.redirect(&format!("key show {AS_OPERATOR}"), "operator.toml");
     network.refuse(&share("operator.toml"), "IsOperator");
 
-    network.redirect("keygen --output new --join net/client-0", "new.toml");
+    network.redirect("keygen --output newcomer --join net/client-0", "new.toml");
     network.refuse(&share("new.toml"), "UnknownClient");
     let client = network.succeed(&format!("client add new.toml {AS_OPERATOR}"))["client"].clone();
     network.succeed(&share("new.toml"));
     let held_by_operator = network.succeed(&format!("secret create {AS_OPERATOR}"))["secret"].clone();
     network.succeed(&format!("secret share {} --to new.toml {AS_OPERATOR}", held_by_operator.as_str().unwrap()));
 
-    network.redirect("key rotate-transport --home new", "rotated.toml");
+    network.redirect("key rotate-transport --home newcomer", "rotated.toml");
     network.succeed(&format!("client rotate rotated.toml {AS_OPERATOR}"));
     network.refuse(&share("new.toml"), "ReplacedKey");
     network.succeed(&share("rotated.toml"));

@@ -309,5 +309,10 @@ fn r27_a_home_refuses_receipts_that_its_retired_keys_could_have_forged() {
         assert_eq!(outcome.code, i32::from(refusal.is_some()), "{arguments}: {outcome:?}");
         assert_contains(outcome.text(), refusal.unwrap_or("valid: cluster"));
     }
+    for (receipt, home, code) in [("first", "second", 0), ("second", "third", 0), ("first", "third", 1), ("forked", "third", 1)] {
+        let (receipt, genesis) = (shell.path(&format!("{receipt}.receipt")), shell.path(home).join("genesis.toml"));
+        let (found, text) = python_verifier(&[path(&receipt), "--genesis", path(&genesis)]);
+        assert_eq!(found, code, "{receipt:?} in {home}: {text}");
+    }
     assert_contains(shell.fail("secret reveal first.receipt colour --home third", 1, "Invalid"), retired);
 }
