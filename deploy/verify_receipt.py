@@ -20,6 +20,7 @@ MAX_FILE_BYTES = 64 * 1024 * 1024
 BEGIN = "-----BEGIN PBFT RECEIPT-----"
 END = "-----END PBFT RECEIPT-----"
 HEADER = b"pbft receipt 1\n"
+HAND_OFFS_HEADER = b"pbft hand-offs 1\n"
 REQUEST_TAG = 1
 CHECKPOINT_TAG = 5
 ATTESTATION_TAG = 9
@@ -457,6 +458,33 @@ def follow_hand_off(reader: Reader, configuration: Configuration) -> None:
     configuration.digest = change_digest
 
 
+@dataclass(frozen=True)
+class Trust:
+    """What the verifier knows beyond the genesis."""
+
+    digests: list[bytes]  # Of each known epoch's configuration.
+    min_epoch: int
+
+
+def follow_known_hand_offs(data: bytes, genesis: Genesis) -> Trust:
+    """Trusts an epoch if it and each later one have at most f replicas that are no longer members."""
+    reader = Reader(data)
+    require(reader.take(len(HAND_OFFS_HEADER)) == HAND_OFFS_HEADER, "the header is not `pbft hand-offs 1`")
+    configuration = Configuration(genesis)
+    digests = [configuration.digest]
+    earlier = []
+    for _ in range(reader.number(8)):
+        earlier.append((set(configuration.replicas), configuration.faults()))
+        follow_hand_off(reader, configuration)
+        digests.append(configuration.digest)
+    reader.finish("file")
+    min_epoch = 0
+    for epoch, (replicas, faults) in enumerate(earlier):
+        if len(replicas.difference(configuration.replicas)) > faults:
+            min_epoch = epoch + 1
+    return Trust(digests, min_epoch)
+
+
 # The receipt
 
 
@@ -473,7 +501,7 @@ class Receipt:
     results: list[bytes]
 
 
-def verify_block(block: bytes, genesis: Genesis, min_epoch: int) -> Receipt:
+def verify_block(block: bytes, genesis: Genesis, trust: Trust) -> Receipt:
     reader = Reader(block)
     require(reader.take(len(HEADER)) == HEADER, "the header is not `pbft receipt 1`")
     cluster_id = reader.take(32)
@@ -500,6 +528,8 @@ def verify_block(block: bytes, genesis: Genesis, min_epoch: int) -> Receipt:
     for ending in range(epoch):
         try:
             follow_hand_off(reader, configuration)
+            if configuration.epoch < len(trust.digests):
+                require(configuration.digest == trust.digests[configuration.epoch], "the change contradicts the known one")
         except Invalid as error:
             raise Invalid(f"in the hand-off from epoch {ending}, {error}") from None
     reader.finish("receipt")
@@ -510,7 +540,7 @@ def verify_block(block: bytes, genesis: Genesis, min_epoch: int) -> Receipt:
     configuration.check_votes(attestations, ATTESTATION_TAG, attested, "attestation")
     needed = configuration.faults() + 1
     require(len(attestations) >= needed, f"too few replicas attest: {len(attestations)} instead of {needed}")
-    require(epoch >= min_epoch, f"the receipt is of epoch {epoch}, but --min-epoch is {min_epoch}")
+    require(epoch >= trust.min_epoch, f"the receipt is of epoch {epoch}, but --min-epoch is {trust.min_epoch}")
     signers = sorted(vote.replica for vote in attestations)
     return Receipt(client, timestamp, epoch, sequence, signers, operations, results)
 
@@ -524,13 +554,13 @@ def decode_block(text: str) -> bytes:
     return base64.b64decode(digits + "=" * (-len(digits) % 4))
 
 
-def verify_text(text: str, genesis: Genesis, min_epoch: int) -> list[Receipt]:
+def verify_text(text: str, genesis: Genesis, trust: Trust) -> list[Receipt]:
     blocks = text.split(BEGIN)[1:]
     require(len(blocks) > 0, f"the file has no line {BEGIN}")
     receipts = []
     for index, block in enumerate(blocks):
         try:
-            receipts.append(verify_block(decode_block(block), genesis, min_epoch))
+            receipts.append(verify_block(decode_block(block), genesis, trust))
         except Invalid as error:
             place = f"block {index + 1} of {len(blocks)}: " if len(blocks) > 1 else ""
             raise Invalid(f"{place}{error}") from None
@@ -590,7 +620,7 @@ def print_receipt(receipt: Receipt, genesis: Genesis) -> None:
 # The command
 
 
-def read_text(source: str | int, name: str, errors: str) -> str:
+def read_bytes(source: str | int, name: str) -> bytes:
     try:
         with open(source, "rb") as file:
             data = file.read(MAX_FILE_BYTES + 1)
@@ -598,6 +628,11 @@ def read_text(source: str | int, name: str, errors: str) -> str:
         raise Unusable(f"cannot read {name}: {error.strerror}. Check the path and its permissions.") from None
     if len(data) > MAX_FILE_BYTES:
         raise Unusable(f"{name} is larger than the limit of 64 MiB. Check that it is the right file.")
+    return data
+
+
+def read_text(source: str | int, name: str, errors: str) -> str:
+    data = read_bytes(source, name)
     # Windows PowerShell saves redirected output as UTF-16.
     is_utf16 = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     return data.decode("utf-16" if is_utf16 else "utf-8-sig", errors)
@@ -611,15 +646,30 @@ def load_genesis(path: str) -> Genesis:
         raise Unusable(f"cannot use {name}: {error}. Pass an unchanged copy of the cluster's genesis.toml.") from None
 
 
-def run(file: str, genesis_path: str, min_epoch: int) -> int:
+def load_trust(genesis_path: str, genesis: Genesis) -> Trust:
+    """Reads the hand-offs that a home keeps beside its genesis."""
+    path = os.path.join(os.path.dirname(genesis_path), "hand-offs")
+    if not os.path.exists(path):
+        return Trust([], 0)
+    name = f"the hand-offs {path!r}"
+    try:
+        return follow_known_hand_offs(read_bytes(path, name), genesis)
+    except Invalid as error:
+        raise Unusable(f"cannot use {name}: {error}. Replace the file, or copy the genesis to another directory.") from None
+
+
+def run(file: str, genesis_path: str, min_epoch: int | None) -> int:
     genesis = load_genesis(genesis_path)
+    trust = load_trust(genesis_path, genesis)
+    if min_epoch is not None:
+        trust = Trust(trust.digests, min_epoch)
     # The text around the blocks may be in any encoding.
     if file == "-":
         text = read_text(0, "standard input", errors="replace")
     else:
         text = read_text(file, f"the receipt {file!r}", errors="replace")
     try:
-        receipts = verify_text(text, genesis, min_epoch)
+        receipts = verify_text(text, genesis, trust)
     except Invalid as error:
         print(f"INVALID: {error}")
         return 1
@@ -633,9 +683,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, epilog=statuses)
     parser.add_argument("file", metavar="FILE", help="the receipt, or - for standard input")
     parser.add_argument("--genesis", metavar="GENESIS.toml", required=True, help="the cluster's genesis, from a source you trust")
-    parser.add_argument("--min-epoch", metavar="N", type=int, default=0, help="refuse receipts of earlier epochs")
+    epochs = "refuse receipts of earlier epochs; by default, the hand-offs beside the genesis say whose keys are retired"
+    parser.add_argument("--min-epoch", metavar="N", type=int, help=epochs)
     arguments = parser.parse_args()
-    if arguments.min_epoch < 0:
+    if arguments.min_epoch is not None and arguments.min_epoch < 0:
         parser.error("--min-epoch must be 0 or more")
     try:
         status = run(arguments.file, arguments.genesis, arguments.min_epoch)
