@@ -68,6 +68,7 @@ pub use command::{
     RegisterQuery, RegisterScope, Response, ResponseBody, Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError,
     TimedHistory, Transaction, UserCommand,
 };
+pub use command::{Purge, PurgeCursor, PurgeProgress, Reseal};
 #[doc(hidden)]
 #[allow(deprecated)]
 pub use compat::PageQuestion;
@@ -89,8 +90,8 @@ pub use result::{Entry, KvError, KvResult, StepResult};
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
 pub use version::{
-    ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, REGISTER_STORE_VERSION, SEALING_STORE_VERSION, STRICT_POLICY_STORE_VERSION,
-    ZONES_STORE_VERSION,
+    ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, PURGE_STORE_VERSION, REGISTER_STORE_VERSION, SEALING_STORE_VERSION,
+    STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION,
 };
 #[doc(hidden)]
 pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};

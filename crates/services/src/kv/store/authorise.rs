@@ -84,6 +84,9 @@ impl State {
             // The register checks each of its keys.
             Command::Register(_) => Ok(()),
             Command::Auth(command) => caller.check_auth(command),
+            Command::Reseal(reseal) => reseal.check_rights(caller, work),
+            Command::Purge(purge) => purge.check_rights(caller, work),
+            Command::PurgedHistory { key, .. } => caller.check_key(Right::Read, key, work),
             // `joint` checks these against the proposal.
             Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),
             Command::Grant { .. } | Command::Leases | Command::LeasesByExpiry => Ok(()),
