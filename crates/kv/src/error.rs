@@ -1,6 +1,7 @@
 //! The error type of the store's client, and the reasons for which a lease is lost.
 
-use crate::sealing::SealError;
+use crate::purge::PurgeError;
+use crate::sealing::{SealError, Shortfall};
 use pbft_client::{ClientError, ReceiptError};
 use pbft_message::PolicyRefusal;
 use pbft_services::kv::StoreError;
@@ -30,6 +31,12 @@ pub enum Error {
     /// A large range could not be sorted on this machine's disk.
     #[error("cannot sort the range in a temporary file: {0}; set TMPDIR to a writable directory with space for the range")]
     TemporaryFile(#[source] std::io::Error),
+    /// Resealing would use up an account's quota, and so has not begun.
+    #[error(transparent)]
+    NoRoom(#[from] Shortfall),
+    /// A purge has left a copy of an old value, or cannot confirm that it has not.
+    #[error(transparent)]
+    Purge(#[from] PurgeError),
     /// A value in a sealed range cannot be written, read or compared.
     #[error(transparent)]
     Seal(#[from] SealError),

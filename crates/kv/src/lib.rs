@@ -20,6 +20,7 @@ mod legacy;
 mod lock;
 mod moment;
 mod pages;
+mod purge;
 mod queue;
 mod retry;
 mod scan;
@@ -38,11 +39,12 @@ pub use feed::Feed;
 pub use lease::Lease;
 pub use lock::Lock;
 pub use pages::Pages;
+pub use purge::{PurgeError, Purged};
 pub use queue::Queue;
 #[doc(hidden)]
 pub use retry::Retries;
 pub use scan::Scan;
-pub use sealing::{Resealed, SEALING_DELAY, SealError, Secret, ValueKey};
+pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, Shortfall, ValueKey};
 #[doc(hidden)]
 pub use sealing::{has_sealed_value, sealed_values};
 pub use store::Store;

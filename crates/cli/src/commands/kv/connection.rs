@@ -128,6 +128,9 @@ pub fn failure(store: &Store, error: Error) -> Failure {
             Failure::new(ExitCode::Refused, code, format!("{refusal}. Nothing was changed"))
         }
         Error::TemporaryFile(_) => Failure::io(error.to_string()),
+        Error::NoRoom(_) => Failure::new(ExitCode::Refused, "NoSpace", error),
+        Error::Purge(pbft_kv::PurgeError::NotStable) => Failure::new(ExitCode::Unknown, "NotStable", error),
+        Error::Purge(_) => Failure::new(ExitCode::No, "NotPurged", error),
         Error::Seal(error) => seal_failure(&error),
         _ => unexpected(),
     }
