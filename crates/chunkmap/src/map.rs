@@ -1,5 +1,9 @@
 //! [`ChunkMap`], which joins the log and the index, and paces their upkeep.
 
+mod erase;
+
+pub use erase::Erasure;
+
 use crate::frozen::{self, FrozenMap, HEADER_CHUNK, Header, segment_chunk, table_chunk};
 use crate::index::Index;
 use crate::log::{Extent, Log, LogHeader, Record};
@@ -176,7 +180,7 @@ impl ChunkMap {
     }
 
     /// Makes a change, and remembers its failure.
-    fn change(&mut self, change: impl FnOnce(&mut Self) -> Result<(), Error>) -> Result<(), Error> {
+    fn change<T>(&mut self, change: impl FnOnce(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
         self.check()?;
         change(self).inspect_err(|error| self.failure = Some(error.clone()))
     }

@@ -208,6 +208,12 @@ pub trait Service: Send + 'static {
         Err(PolicyRefusal::Edits)
     }
 
+    /// Selects the earlier results that hold data which the last request has erased. The replica keeps results for retries as part of
+    /// its state, and so must drop those too. It calls this after each request.
+    fn take_purged_results(&mut self) -> Option<ResultFilter> {
+        None
+    }
+
     /// Whether operators may ask a question without ordering. Unlike [`is_status_query`](Self::is_status_query), it does not affect
     /// execution, so a later build may allow more.
     fn is_open_to_operators(&self, question: &[u8]) -> bool {
@@ -292,6 +298,9 @@ pub type UpdateClients<'a> = &'a mut dyn FnMut(Vec<MembershipOperation>) -> Resu
 pub fn is_known_client(update: UpdateClients<'_>, client: ClientId) -> bool {
     update(vec![MembershipOperation::List { after: Some(client) }]) != Err(MembershipError::Unknown(client))
 }
+
+/// Selects results of operations by their bytes.
+pub type ResultFilter = Box<dyn Fn(&[u8]) -> bool>;
 
 /// A service's unfinished work on one page.
 pub type FetchProgress = Option<Box<dyn Any + Send>>;

@@ -184,14 +184,32 @@ impl Log {
         self.segments().get(slot).map(|segment| &segment.chunk).ok_or(NO_SEGMENT)
     }
 
+    /// Reads all records of a segment.
+    pub fn contents(&self, slot: u32) -> Result<Bytes, Error> {
+        if self.header.head_slot() == Some(slot) {
+            Ok(Bytes::copy_from_slice(&self.header.head))
+        } else {
+            self.chunk(slot)?.read_all()
+        }
+    }
+
+    pub fn is_in_tail(&self, slot: u32) -> bool {
+        self.header.tail.contains(&slot)
+    }
+
+    /// The first segment from `first_slot` on that may hold a replaced record.
+    pub fn first_with_garbage(&self, first_slot: u32) -> Option<u32> {
+        let has_garbage = |slot: &u32| self.segments().get(*slot).is_some_and(|segment| segment.live < segment.size);
+        (first_slot..self.segments().slot_count()).find(has_garbage)
+    }
+
     /// Reads the records of the tail, oldest first.
     pub fn replay_tail(&self, mut visit: impl FnMut(Record<'_>, Position)) -> Result<(), Error> {
         for &slot in &self.header.tail {
-            let sealed = self.chunk(slot)?.read_all()?;
-            let records: &[u8] = if self.header.head_slot() == Some(slot) { &self.header.head } else { &sealed };
+            let records = self.contents(slot)?;
             let mut offset = 0;
             while offset < records.len() {
-                let record = Record::decode(records, offset)?;
+                let record = Record::decode(&records, offset)?;
                 visit(record, Position { slot, offset });
                 offset = offset.saturating_add(record.size());
             }

@@ -5,7 +5,7 @@ use super::client_chunk::{ClientTableError, decode_bucket, encode_bucket};
 use super::client_entry::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
 use super::result_cache::{Cached, ResultCache};
 use super::window::{RequestWindow, is_too_old};
-use crate::service::{PolicySummary, Snapshot};
+use crate::service::{PolicySummary, ResultFilter, Snapshot};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, Parameters, RequestRefusal, RequestState, SequenceNumber, Timestamp,
@@ -140,6 +140,23 @@ impl ClientTable {
         }
         while let Some(oldest) = self.cached.pop_excess(self.max_cached_bytes) {
             self.evict(&oldest);
+        }
+    }
+
+    /// Evicts the results of every request that has a selected one.
+    pub(super) fn evict_matching(&mut self, is_selected: &ResultFilter) {
+        let mut selected = Vec::new();
+        for (client, entry) in self.entries() {
+            for remembered in entry.requests.values() {
+                if remembered.results.as_ref().is_some_and(|results| results.each().any(is_selected)) {
+                    selected.push((*client, remembered.position()));
+                }
+            }
+        }
+        for (client, position) in selected {
+            if let Some(cached) = self.cached.remove(client, position) {
+                self.evict(&cached);
+            }
         }
     }
 

@@ -233,6 +233,9 @@ impl<S: Service> BatchExecutor<S> {
                 let executed = Remembered { request: digest, sequence: ordered.sequence, index, results: Some(results) };
                 let outcome = executed.outcome();
                 self.clients.remember(request.client, request.timestamp, executed);
+                if let Some(is_purged) = self.service.take_purged_results() {
+                    self.clients.evict_matching(&is_purged);
+                }
                 if is_report {
                     self.handle_clock_report(request);
                 }

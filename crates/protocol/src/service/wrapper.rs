@@ -1,7 +1,8 @@
 //! A service that adds to another one, and passes on every call that it does not change.
 
 use super::{
-    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service, Snapshot,
+    UpdateClients, Usage,
 };
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{Blobs, ClientId, PolicyRefusal};
@@ -121,6 +122,7 @@ wrapper! {
         fn observe_clock(reading: ClockReading);
         fn close_policy();
         fn change_policy(context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal>;
+        fn take_purged_results() -> Option<ResultFilter>;
         fn restore(chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
         fn attach_storage(store: Arc<dyn ChunkStore>) -> bool;
         fn restore_stored(chunks: Vec<Chunk>) -> Result<(), RestoreError>;

@@ -1,7 +1,7 @@
 //! The first chunk of a snapshot. Each version of the store appends a part to it.
 
 use super::access::AccountId;
-use super::history::{Catalogue, Extent};
+use super::history::{Catalogue, Extent, PurgedRanges};
 use super::leases::{ClockCorrection, LeaseClock};
 use super::state::State;
 use super::version::StoreVersion;
@@ -60,6 +60,7 @@ pub(super) struct Version5 {
 pub(super) struct Version6 {
     /// The store's version. Earlier versions differ only in the length of the header.
     pub version: u32,
+    pub purged: PurgedRanges,
 }
 
 impl WholeHeader {
@@ -77,7 +78,7 @@ impl WholeHeader {
             version_4: (state.version >= StoreVersion::V4)
                 .then(|| Version4 { history: state.history.catalogue(), paused_until: state.paused_until }),
             version_5: Version5 { register_entries: state.register_entries },
-            version_6: Version6 { version: state.version as u32 },
+            version_6: Version6 { version: state.version as u32, purged: state.history.purged.clone() },
         }
     }
 

@@ -58,6 +58,8 @@ pub enum Refusal {
     UserRoles,
     /// The account's users and roles are too large.
     UsersSize,
+    /// The store remembers too many ranges that the account has purged.
+    PurgedRanges,
     /// The sender lacks a right.
     Denied(Denial),
 }
@@ -111,6 +113,7 @@ released_texts! {
     RoleNameLength => "the length in bytes of a role's name",
     UserRoles => "the number of a user's roles",
     UsersSize => "the size in bytes of an account's users and roles",
+    PurgedRanges => "the account has purged too many separate ranges: purge a prefix that includes earlier ones. Their size in bytes",
     Denied(Account) => "permission denied: this client's account has no such right; see `pbft account show`. \
         The number of such requests",
     Denied(User) => "permission denied: the user's roles do not allow this; see `etcdctl user get`. The number of such requests",

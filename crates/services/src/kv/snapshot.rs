@@ -4,7 +4,7 @@
 //! and then those of the history. Version 3 extends the header again, and appends the chunks of access control and then
 //! those of its map. Its buckets are empty once their entries have moved there. Version 4 extends the header once more, and
 //! lets the history add chunks, which moves those after it. Version 5 adds the length of the register to the header, and its rows
-//! to the map.
+//! to the map. Version 6 adds the purged ranges to the header.
 
 use super::access::{ACCESS_CHUNKS, Access, AccessChunks};
 use super::header::{Version3, WholeHeader};
@@ -147,7 +147,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
     let header = read_chunk(0, chunks.first().cloned().ok_or_else(|| refuse(0, "it is missing".to_owned()))?)?;
     let version = if version == StoreVersion::V3 { WholeHeader::version_from_3_on(&header) } else { version };
     let decoded = WholeHeader::decode(&header, version);
-    let WholeHeader { base: header, version_2, version_3, version_4, version_5, .. } =
+    let WholeHeader { base: header, version_2, version_3, version_4, version_5, version_6 } =
         decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
     let layout = Layout::new(count, version_4.as_ref().map_or(RING_SLOTS, |added| added.history.slots));
     if version_4.is_some() && chunks.len() <= layout.access as usize {
@@ -178,6 +178,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
         let catalogue = version_4.map(|added| added.history);
         let history = History::restore(version_2.history, catalogue, &history_chunks, version.rules().is_on_disk);
         state.history = history.map_err(|reason| refuse(layout.history, reason))?;
+        state.history.purged = version_6.purged;
         state.entries.buckets.stop_hashing_keys(version_2.open_bucket);
         state.clock = version_2.clock;
     }

@@ -8,7 +8,7 @@ use super::leases::{ClockCorrection, LeaseClock, Leases};
 use super::table::{BucketTable, EntryRef, MapTable, Storage, Table};
 use super::version::{Rules, StoreVersion};
 use super::work::Debts;
-use super::{Cursor, Denial, Event, EventPage, Range, StoreError};
+use super::{Cursor, Denial, Entry, Event, EventPage, Range, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
 use std::collections::BTreeMap;
@@ -58,7 +58,18 @@ pub(super) struct State {
 
 /// The bytes that an entry counts towards the quota.
 pub(super) fn quota_bytes(entry: &EntryRef<'_>) -> u64 {
-    (entry.key().len().saturating_mul(2).saturating_add(entry.value_len()) as u64).saturating_add(ENTRY_OVERHEAD)
+    counted_bytes(entry.key().len(), entry.value_len())
+}
+
+const fn counted_bytes(key: usize, value: usize) -> u64 {
+    (key.saturating_mul(2).saturating_add(value) as u64).saturating_add(ENTRY_OVERHEAD)
+}
+
+impl Entry {
+    /// The bytes that the entry counts towards the quota.
+    pub fn quota_bytes(&self) -> u64 {
+        counted_bytes(self.key.len(), self.value.len())
+    }
 }
 
 pub(super) fn stored_quota_bytes(entry: &StoredEntry) -> u64 {
@@ -175,7 +186,7 @@ impl State {
         if range.revision == 0 {
             return Ok(());
         }
-        self.check_revision(range.revision, self.history.zones().floor_of(&range.keys).compacted)
+        self.check_revision(range.revision, self.history.floor_of(&range.keys).compacted)
     }
 
     fn check_revision(&self, revision: u64, oldest: u64) -> Result<(), StoreError> {
@@ -200,7 +211,7 @@ impl State {
         if cursor.revision > self.revision {
             return None;
         }
-        let oldest = self.history.zones().highest_floor().oldest_event;
+        let oldest = self.history.highest_floor().oldest_event;
         if cursor.revision < oldest {
             return Some(EventPage::Compacted { oldest });
         }
@@ -217,11 +228,12 @@ impl State {
                 continue;
             }
             let entry = self.entry_at(key, *revision);
+            let previous = previous.as_ref().filter(|_| *revision > self.history.purged.floor_of_key(key).compacted);
             let event = Event {
                 revision: *revision,
                 key: Blob::from(&**key),
                 entry: entry.map(|entry| entry.to_entry()),
-                previous: previous.as_ref().map(|previous| previous.as_entry().to_entry()),
+                previous: previous.map(|previous| previous.as_entry().to_entry()),
                 ends_revision,
             };
             bytes = bytes.saturating_add(codec::encoded_size(&event));

@@ -13,8 +13,11 @@ mod metering;
 mod operations;
 mod prefetch;
 mod provenance;
+mod purge;
+mod purged_results;
 mod queries;
 mod reads;
+mod reseal;
 mod watches;
 
 use super::changes::Change;
@@ -26,12 +29,13 @@ use super::state::{FIRST_REVISION, State};
 use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, Storage, framed_size};
 use super::version::{NEWEST_STORE_VERSION, StoreVersion};
 use super::work::{BatchBudget, Work};
-use super::{Command, KvResult, Login, Operation, Policy, Query, StoreError};
+use super::{Command, KvResult, Login, Operation, Policy, Purge, Query, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
 use pbft_invariant::Checked;
 use pbft_message::{AccessEvent, Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
-    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, Service, Snapshot, UpdateClients, Usage,
+    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service, Snapshot,
+    UpdateClients, Usage,
 };
 use std::sync::Arc;
 
@@ -56,6 +60,8 @@ pub struct KeyValueStore {
     /// The work of the last operation, and the total for [`Service::extra_replay_bytes`]. They are not part of the state.
     last_work: u64,
     extra_replay_bytes: u64,
+    /// The purges that the running request has finished. The executor takes them after each request, so they are not part of the state.
+    finished_purges: Vec<Purge>,
 }
 
 impl KeyValueStore {
@@ -81,6 +87,7 @@ impl KeyValueStore {
             counts: Counts::default(),
             last_work: 0,
             extra_replay_bytes: 0,
+            finished_purges: Vec::new(),
         }
     }
 
@@ -275,6 +282,14 @@ impl Service for KeyValueStore {
             Some(event) => self.handle_access_event(context, event, update),
             None => self.edit_policy(context, edits, update),
         }
+    }
+
+    fn take_purged_results(&mut self) -> Option<ResultFilter> {
+        if self.finished_purges.is_empty() {
+            return None;
+        }
+        let purges = std::mem::take(&mut self.finished_purges);
+        Some(Box::new(move |result| purges.iter().any(|purge| purge.concerns_result(result))))
     }
 
     fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {

@@ -15,6 +15,8 @@ pub const ZONES_STORE_VERSION: u32 = StoreVersion::V4 as u32;
 pub const REGISTER_STORE_VERSION: u32 = StoreVersion::V5 as u32;
 /// The version that adds sealed ranges.
 pub const SEALING_STORE_VERSION: u32 = StoreVersion::V5 as u32;
+/// The version that can purge old values, and in which a resealed value stays charged to its account.
+pub const PURGE_STORE_VERSION: u32 = StoreVersion::V6 as u32;
 
 /// A version of the store. It decides the layout of snapshots and the [`Rules`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

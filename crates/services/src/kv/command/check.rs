@@ -19,6 +19,9 @@ impl Command {
             Self::History { key, .. } | Self::TimedHistory { key, .. } => check_key(key, limits),
             Self::Register(RegisterQuery { scope: RegisterScope::Key(key), .. }) => check_key(key, limits),
             Self::Import(page) => check_import(page, limits),
+            Self::Reseal(reseal) => check_action(&reseal.as_put(), limits),
+            Self::Purge(purge) => check_keys(&purge.keys, limits),
+            Self::PurgedHistory { key, .. } => check_key(key, limits),
             _ => Ok(()),
         }
     }

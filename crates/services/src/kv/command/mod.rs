@@ -6,16 +6,20 @@ mod check;
 mod denial;
 mod error;
 mod import;
+mod purge;
 mod query;
 mod register;
 mod reports;
 mod request;
+mod reseal;
 mod response;
 
 pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, RoleCommand, UserCommand};
 pub use denial::Denial;
 pub use error::{JointError, StoreError};
 pub use import::{ImportPage, MAX_IMPORTED_REVISION};
+pub(super) use purge::Stage;
+pub use purge::{Purge, PurgeCursor, PurgeProgress};
 pub use query::{Cursor, Event, EventPage, Query, RightsVersion};
 pub use register::{
     ApprovedAction, ChangedKey, ConfigurationRecord, JointRecord, PolicyRecord, RecordedVersion, RegisterCursor, RegisterEntry,
@@ -25,4 +29,5 @@ pub use reports::{
     AccountStatus, AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights, TimedHistory,
 };
 pub use request::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, Sort, SortField, Transaction};
+pub use reseal::Reseal;
 pub use response::{ActionResult, LeaseInfo, RangeResult, Response, ResponseBody};

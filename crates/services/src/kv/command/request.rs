@@ -1,6 +1,6 @@
 //! The commands that clients send to a store of version 2.
 
-use super::{AuthCommand, ImportPage, Login, RegisterQuery, RegisterScope};
+use super::{AuthCommand, ImportPage, Login, Purge, RegisterQuery, RegisterScope, Reseal};
 use crate::kv::version::StoreVersion;
 use crate::kv::{RangeEnd, Relation};
 use pbft_crypto::Digest;
@@ -116,6 +116,18 @@ pub enum Command {
     Register(RegisterQuery),
     /// Reports the sealed ranges (R38). It needs store version 5, and every client and operator may send it.
     SealedRanges,
+    /// Replaces an outdated value of a sealed range, at the cost of the account that pays for it (R38). This and the next two need
+    /// store version 6.
+    Reseal(Reseal),
+    /// Does one step of erasing the old values of some keys (R39).
+    Purge(Purge),
+    /// Like [`TimedHistory`](Self::TimedHistory), but also lists the versions that a purge has hidden. It returns no values.
+    PurgedHistory {
+        /// The key.
+        key: Blob,
+        /// The highest revision to list.
+        through: u64,
+    },
 }
 
 /// A read or write, alone or in a transaction.
@@ -282,6 +294,7 @@ impl Command {
             Self::Propose { .. } | Self::Approve { .. } | Self::JointWrite { .. } | Self::JointWrites => StoreVersion::V3,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => StoreVersion::V4,
             Self::Register(_) | Self::SealedRanges => StoreVersion::V5,
+            Self::Reseal(_) | Self::Purge(_) | Self::PurgedHistory { .. } => StoreVersion::V6,
         }
     }
 
@@ -305,6 +318,8 @@ impl Command {
             Self::TimeToLive { .. } | Self::Leases | Self::LeasesByExpiry | Self::Status => true,
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones | Self::Register(_) | Self::SealedRanges => true,
+            Self::PurgedHistory { .. } => true,
+            Self::Reseal(_) | Self::Purge(_) => false,
             Self::Auth(command) => command.is_read(),
             Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,

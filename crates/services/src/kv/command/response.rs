@@ -1,6 +1,8 @@
 //! The results of commands.
 
-use super::{AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, RegisterPage, Rights, StoreError, TimedHistory};
+use super::{
+    AuthResult, JointWrite, KeyHistory, LeaseId, PolicyReport, PurgeProgress, RegisterPage, Rights, StoreError, TimedHistory,
+};
 use crate::kv::{Entry, KeySet, SealedRanges, Zones};
 use pbft_message::{Blob, codec};
 use pbft_protocol::service::Usage;
@@ -62,6 +64,12 @@ pub enum ResponseBody {
     Register(RegisterPage),
     /// The sealed ranges.
     SealedRanges(SealedRanges),
+    /// Whether the value was resealed. Otherwise the key has changed since it was read.
+    Resealed(bool),
+    /// The outcome of a step of a purge.
+    Purged(PurgeProgress),
+    /// The versions of a key. Their values are left empty.
+    PurgedHistory(TimedHistory),
 }
 
 /// The result of an action. `revision` is the store's revision after that action.

@@ -1,7 +1,8 @@
 //! The store's history: a `record` of each change, with an `index` by key.
 //!
 //! The keys are cut into `zones`, each of which appends its records to a `queue` of `segment`s. The queues share a `budget`, and
-//! `shrink` takes from the largest. Before store version 4 there is only one zone.
+//! `shrink` takes from the largest. Before store version 4 there is only one zone. A `purge` erases values from the records,
+//! and the `purged` ranges keep reads away from those.
 
 mod budget;
 mod chunks;
@@ -11,6 +12,8 @@ mod format;
 mod index;
 mod invariants;
 mod previous;
+mod purge;
+mod purged;
 mod queue;
 mod record;
 mod segment;
@@ -24,6 +27,8 @@ pub(super) use budget::{Budget, Kept};
 pub(super) use chunks::{Catalogue, Extent, FrozenHistory};
 pub use discards::RECENT_HISTORY_MICROS;
 pub(super) use previous::ChunkEntry;
+pub(super) use purge::HistoryPurge;
+pub(super) use purged::PurgedRanges;
 pub(super) use record::{Record, Stamps};
 pub(super) use slots::RING_SLOTS;
 pub(super) use state::History;

@@ -71,6 +71,17 @@ impl Previous {
         Self::InChunk(Arc::new(ChunkEntry { without_value, source: source.clone(), value, own_slot: None }))
     }
 
+    /// The first `length` bytes of the value, or all of a shorter one.
+    pub(super) fn value_start(&self, length: usize) -> Bytes {
+        match self {
+            Self::InMemory(entry) => entry.value().iter().take(length).copied().collect(),
+            Self::InChunk(entry) => {
+                let Range { start, end } = entry.value;
+                entry.source.read(start..end.min(start.saturating_add(length)))
+            }
+        }
+    }
+
     pub fn as_entry(&self) -> EntryRef<'_> {
         match self {
             Self::InMemory(entry) => EntryRef::InMemory(entry),

@@ -5,16 +5,17 @@ use super::dropped::DroppedKeys;
 use super::format::Format;
 use super::index::Index;
 use super::previous::{ChunkEntry, Failure, MIN_STORED_VALUE_BYTES, Previous, Source};
+use super::purged::PurgedRanges;
 use super::queue::{Queue, queue_at};
 use super::record::{Record, Size};
 use super::segment::Segment;
 use super::slots::Slots;
 use super::versions::Versions;
 use super::zones::{Floor, Zones};
-use crate::kv::Cursor;
 use crate::kv::access::AccountId;
 use crate::kv::bounds::Bounds;
 use crate::kv::table::{EntryRef, MapTable};
+use crate::kv::{Cursor, KeyRange};
 use itertools::Itertools;
 use pbft_chunkmap::{Bytes, Error};
 use std::sync::Arc;
@@ -38,6 +39,7 @@ pub(in crate::kv) struct History {
     pub(super) failure: Failure,
     pub(super) dropped: DroppedKeys,
     pub discards: Discards,
+    pub purged: PurgedRanges,
 }
 
 /// A change of a key, whose record may have been dropped.
@@ -58,6 +60,7 @@ impl Default for History {
             failure: Failure::default(),
             dropped: DroppedKeys::default(),
             discards: Discards::default(),
+            purged: PurgedRanges::default(),
         }
     }
 }
@@ -70,6 +73,20 @@ impl History {
 
     pub const fn zones(&self) -> &Zones {
         &self.zones
+    }
+
+    /// The start of the readable history of a range, which its zones and the purges of its keys decide.
+    pub fn floor_of(&self, keys: &KeyRange) -> Floor {
+        self.zones.floor_of(keys).max(self.purged.floor_of(keys))
+    }
+
+    pub fn floor_of_key(&self, key: &[u8]) -> Floor {
+        self.zones.floor_of_key(key).max(self.purged.floor_of_key(key))
+    }
+
+    /// The floor above which everything is readable.
+    pub fn highest_floor(&self) -> Floor {
+        self.zones.highest_floor().max(self.purged.highest_floor())
     }
 
     pub const fn size(&self) -> Size {

@@ -3,6 +3,7 @@
 use crate::kv::KeyRange;
 use pbft_message::Blob;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// The limits on the zones, and on their first keys together. Every checkpoint hashes the list.
 const MAX_ZONES: usize = 1024;
@@ -104,6 +105,17 @@ impl Zones {
         for zone in &mut self.0 {
             zone.floor = zone.floor.max(floor);
         }
+    }
+
+    /// These zones with further cuts, for clients to look floors up. `raised` is called with each first key, in ascending order.
+    pub(super) fn refined<'a>(&'a self, cuts: impl Iterator<Item = &'a Blob>, mut raised: impl FnMut(&[u8]) -> Floor) -> Self {
+        let starts: BTreeSet<&Blob> = self.iter().map(|zone| &zone.start).chain(cuts).collect();
+        let zone_at = |start: &Blob| {
+            // No key is empty, so the first zone begins at the lowest one.
+            let floor = self.floor_of_key(start).max(raised(if start.is_empty() { &[0] } else { start }));
+            Zone { start: start.clone(), floor, queue: self.queue_of(start) }
+        };
+        Self(starts.into_iter().map(zone_at).collect())
     }
 
     pub(super) fn has_room_for(&self, start: &[u8]) -> bool {

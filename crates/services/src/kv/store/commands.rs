@@ -101,18 +101,24 @@ impl KeyValueStore {
             }
             Command::Status => {
                 let AccountUsage { used_bytes: bytes, quota_bytes: quota, leases, .. } = state.account_usage(writer.account);
-                let (compacted, usage) = (state.history.zones().highest_floor().compacted, Usage { bytes, quota, ..state.usage() });
+                let (compacted, usage) = (state.history.highest_floor().compacted, Usage { bytes, quota, ..state.usage() });
                 Ok(ResponseBody::Status { compacted, keys: state.entries.len(), leases, usage })
             }
             Command::History { ref key, through } => {
                 state.key_history(call, key, through).map(|timed| ResponseBody::History(timed.page))
             }
             Command::TimedHistory { ref key, through } => state.key_history(call, key, through).map(ResponseBody::TimedHistory),
+            Command::PurgedHistory { ref key, through } => {
+                state.purged_history(call, key, through).map(ResponseBody::PurgedHistory)
+            }
+            Command::Reseal(ref reseal) => state.reseal(call, reseal).map(ResponseBody::Resealed),
+            Command::Purge(ref purge) => self.purge(call, purge).map(ResponseBody::Purged),
             Command::AppendOnly => call.deliver(&state.access.policy().append_only).cloned().map(ResponseBody::AppendOnly),
             Command::SealedRanges => call.deliver(&state.access.policy().sealed).cloned().map(ResponseBody::SealedRanges),
             Command::Zones => {
-                work.pay(Task::List(state.history.zones().iter().count()))?;
-                call.deliver(state.history.zones()).cloned().map(ResponseBody::Zones)
+                let (zones, purged) = (state.history.zones(), &state.history.purged);
+                work.pay(Task::List(zones.iter().count().saturating_add(purged.len())))?;
+                call.deliver(purged.apply_to(zones)).map(ResponseBody::Zones)
             }
             Command::Policy => call.deliver(state.policy_report(work)?).map(ResponseBody::Policy),
             Command::Rights => call.deliver(state.rights(writer.client, call.login, work)?).map(ResponseBody::Rights),

@@ -59,7 +59,7 @@ impl KeyValueStore {
         }
         // The events of the compacted revision itself have lost their previous entries, but not yet at every replica. All give the
         // same page only if the question knows of that compaction.
-        let floor = self.state.history.zones().floor_of(&question.keys);
+        let floor = self.state.history.floor_of(&question.keys);
         let is_whole = question.from.revision > floor.compacted
             || (question.from.revision >= floor.oldest_event && question.compacted >= floor.compacted);
         if !self.state.rules().has_commands || !is_whole || rights != question.rights {

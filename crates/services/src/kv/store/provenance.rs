@@ -4,8 +4,8 @@ use super::call::Call;
 use crate::kv::access::Stamp;
 use crate::kv::state::State;
 use crate::kv::work::Task;
-use crate::kv::{Entry, KeyHistory, KeyVersion, StoreError, TimedHistory};
-use pbft_message::codec;
+use crate::kv::{Entry, Floor, KeyHistory, KeyVersion, StoreError, TimedHistory};
+use pbft_message::{Blob, codec};
 
 const MAX_PAGE_VERSIONS: usize = 1000;
 
@@ -18,12 +18,24 @@ struct Found {
 
 impl State {
     /// The versions of a key up to the revision `through`.
-    pub(super) fn key_history(&self, call: &Call<'_>, key: &[u8], mut through: u64) -> Result<TimedHistory, StoreError> {
-        let mut page =
-            KeyHistory { versions: Vec::new(), more: false, compacted: self.history.zones().floor_of_key(key).compacted };
+    pub(super) fn key_history(&self, call: &Call<'_>, key: &[u8], through: u64) -> Result<TimedHistory, StoreError> {
+        self.history_above(self.history.floor_of_key(key), call, key, through)
+    }
+
+    /// The same without values, and with the versions that a purge has hidden. A purge thus cannot conceal who changed a key (R39).
+    pub(super) fn purged_history(&self, call: &Call<'_>, key: &[u8], through: u64) -> Result<TimedHistory, StoreError> {
+        let mut history = self.history_above(self.history.zones().floor_of_key(key), call, key, through)?;
+        for entry in history.page.versions.iter_mut().flat_map(|version| &mut version.entry) {
+            entry.value = Blob::default();
+        }
+        Ok(history)
+    }
+
+    fn history_above(&self, floor: Floor, call: &Call<'_>, key: &[u8], mut through: u64) -> Result<TimedHistory, StoreError> {
+        let mut page = KeyHistory { versions: Vec::new(), more: false, compacted: floor.compacted };
         let mut times = Vec::new();
         let mut remaining = call.remaining;
-        while let Some(Found { revision, entry, stamp }) = self.version_at(call, key, through)? {
+        while let Some(Found { revision, entry, stamp }) = self.version_at(floor, call, key, through)? {
             let version = KeyVersion { revision, entry, author: stamp.writer.map(|writer| writer.author(self.access.policy())) };
             let time_bytes = if self.rules().has_audit_trail { codec::encoded_size(&stamp.time) } else { 0 };
             let left = remaining.checked_sub(codec::encoded_size(&version).saturating_add(time_bytes));
@@ -40,10 +52,9 @@ impl State {
     }
 
     /// The last change of a key up to `through`, if that is kept.
-    fn version_at(&self, call: &Call<'_>, key: &[u8], through: u64) -> Result<Option<Found>, StoreError> {
+    fn version_at(&self, floor: Floor, call: &Call<'_>, key: &[u8], through: u64) -> Result<Option<Found>, StoreError> {
         call.work.pay(Task::Find(key.len()))?;
         // The queue of a zone that was split may still have records below the floor, with gaps after them.
-        let floor = self.history.zones().floor_of_key(key);
         let readable = through.max(floor.compacted);
         let [last, next] = self.history.records_around(key, readable);
         let Some(entry) = self.entry_at(key, readable).filter(|entry| entry.metadata().mod_revision <= through) else {

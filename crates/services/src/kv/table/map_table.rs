@@ -10,13 +10,13 @@
 //! A failed read is recorded in the table, and the caller continues as if nothing was found. The store must therefore check
 //! [`MapTable::failure`] before it gives out a result.
 
-use crate::kv::LeaseId;
 use crate::kv::access::{AccountId, DEFAULT_ID, EncodedStamp};
 use crate::kv::bounds::Bounds;
 use crate::kv::entries::{METADATA_BYTES, StoredEntry};
 use crate::kv::lease_size::LeaseSize;
 use crate::kv::work::{Task, Work};
-use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, Scanned, Sizes};
+use crate::kv::{KeyRange, LeaseId};
+use pbft_chunkmap::{Bytes, Chunk, ChunkMap, ChunkStore, Entry, Erasure, Error, FrozenMap, Scanned, Sizes};
 use pbft_invariant::{Checked, deduct};
 use pbft_message::codec;
 use std::iter::from_fn;
@@ -263,6 +263,18 @@ impl MapTable {
     pub fn maintain(&mut self) {
         let maintained = self.map.maintain();
         self.checked(maintained);
+    }
+
+    /// Erases the replaced values of some keys from the next segment of the map's log. Returns the slot from which to continue, or `None`
+    /// after the last segment.
+    pub fn erase_garbage(&mut self, first_slot: u32, keys: &KeyRange, work: &Work) -> Option<u32> {
+        let is_selected = |key: &[u8]| key.strip_prefix(&[ENTRY_PREFIX]).is_some_and(|key| keys.contains(key));
+        let erasure = self.map.erase_garbage(first_slot, is_selected);
+        let Erasure { next_slot, read_bytes, lookups, written_bytes } = self.checked(erasure)??;
+        work.afford(Task::Load(read_bytes));
+        work.afford(Task::FindEach(lookups));
+        work.afford(Task::Rewrite(written_bytes));
+        Some(next_slot)
     }
 
     /// The present state, or `None` after a failure.

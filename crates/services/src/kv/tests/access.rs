@@ -1,6 +1,8 @@
 //! Tests the limits and formats of access control. The simulator compares its decisions with a model.
 
+mod purge;
 mod register;
+mod reseal;
 mod sealed;
 mod trail;
 mod transitions;

@@ -76,7 +76,7 @@ impl Search {
 
     /// The oldest revision from which the history has all selected events.
     pub fn oldest(&self, state: &State) -> u64 {
-        let floors = self.ranges().map(|keys| state.history.zones().floor_of(&keys).oldest_event);
+        let floors = self.ranges().map(|keys| state.history.floor_of(&keys).oldest_event);
         floors.max().unwrap_or(0)
     }
 
@@ -107,7 +107,7 @@ impl Search {
             if !reader.may_read(change.key, &work) || !self.selection.keys.contains(change.key) {
                 continue;
             }
-            let floor = state.history.zones().floor_of_key(change.key);
+            let floor = state.history.floor_of_key(change.key);
             let Some(record) = change.record.filter(|record| record.at.revision >= floor.oldest_event) else { return Stop::Loss };
             let wants_previous = self.selection.with_previous.contains(change.key);
             let has_previous = record.at.revision > floor.compacted;

@@ -32,6 +32,8 @@ pub(in crate::kv) const fn charged_key_bytes(keys: usize, bytes: usize, rules: R
 pub(in crate::kv) enum Task {
     /// Searching an index for a key of this length.
     Find(usize),
+    /// Searching an index for this many keys, whose bytes are paid for.
+    FindEach(usize),
     /// Passing one key in a scan.
     Step,
     /// Reading a key of this length from the index in a scan.
@@ -88,6 +90,7 @@ pub(in crate::kv) fn price(task: Task) -> u64 {
         Task::Resolve => 16,
         Task::Read => 8,
         Task::Find(bytes) => units(96, bytes, 8),
+        Task::FindEach(count) => (count as u64).saturating_mul(96),
         Task::Load(bytes) => units(96, bytes, 32),
         Task::CompareKeys(bytes) => units(4, bytes, 128),
         Task::Compare(bytes) => units(1, bytes, 128),
