@@ -18,6 +18,7 @@ Read and write:
   watch        Print changes as they happen
   history      Show who wrote each version of a key, and when
   compact      Discard the history before a revision
+  purge        Erase the deleted and replaced values of some keys
   secret       Create and share the secrets of sealed ranges
 
 Coordinate:

@@ -1,16 +1,17 @@
-//! Rewrites the values of a sealed range that are still plain, or sealed with an earlier secret.
+//! Rewrites the values of a sealed range that are still plain or sealed with an earlier secret, and then purges the old ones.
 //!
 //! Each write is conditional on the revision that was read, so no concurrent write is lost. The work keeps no state of its own, and
 //! so can simply be repeated after a crash.
 
 use super::SealError;
-use crate::{Error, Store, Waves};
+use crate::{Error, PurgeError, Purged, Store, Waves};
 use futures_util::future::try_join_all;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Condition, Denial, Entry, KeyRange, Operand, Put, Refusal, Relation, ResponseBody, SealedRange,
-    SecretId, StoreError, Transaction,
+    Action, ActionResult, Command, Condition, Denial, Entry, KeyRange, Operand, PURGE_STORE_VERSION, Put, Refusal, Relation,
+    Reseal, ResponseBody, SealedRange, StoreError, Transaction,
 };
+use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::slice;
 
@@ -20,7 +21,7 @@ const WRITES_PER_GROUP: usize = 64;
 const WRITE_OVERHEAD: usize = 256;
 
 /// The outcome of [`Store::reseal`].
-#[derive(Debug, Default)]
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct Resealed {
     /// The number of values that it has sealed with the current secret.
@@ -31,6 +32,8 @@ pub struct Resealed {
     pub skipped: u64,
     /// The first of those, and the cause.
     pub first_skipped: Option<(Blob, Error)>,
+    /// The outcome of purging the replaced values that the current secret has not sealed. After an error, the store may still hold them.
+    pub purged: Result<Purged, Error>,
 }
 
 enum Outcome {
@@ -41,28 +44,38 @@ enum Outcome {
 
 impl Store {
     /// Seals every value of a sealed range with the range's current secret, while others keep writing. Each rewritten key gets a new
-    /// revision and version, and keeps its lease.
+    /// revision and version, and keeps its lease. The plain values and those of earlier secrets are then [purged](Self::purge).
+    ///
+    /// It writes nothing if that would use up an account's quota.
     pub async fn reseal(&self, range: &SealedRange) -> Result<Resealed, Error> {
         self.secret_of(range, &range.keys.start)?;
         let store = self.patient();
-        let mut report = Resealed::default();
+        store.check_room(range).await?;
+        let purged = Err(PurgeError::OldStoreVersion.into());
+        let mut report = Resealed { rewritten: 0, current: 0, skipped: 0, first_skipped: None, purged };
         let mut scan = store.as_stored().scan(range.keys.clone(), 0);
         let mut waves = Waves::new(store.client());
         while let Some(entries) = scan.next().await? {
             let mut groups: VecDeque<&[Entry]> = entries.chunks(WRITES_PER_GROUP).collect();
             while let Some(wave) = waves.take(&mut groups, |group| bytes_to_write(group)) {
-                let rewrites = wave.concat().into_iter().map(|entry| store.reseal_key(range.secret, entry));
+                let rewrites = wave.concat().into_iter().map(|entry| store.reseal_key(range, entry));
                 for outcome in try_join_all(rewrites).await? {
                     report.count(outcome);
                 }
             }
         }
+        report.purged = self.purge_except(range.keys.clone().into_range(), Some(range.secret)).await;
         Ok(report)
     }
 
-    async fn reseal_key(&self, secret: SecretId, mut entry: Entry) -> Result<Outcome, Error> {
+    /// Whether a resealed value stays charged to its account.
+    pub(super) fn keeps_payers(&self) -> bool {
+        self.client().chain().head().service_version() >= PURGE_STORE_VERSION
+    }
+
+    async fn reseal_key(&self, range: &SealedRange, mut entry: Entry) -> Result<Outcome, Error> {
         let key = entry.key.clone();
-        while !entry.value.is_empty() && SecretId::of_value(&entry.value) != Some(secret) {
+        while range.is_outdated(&entry.value, self.sealed_format()) {
             match self.rewrite(entry).await {
                 Ok(true) => return Ok(Outcome::Rewritten),
                 Ok(false) => {}
@@ -78,21 +91,30 @@ impl Store {
 
     /// Writes an entry's value again. Returns `false` if the key has changed since the entry was read.
     async fn rewrite(&self, mut entry: Entry) -> Result<bool, Error> {
-        let keys = KeyRange::key(&entry.key);
-        self.open_entries(&keys, slice::from_mut(&mut entry)).await?;
-        let unchanged =
-            Condition { keys, relation: Relation::Equal, operand: Operand::ModRevision(entry.mod_revision.cast_signed()) };
-        let put = Put { key: entry.key, value: Some(entry.value), lease: None, previous: false };
-        let transaction = Transaction { conditions: vec![unchanged], success: vec![Action::Put(put)], failure: Vec::new() };
-        // If the range has been unsealed meanwhile, the value must not leave in plain.
-        let command = Command::Transaction(vec![transaction]);
-        let sealed = self.seal(&command).await?;
-        if *sealed == command {
-            return Err(StoreError::Denied(Denial::Sealed).into());
+        self.open_entries(&KeyRange::key(&entry.key), slice::from_mut(&mut entry)).await?;
+        let plain = Command::from(Put::new(&entry.key, &entry.value));
+        let value = match self.seal(&plain).await? {
+            Cow::Owned(Command::Action(Action::Put(Put { value: Some(value), .. }))) if value != entry.value => value,
+            // If the range has been unsealed meanwhile, the value must not leave in plain.
+            _ => return Err(StoreError::Denied(Denial::Sealed).into()),
+        };
+        let reseal = Reseal { key: entry.key, mod_revision: entry.mod_revision, value };
+        let command = if self.keeps_payers() { Command::Reseal(reseal) } else { conditional_put(&reseal) };
+        match self.execute_sealed(&command).await?.body {
+            ResponseBody::Resealed(is_rewritten) => Ok(is_rewritten),
+            ResponseBody::Actions(results) => {
+                Ok(matches!(results.first(), Some(ActionResult::Transaction { succeeded: true, .. })))
+            }
+            _ => Err(Error::UnexpectedResult),
         }
-        let ResponseBody::Actions(results) = self.execute_sealed(&sealed).await?.body else { return Err(Error::UnexpectedResult) };
-        Ok(matches!(results.first(), Some(ActionResult::Transaction { succeeded: true, .. })))
     }
+}
+
+/// The same write for store version 5, which charges it to the sender.
+fn conditional_put(reseal: &Reseal) -> Command {
+    let operand = Operand::ModRevision(reseal.mod_revision.cast_signed());
+    let unchanged = Condition { keys: KeyRange::key(&reseal.key), relation: Relation::Equal, operand };
+    Command::Transaction(vec![Transaction { conditions: vec![unchanged], success: vec![reseal.as_put()], failure: Vec::new() }])
 }
 
 impl Resealed {

@@ -2,11 +2,12 @@
 
 use super::errors::error_message;
 use super::register_text::entry_lines;
+use super::registered_versions::{OlderVersion, versions_before};
 use super::text::{author_text, lease_hex, quote, time_text};
 use pbft_services::kv::{
-    Action, ActionResult, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult, Operand,
-    Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField, Step,
-    StepResult, Target, TimedHistory, Transaction,
+    Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult,
+    Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField,
+    Step, StepResult, Target, TimedHistory, Transaction,
 };
 use pbft_toolkit::ceremony::Names;
 
@@ -137,6 +138,7 @@ fn command_text(command: &Command) -> String {
         Command::History { key, through } | Command::TimedHistory { key, through } => {
             format!("list the versions of {} up to revision {through}", quote(key))
         }
+        Command::PurgedHistory { key, through } => format!("list the authors of {} up to revision {through}", quote(key)),
         Command::Propose { transaction, ttl, .. } => format!("propose for {ttl} s: {}", proposed_text(transaction)),
         Command::Approve { id, digest } => format!("approve joint write {} with the digest {digest}", lease_hex(*id)),
         Command::JointWrite { id } => format!("describe joint write {}", lease_hex(*id)),
@@ -231,6 +233,7 @@ fn response_text(Response { revision, body }: &Response) -> String {
         ResponseBody::Leases(ids) => list(ids, |id| lease_hex(*id)),
         ResponseBody::History(page) => history_text(&page.clone().into(), *revision),
         ResponseBody::TimedHistory(history) => history_text(history, *revision),
+        ResponseBody::PurgedHistory(history) => list(&versions_before(u64::MAX, &[], Some(history)), OlderVersion::text),
         ResponseBody::Register(page) => register_text(page),
         ResponseBody::JointWrite(write) => {
             let JointWrite { author, transaction, state, .. } = &**write;
@@ -281,14 +284,19 @@ pub(super) fn state_text(state: JointState) -> String {
 
 pub(super) fn version_text((KeyVersion { revision, entry, author }, time): (&KeyVersion, Option<u64>)) -> String {
     let change = entry.as_ref().map_or_else(|| "deleted".to_owned(), |entry| format!("put {}", quote(&entry.value)));
-    let cause = match (author, entry) {
-        (Some(author), _) => format!("by {}", author_text(author)),
-        (None, Some(_)) => "before authors were recorded".to_owned(),
-        (None, None) if time.is_some() => "by the expiry of its lease".to_owned(),
-        (None, None) => "by the expiry of its lease, or before authors were recorded".to_owned(),
+    format!("revision {revision}: {change} {}", cause_text(author.as_ref(), entry.is_none(), time))
+}
+
+/// Says who made a change, and when.
+pub(super) fn cause_text(author: Option<&Author>, is_deletion: bool, time: Option<u64>) -> String {
+    let cause = match author {
+        Some(author) => format!("by {}", author_text(author)),
+        None if !is_deletion => "before authors were recorded".to_owned(),
+        None if time.is_some() => "by the expiry of its lease".to_owned(),
+        None => "by the expiry of its lease, or before authors were recorded".to_owned(),
     };
     let when = time.map(|time| format!(", at {}", time_text(time)));
-    format!("revision {revision}: {change} {cause}{}", when.unwrap_or_default())
+    format!("{cause}{}", when.unwrap_or_default())
 }
 
 fn action_result_text(result: &ActionResult) -> String {

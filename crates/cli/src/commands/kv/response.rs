@@ -3,6 +3,7 @@
 use super::access_json::{joint_json, version_json};
 use super::errors::{COMPARE_FAILED, MISMATCH, error_message, error_name};
 use super::register_text::entry_json;
+use super::registered_versions::{OlderVersion, versions_before};
 use super::response;
 use super::text::{EntryJson, StepJson, lease_hex};
 use base64::Engine;
@@ -39,6 +40,10 @@ pub fn response_json(Response { revision, body }: &Response) -> Value {
         ResponseBody::Status { .. } => json!({ "op": "status", "revision": revision }),
         ResponseBody::History(page) => history_json(&page.clone().into(), *revision),
         ResponseBody::TimedHistory(history) => history_json(history, *revision),
+        ResponseBody::PurgedHistory(history) => {
+            let versions: Vec<Value> = versions_before(u64::MAX, &[], Some(history)).iter().map(OlderVersion::json).collect();
+            json!({ "op": "purged_history", "revision": revision, "versions": versions, "more": history.page.more })
+        }
         ResponseBody::JointWrite(write) => json!({ "op": "joint_write", "revision": revision, "joint_write": joint_json(write) }),
         ResponseBody::Register(page) => {
             let entries: Vec<Value> = page.entries.iter().map(entry_json).collect();

@@ -1,29 +1,104 @@
-//! `pbft secret list`: compares the policy's sealed ranges with the secrets in a home.
+//! `pbft secret list`: compares the policy's sealed ranges with the secrets in a home, and with those that their values need.
 
-use crate::commands::kv::{require_store, sealed_range_json, store_failure};
-use pbft_kv::{Secret, Store};
+use crate::commands::kv::{require_data_access, require_store, sealed_range_json, store_failure};
+use pbft_kv::{Census, Error, Secret, Store};
 use pbft_node::ExitCode;
-use pbft_services::kv::{SealedRange, SealedRanges, SecretId};
+use pbft_services::kv::{SealedRange, SealedRanges, SecretId, StoreError};
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::output::{print_table, print_text, print_warning};
 use serde_json::{Value, json};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::Arc;
+
+/// A sealed range, with the counts of its values if this client may read them all.
+struct Listed {
+    range: SealedRange,
+    census: Option<Census>,
+}
 
 pub fn run(options: &ClientOptions) -> ExitCode {
     let fetched = options.run(|cluster| async move {
         require_store(&cluster.genesis)?;
         let store = Store::new(cluster.client);
-        store.sealed_ranges().await.map_err(|error| store_failure(&store, error))
+        fetch(&store).await.map_err(|error| store_failure(&store, error))
     });
-    let ranges = match fetched {
-        Ok(ranges) => ranges,
+    let (ranges, listed) = match fetched {
+        Ok(fetched) => fetched,
         Err(failure) => return options.format.fail(&failure),
     };
     let held = held_secrets(&options.home, &ranges);
-    let sealed: Vec<Value> = ranges.all().iter().map(sealed_range_json).collect();
+    let sealed: Vec<Value> = listed.iter().map(Listed::json).collect();
     let output = json!({ "ok": true, "sealed": sealed, "held": held.iter().map(SecretId::to_string).collect::<Vec<String>>() });
-    options.format.end(Ok((output, ExitCode::Yes)), |_| show(&ranges, &held))
+    options.format.end(Ok((output, ExitCode::Yes)), |_| show(&listed, &held))
+}
+
+async fn fetch(store: &Store) -> Result<(Arc<SealedRanges>, Vec<Listed>), Error> {
+    let ranges = store.sealed_ranges().await?;
+    let is_operator = require_data_access(store.client()).is_err();
+    let mut listed = Vec::new();
+    for range in ranges.all() {
+        let census = if is_operator { None } else { census_if_allowed(store, range).await? };
+        listed.push(Listed { range: range.clone(), census });
+    }
+    Ok((ranges, listed))
+}
+
+async fn census_if_allowed(store: &Store, range: &SealedRange) -> Result<Option<Census>, Error> {
+    match store.census(range).await {
+        Err(Error::Store(StoreError::Denied(_))) => Ok(None),
+        counted => counted.map(Some),
+    }
+}
+
+impl Listed {
+    fn json(&self) -> Value {
+        let counts = self.census.as_ref().map(|Census { current, older_format, older_secrets, further_secrets, plain, .. }| {
+            let older_secrets: BTreeMap<String, u64> = older_secrets.iter().map(|(id, count)| (id.to_string(), *count)).collect();
+            json!({
+                "current": current,
+                "older_format": older_format,
+                "older_secrets": older_secrets,
+                "further_secrets": further_secrets,
+                "plain": plain,
+            })
+        });
+        let mut json = sealed_range_json(&self.range);
+        if let Some(fields) = json.as_object_mut() {
+            fields.insert("values".to_owned(), counts.into());
+        }
+        json
+    }
+
+    /// The numbers of current, older and plain values.
+    fn counts(&self) -> [String; 3] {
+        let Some(census) = &self.census else { return ["?"; 3].map(str::to_owned) };
+        let older = census.older_secrets.values().chain([&census.older_format, &census.further_secrets]).sum();
+        [census.current, older, census.plain].map(|count| count.to_string())
+    }
+
+    /// Explains the counts.
+    fn show_notes(&self, held: &BTreeSet<SecretId>) {
+        let keys = &self.range.keys;
+        let Some(census) = &self.census else {
+            return print_text(&format!("This client may not read all of {keys}, and so cannot count their values."));
+        };
+        let mut notes = Vec::new();
+        for (id, count) in &census.older_secrets {
+            let holds = if held.contains(id) { "holds" } else { "does not hold" };
+            notes.push((*count, format!("need the older secret {id}, which this home {holds}")));
+        }
+        notes.push((census.further_secrets, "need further secrets".to_owned()));
+        notes.push((census.older_format, "have the current secret in an older format".to_owned()));
+        notes.push((census.plain, "are plain".to_owned()));
+        notes.retain(|(count, _)| *count > 0);
+        if !notes.is_empty() {
+            print_text(&format!("`pbft secret reseal` has work left in {keys}:"));
+        }
+        for (count, note) in notes {
+            print_text(&format!("  {count} value(s) {note}"));
+        }
+    }
 }
 
 /// The usable secrets in `keys/`, and those of the ranges that systemd passes as credentials.
@@ -41,17 +116,22 @@ fn held_secrets(home: &Path, ranges: &SealedRanges) -> BTreeSet<SecretId> {
     secrets
 }
 
-fn show(ranges: &SealedRanges, held: &BTreeSet<SecretId>) {
-    let row = |SealedRange { keys, secret, contact }: &SealedRange| {
+fn show(listed: &[Listed], held: &BTreeSet<SecretId>) {
+    let row = |listed: &Listed| {
+        let SealedRange { keys, secret, contact } = &listed.range;
         let is_held = if held.contains(secret) { "yes" } else { "no" };
-        [keys.to_string(), secret.to_string(), contact.clone(), is_held.to_owned()]
+        let [current, older, plain] = listed.counts();
+        [keys.to_string(), secret.to_string(), contact.clone(), is_held.to_owned(), current, older, plain]
     };
-    if ranges.all().is_empty() {
+    if listed.is_empty() {
         print_text("No range is sealed.");
     } else {
-        print_table(&["range", "secret", "contact", "held"], ranges.all().iter().map(row));
+        print_table(&["range", "secret", "contact", "held", "current", "older", "plain"], listed.iter().map(row));
     }
-    for id in held.iter().filter(|id| ranges.all().iter().all(|range| range.secret != **id)) {
+    for one in listed {
+        one.show_notes(held);
+    }
+    for id in held.iter().filter(|id| listed.iter().all(|listed| listed.range.secret != **id)) {
         print_text(&format!("This home also holds the secret {id}, which seals no new values."));
     }
 }

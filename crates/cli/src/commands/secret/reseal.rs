@@ -1,8 +1,8 @@
 //! `pbft secret reseal`: seals the existing values of a range with its current secret.
 
 use crate::commands::account::parse_range;
-use crate::commands::kv::{quote, require_data_access, store_failure};
-use pbft_kv::Store;
+use crate::commands::kv::{PurgeReport, quote, require_data_access, store_failure};
+use pbft_kv::{Error, Store};
 use pbft_node::ExitCode;
 use pbft_services::kv::{Interval, KeySet, SealedRange};
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
@@ -10,10 +10,11 @@ use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{by_ok, print_text, print_warning};
 use serde::Serialize;
 
-/// Seal the values of a range that are still plain, or that an earlier secret has sealed.
+/// Seal the values of a range that are still plain, or that an earlier secret has sealed, and erase their old forms.
 ///
-/// Others may keep writing, and none of their writes is lost. Each rewritten key gets a new revision. If the command is interrupted,
-/// repeat it. The exit code is 1 if it had to skip a key, such as a guarded one.
+/// Others may keep writing, and none of their writes is lost. Each rewritten key gets a new revision, and the old values are then erased
+/// as by `pbft purge`. If the command is interrupted, repeat it. The exit code is 1 if it had to skip a key, such as a guarded one, or
+/// could not erase the old values.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft secret reseal deals/ --home alpha/client")]
 pub struct Reseal {
@@ -33,6 +34,9 @@ struct Output {
     skipped: u64,
     /// The first skipped key, and the cause.
     problem: Option<String>,
+    purged: Option<PurgeReport>,
+    /// The reason why the store may still hold the old values.
+    purge_problem: Option<String>,
 }
 
 impl Reseal {
@@ -52,12 +56,17 @@ impl Reseal {
         };
         let part = SealedRange { keys: self.range.clone(), ..sealed.clone() };
         let report = store.reseal(&part).await.map_err(|error| {
+            let has_begun = !matches!(error, Error::NoRoom(_));
             let mut failure = store_failure(&store, error);
-            failure.message.push_str("; no value is lost, and it is safe to repeat this command");
+            if has_begun {
+                failure.message.push_str("; no value is lost, and it is safe to repeat this command");
+            }
             failure
         })?;
         Ok(Output {
-            ok: report.skipped == 0,
+            ok: report.skipped == 0 && report.purged.is_ok(),
+            purge_problem: report.purged.as_ref().err().map(Error::to_string),
+            purged: report.purged.ok().map(PurgeReport::from),
             secret: part.secret.to_string(),
             rewritten: report.rewritten,
             current: report.current,
@@ -67,9 +76,15 @@ impl Reseal {
     }
 }
 
-fn show(Output { secret, rewritten, current, skipped, problem, .. }: &Output) {
+fn show(Output { secret, rewritten, current, skipped, problem, purged, purge_problem, .. }: &Output) {
     print_text(&format!("sealed {rewritten} value(s) with the secret {secret}; {current} needed no change"));
     if let Some(problem) = problem {
         print_warning(&format!("{skipped} value(s) stay as they were. The first is {problem}"));
+    }
+    if let Some(purged) = purged {
+        purged.show("deleted or replaced value of this range that is plain or has an earlier secret");
+    }
+    if let Some(problem) = purge_problem {
+        print_warning(&format!("the store may still hold the old values: {problem}"));
     }
 }

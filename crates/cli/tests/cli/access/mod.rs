@@ -1,6 +1,7 @@
 //! Tests accounts, users and joint writes with real replicas (R28, R29).
 
 mod accounts;
+mod erasing;
 mod history;
 mod joint;
 mod register;

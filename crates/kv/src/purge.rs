@@ -1,0 +1,126 @@
+//! Erases deleted and replaced values from the replicas' state, and waits for a stable checkpoint without them (R39).
+
+use crate::{Error, Store};
+use pbft_message::{ReplicaId, ReplicaReport, SequenceNumber};
+use pbft_services::kv::{Command, KeyRange, LeaseId, Purge, ResponseBody, SecretId, StoreError, TimedHistory};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The time within which an idle cluster takes a checkpoint when it is asked to.
+const IDLE_CHECKPOINT_TIME: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The outcome of [`Store::purge`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Purged {
+    /// The number of values that it has erased from the history. It also erases the copies of values that were compacted before.
+    pub versions: u64,
+    /// The sequence number from which no state and no backup holds the values.
+    pub checkpoint: SequenceNumber,
+    /// The replicas that have not reported this checkpoint as stable. They hold the values until they have caught up.
+    pub unconfirmed: Vec<ReplicaId>,
+}
+
+/// The reason why a purge is incomplete. It is safe to repeat it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PurgeError {
+    /// The cluster's store is older than version 6.
+    #[error(
+        "this cluster's store version cannot erase old values: its operators can run `pbft change version --service-version 6`"
+    )]
+    OldStoreVersion,
+    /// A pending joint write holds a value of one of the keys.
+    #[error("the pending joint write {0:016x} still holds a value of these keys: repeat this once it has run or been withdrawn")]
+    JointWrite(LeaseId),
+    /// No quorum has reported a later stable checkpoint in time.
+    #[error(
+        "the values are erased, but no later checkpoint is stable yet, so new backups may hold them: run `pbft doctor`, and repeat this"
+    )]
+    NotStable,
+}
+
+impl Store {
+    /// Erases the deleted and replaced values of some keys from the replicated state. It returns once a checkpoint without them is stable,
+    /// so that no later backup holds them. Current values stay, but these keys can no longer be read or watched at earlier revisions.
+    ///
+    /// It does not reach earlier backups and receipts, or the journals and files that replicas have yet to replace.
+    pub async fn purge(&self, keys: KeyRange) -> Result<Purged, Error> {
+        self.purge_except(keys, None).await
+    }
+
+    /// Like [`purge`](Self::purge), but keeps the values that the range's current secret has sealed, if `spared` names that secret.
+    pub(crate) async fn purge_except(&self, keys: KeyRange, spared: Option<SecretId>) -> Result<Purged, Error> {
+        let store = self.patient();
+        let mut purge = Purge { keys, spared, from: None };
+        let mut versions = 0_u64;
+        loop {
+            let progress = match store.execute(&Command::Purge(purge.clone())).await.map(|response| response.body) {
+                Ok(ResponseBody::Purged(progress)) => progress,
+                Ok(_) => return Err(Error::UnexpectedResult),
+                Err(Error::Store(StoreError::Unsupported)) => return Err(PurgeError::OldStoreVersion.into()),
+                Err(error) => return Err(error),
+            };
+            versions = versions.saturating_add(progress.versions);
+            if let Some(id) = progress.joint_write {
+                return Err(PurgeError::JointWrite(id).into());
+            }
+            purge.from = progress.next;
+            if purge.from.is_none() {
+                let (checkpoint, unconfirmed) = self.await_next_checkpoint().await?;
+                return Ok(Purged { versions, checkpoint, unconfirmed });
+            }
+        }
+    }
+
+    /// Like [`timed_history`](Self::timed_history), but with the versions that a purge has hidden, and with every value left empty.
+    pub async fn purged_history(&self, key: impl AsRef<[u8]>, through: u64) -> Result<TimedHistory, Error> {
+        let response = self.execute(&Command::PurgedHistory { key: key.as_ref().into(), through }).await?;
+        if let ResponseBody::PurgedHistory(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
+    }
+
+    /// Waits until a quorum reports the next checkpoint as stable. Returns it with the replicas that do not.
+    async fn await_next_checkpoint(&self) -> Result<(SequenceNumber, Vec<ReplicaId>), Error> {
+        let now = self.order_any_request().await?;
+        let interval = self.client().chain().head().genesis().parameters.checkpoint_interval;
+        let checkpoint = SequenceNumber(now.0.checked_next_multiple_of(interval).unwrap_or(u64::MAX));
+        let mut standing = self.await_stable(checkpoint, IDLE_CHECKPOINT_TIME).await;
+        if !standing.is_settled {
+            // A trickle of requests keeps the primary from padding the log, and would take long to fill it.
+            while self.order_any_request().await? < checkpoint {}
+            standing = self.await_stable(checkpoint, self.client().timeout()).await;
+        }
+        if standing.has_quorum { Ok((checkpoint, standing.unconfirmed)) } else { Err(PurgeError::NotStable.into()) }
+    }
+
+    /// Orders a request without effect, and returns its sequence number.
+    async fn order_any_request(&self) -> Result<SequenceNumber, Error> {
+        Ok(self.client().request(vec![Command::Status.encode()]).await?.sequence)
+    }
+
+    async fn await_stable(&self, checkpoint: SequenceNumber, time: Duration) -> Standing {
+        let (client, began) = (self.client(), Instant::now());
+        let has_reached = |report: &ReplicaReport| report.stable_checkpoint.min(report.executed) >= checkpoint;
+        loop {
+            client.request_checkpoint().await;
+            let reports = client.prompt_reports(client.timeout()).await;
+            let behind = reports.iter().filter(|(_, report)| !report.as_ref().is_some_and(has_reached));
+            let unconfirmed: Vec<ReplicaId> = behind.map(|(replica, _)| *replica).collect();
+            let has_quorum = reports.len().saturating_sub(unconfirmed.len()) >= client.chain().head().genesis().quorum();
+            let is_settled = has_quorum && reports.iter().flat_map(|(_, report)| report).all(has_reached);
+            if is_settled || began.elapsed() >= time {
+                return Standing { unconfirmed, has_quorum, is_settled };
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// What the replicas report about a checkpoint.
+struct Standing {
+    unconfirmed: Vec<ReplicaId>,
+    has_quorum: bool,
+    /// Whether a quorum has reached it, and so has every other replica that answers.
+    is_settled: bool,
+}
