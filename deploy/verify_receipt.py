@@ -232,6 +232,7 @@ class Genesis:
     replicas: list[KeyPair]
     operators: list[KeyPair]
     clients: list[KeyPair]
+    threshold: int
 
 
 class Table:
@@ -287,6 +288,11 @@ def parse_genesis(text: str) -> Genesis:
     parameters = Table(top.take("parameters", dict, "a table", {}), "[parameters]")
     for name, default in PARAMETERS.items():
         encoded += parameters.encoded_number(name, default, 8)
+    threshold = None
+    if "first_threshold" in parameters.settings:
+        number = parameters.encoded_number("first_threshold", 0, 4)
+        encoded += little(1, 1) + number
+        threshold = int.from_bytes(number, "little")
     parameters.finish()
 
     service = Table(top.take("service", dict, "a table", {}), "[service]")
@@ -307,7 +313,9 @@ def parse_genesis(text: str) -> Genesis:
     for pairs in (replicas, operators, clients):
         encoded += little(len(pairs), 8)
         encoded += b"".join(pair.signing + pair.transport for pair in pairs)
-    return Genesis(domain_hash("pbft genesis", encoded), service_name, replicas, operators, clients)
+    if threshold is None:
+        threshold = len(operators) // 2 + 1
+    return Genesis(domain_hash("pbft genesis", encoded), service_name, replicas, operators, clients, threshold)
 
 
 # Configurations and hand-offs
@@ -322,7 +330,7 @@ class Configuration:
         self.digest = genesis.cluster_id
         self.replicas = [pair.signing for pair in genesis.replicas]
         self.operators = {pair.signing for pair in genesis.operators}
-        self.threshold = len(genesis.operators) // 2 + 1
+        self.threshold = genesis.threshold
         self.used_keys: set[bytes] = set()
         for pair in genesis.replicas + genesis.operators + genesis.clients:
             self.used_keys.update((pair.signing, pair.transport))

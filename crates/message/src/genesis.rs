@@ -5,7 +5,7 @@
 use crate::{ClientId, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::size;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::BTreeSet;
 
 /// The definition of a cluster, shared by all its members. Its hash is the cluster id (R1).
@@ -24,7 +24,7 @@ pub struct Genesis {
     pub service: ServiceParameters,
     /// The replicas, ordered by id; 4 to 100.
     pub replicas: Vec<ReplicaEntry>,
-    /// Operators, who add and revoke clients; a majority of them can change the cluster. They connect as clients do.
+    /// Operators, who add and revoke clients; `parameters.first_threshold` of them can change the cluster. They connect as clients do.
     pub operators: Vec<ClientEntry>,
     /// The initial clients.
     pub clients: Vec<ClientEntry>,
@@ -77,6 +77,15 @@ pub struct Parameters {
     /// `service.max_result_bytes`.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_cached_result_bytes: usize,
+    /// The number of operators that must sign a change, until a change sets another; 1 to the number of operators. The default
+    /// is a majority.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "only_in_text")]
+    pub first_threshold: Option<u32>,
+}
+
+/// Reads a setting that only a genesis has. A genesis is read only as text, and the parameters in a change keep their encoding.
+fn only_in_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
+    if deserializer.is_human_readable() { Option::deserialize(deserializer) } else { Ok(None) }
 }
 
 /// The replicated service and its limits.
@@ -112,6 +121,7 @@ impl Default for Parameters {
             max_batch_bytes: 4 << 20,
             max_clients: 10_000,
             max_cached_result_bytes: 32 << 20,
+            first_threshold: None,
         }
     }
 }
@@ -250,6 +260,8 @@ impl Genesis {
             }
         }
         self.parameters.check()?;
+        let is_reachable = self.parameters.first_threshold.is_none_or(|k| (1..=self.operators.len()).contains(&(k as usize)));
+        first_broken([("first_threshold", is_reachable, "from 1 to the number of operators")])?;
         // The largest message is evidence that holds two new-views with a full log.
         let rule = "small enough for new-view messages to fit the size limit; more replicas need a smaller window";
         first_broken([("log_window", self.max_message_bytes() <= codec::MAX_ENCODED_BYTES, rule)])?;
@@ -259,6 +271,20 @@ impl Genesis {
     /// The cluster id: the hash of the whole genesis (R1).
     pub fn cluster_id(&self) -> Digest {
         Digest::of("pbft genesis", &[&codec::encode(self)])
+    }
+
+    /// The number of operators that must sign a change in epoch 0.
+    pub fn threshold(&self) -> u32 {
+        self.parameters.first_threshold.unwrap_or_else(|| self.majority_of_operators())
+    }
+
+    /// Makes the cluster start with this threshold. A majority needs no setting, so earlier releases still read such a genesis.
+    pub fn set_threshold(&mut self, threshold: u32) {
+        self.parameters.first_threshold = (threshold != self.majority_of_operators()).then_some(threshold);
+    }
+
+    fn majority_of_operators(&self) -> u32 {
+        u32::try_from(self.operators.len() / 2).unwrap_or(u32::MAX).saturating_add(1)
     }
 
     /// The number of replicas, n.
@@ -371,6 +397,21 @@ mod tests {
         let text = toml::to_string(&original).unwrap().replace("= 4194304", "= \"4MiB\"");
         assert_eq!(toml::from_str::<Genesis>(&text).unwrap().cluster_id(), original.cluster_id());
         assert_eq!(codec::decode(&codec::encode(&original)), Ok(original));
+    }
+
+    #[test]
+    fn r01_only_a_threshold_other_than_the_majority_is_part_of_the_cluster_id() {
+        let operator = |id: u64| ClientEntry { signing_key: ClientId(key(2000 + id)), transport_key: key(3000 + id) };
+        let original = Genesis { operators: (0..4).map(operator).collect(), ..genesis(4) };
+        let with = |threshold| {
+            let mut genesis = original.clone();
+            genesis.set_threshold(threshold);
+            toml::from_str::<Genesis>(&toml::to_string(&genesis).unwrap()).unwrap()
+        };
+        assert_eq!(with(3), original);
+        assert_eq!(BTreeSet::from([2, 3, 4].map(|threshold| with(threshold).cluster_id())).len(), 3);
+        assert_eq!([2, 3, 4].map(|threshold| with(threshold).threshold()), [2, 3, 4]);
+        assert_eq!([0, 1, 4, 5].map(|threshold| with(threshold).check().is_ok()), [false, true, true, false]);
     }
 
     #[test]

@@ -89,7 +89,7 @@ fn quota_amendment(current: &Configuration, bytes: u64) -> Result<Amendment, Fai
 
 /// Applies settings of the form `NAME=VALUE`, read as the genesis would read them.
 fn with_settings(current: &Parameters, settings: &[String]) -> Result<Parameters, Failure> {
-    let mut parameters = current.clone();
+    let mut parameters = Parameters { first_threshold: None, ..current.clone() };
     for setting in settings {
         let invalid = |problem: &str| Failure::new(ExitCode::Usage, "Usage", format!("{setting}: {problem}"));
         let (name, value) = setting.split_once('=').ok_or_else(|| invalid("write NAME=VALUE"))?;

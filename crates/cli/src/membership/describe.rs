@@ -192,6 +192,9 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
         format!("It starts in state {state}, which holds the writes up to sequence number {sequence}."),
         format!("It has {}, and {} clients.", size(successor), successor.clients.len()),
     ];
+    if let Some(threshold) = successor.parameters.first_threshold {
+        effects.push(format!("A change needs {threshold} of its {} operators.", successor.operators.len()));
+    }
     let settings = successor.service_settings();
     effects.push(format!("Its service has {}.", describe_settings(settings.version, enforced_quota(successor, settings))));
     effects
@@ -206,8 +209,9 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
             "the successor has other service settings or another test_network, so pbft recover did not write this",
         ));
     }
-    if successor.parameters != current.amended().parameters {
-        effects.extend(changed_parameters(&current.amended().parameters, &successor.parameters));
+    let parameters = Parameters { first_threshold: current.amended().parameters.first_threshold, ..successor.parameters.clone() };
+    if parameters != current.amended().parameters {
+        effects.extend(changed_parameters(&current.amended().parameters, &parameters));
     }
     let fence = "stop all old replicas for good before the successor starts, or both clusters may accept writes";
     let mut warnings = vec![fence.to_owned(), restored_access(sequence.0)];
@@ -226,7 +230,7 @@ pub fn restored_access(sequence: u64) -> String {
     )
 }
 
-/// Warnings for the settings that a genesis cannot hold, and that therefore start afresh in a successor.
+/// Warnings for the settings that a successor does not keep.
 pub fn reset_settings(successor: &Genesis, current: &Configuration) -> Vec<String> {
     let first = Chain::new(Arc::new(successor.clone()));
     let settings = [

@@ -28,14 +28,14 @@ pub struct Configuration {
 }
 
 impl Configuration {
-    /// The configuration of epoch 0. A majority of the operators must sign a change.
+    /// The configuration of epoch 0.
     pub fn of_genesis(genesis: Arc<Genesis>) -> Self {
         let cluster = genesis.cluster_id();
         Self {
             domain: Domain { cluster, epoch: Epoch(0) },
             digest: cluster,
             addresses: genesis.replica_ids().map(Address::Configured).collect(),
-            threshold: count(genesis.operators.len() / 2).saturating_add(1),
+            threshold: genesis.threshold(),
             protocol_version: genesis.protocol_version(),
             service: genesis.service_settings(),
             amended: genesis,
@@ -194,6 +194,7 @@ impl Configuration {
 
     fn amend(&mut self, amendment: &Amendment) -> Result<(), ChangeError> {
         let mut amended = Genesis { clients: Vec::new(), ..(*self.amended).clone() };
+        amended.parameters.first_threshold = None;
         if let Some(replica) = amendment.leaver().filter(|replica| amended.replica(*replica).is_none()) {
             return Err(ChangeError::UnknownReplica(replica));
         }
@@ -242,6 +243,8 @@ impl Configuration {
             )
         } else if self.amended.parameters.requests_in_flight != previous.amended.parameters.requests_in_flight {
             "requests_in_flight cannot change, because forgotten requests could then run again".to_owned()
+        } else if self.amended.parameters.first_threshold.is_some() {
+            "only a genesis has first_threshold: use pbft change threshold".to_owned()
         } else if self.protocol_version < previous.protocol_version || self.service.version < previous.service.version {
             "a version cannot be lowered".to_owned()
         } else if !QUOTA_BYTES.contains(&self.service.quota_bytes) {

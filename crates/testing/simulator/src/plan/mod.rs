@@ -208,6 +208,7 @@ impl Plan {
             max_batch_bytes: rng.pick(&[8192, 16_384, 65_536]),
             max_clients: 64,
             max_cached_result_bytes: rng.pick(&[0, 2048, 1 << 20]),
+            first_threshold: None,
         };
         let limits = Limits {
             pipeline: rng.pick(&[1, 1, 2, 4]),

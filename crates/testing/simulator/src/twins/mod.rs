@@ -109,6 +109,7 @@ impl TwinsScenario {
                 max_batch_bytes: 16_384,
                 max_clients: 64,
                 max_cached_result_bytes: 1 << 20,
+                first_threshold: None,
             },
             limits: Limits {
                 pipeline: 2,
