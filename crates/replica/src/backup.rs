@@ -11,11 +11,10 @@ pub use restore::{RestoredInto, import_restored_batches, restore_backup, restore
 pub(crate) use verify::read_backup;
 pub use verify::{InvalidBackup, read_service_state, replay_backup, verify_backup, verify_snapshot};
 
-use crate::execution::check_service;
+use crate::replay::ReplayError;
 use pbft_message::{Invalid, SequenceNumber, codec};
 use pbft_protocol::agreement::{Alarm, Record};
-use pbft_protocol::execution::{BatchExecutor, InstallError, Ordered, OutOfOrder, SavedStateError};
-use pbft_protocol::service::Service;
+use pbft_protocol::execution::{InstallError, SavedStateError};
 use pbft_storage::{Disk, Inspection, Journal, JournalError, OpenError, SnapshotError};
 
 /// An error creating, verifying or restoring a backup.
@@ -41,9 +40,9 @@ pub enum BackupError {
     /// A snapshot belongs to another service.
     #[error(transparent)]
     Install(#[from] InstallError),
-    /// The journal's batches are not consecutive.
+    /// The replay of the batches does not give the cluster's state.
     #[error(transparent)]
-    OutOfOrder(#[from] OutOfOrder),
+    Replay(#[from] ReplayError),
     /// Nothing is committed yet or, for [`newest_stable_state`], no checkpoint is stable yet.
     #[error("there is nothing to save yet: this replica has no committed batch or certified state")]
     NothingStable,
@@ -73,12 +72,6 @@ pub enum BackupError {
 /// The error for hand-offs that do not verify.
 pub(crate) const fn broken_chain() -> BackupError {
     BackupError::SavedState(SavedStateError::Certificate(Invalid::BadCertificate))
-}
-
-/// Executes a batch outside a replica. Fails if the service could not read its state.
-pub(crate) fn replay_batch<S: Service>(executor: &mut BatchExecutor<S>, ordered: &Ordered) -> Result<(), BackupError> {
-    executor.execute(ordered)?;
-    Ok(check_service(executor).map_err(SnapshotError::Disk)?)
 }
 
 pub(crate) fn read_records<D: Disk>(disk: D) -> Result<(Inspection, Vec<Record>), BackupError> {

@@ -3,12 +3,12 @@
 use crate::committed_batch::CommittedBatch;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Authenticator, Batch, CommitCertificate, NULL_DIGEST, PreparedCertificate, Proposal, ReplicaId, SequenceNumber, SignatureList,
-    StableCertificate, Verified, View,
+    Authenticator, Batch, Chain, Checkpoint, CommitCertificate, Epoch, NULL_DIGEST, PreparedCertificate, Proposal, ReplicaId,
+    SequenceNumber, SignatureList, Signed, StableCertificate, Verified, View,
 };
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::Ordered;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The bodies and certificates that a journal holds from one epoch.
 #[derive(Default)]
@@ -16,7 +16,8 @@ pub struct CommitLog {
     bodies: BTreeMap<Digest, Verified<Batch>>,
     pub committed: BTreeMap<SequenceNumber, Vec<CommitCertificate>>,
     prepared: BTreeMap<SequenceNumber, Vec<PreparedCertificate>>,
-    pub stable: BTreeMap<SequenceNumber, StableCertificate>,
+    pub stable: BTreeMap<SequenceNumber, Vec<StableCertificate>>,
+    checkpoints: BTreeMap<SequenceNumber, Vec<Signed<Checkpoint>>>,
 }
 
 impl CommitLog {
@@ -30,18 +31,33 @@ impl CommitLog {
                     }
                 }
                 Record::Committed(certificate) => log.committed.entry(certificate.sequence).or_default().push(certificate.clone()),
-                Record::Stable(certificate) => {
-                    // A forged certificate in one source must not displace a valid one from another.
-                    let known = log.stable.get(&certificate.sequence);
-                    if known.is_none_or(|known| known != certificate && authenticator.verify_stable(certificate.clone()).is_ok()) {
-                        log.stable.insert(certificate.sequence, certificate.clone());
-                    }
-                }
+                Record::Stable(certificate) => log.stable.entry(certificate.sequence).or_default().push(certificate.clone()),
+                Record::Checkpoint(vote) => log.checkpoints.entry(vote.sequence).or_default().push(vote.clone()),
                 Record::Prepared(certificate) => log.prepared.entry(certificate.sequence).or_default().push(certificate.clone()),
                 _ => {}
             }
         }
         log
+    }
+
+    /// Adds the certificate of the last state of `epoch`, if `chain` has the hand-off that ends it.
+    pub fn with_end_of(mut self, epoch: Epoch, chain: &Chain) -> Self {
+        if let Some(hand_off) = chain.since(epoch).first() {
+            self.stable.entry(hand_off.end()).or_default().push(hand_off.certificate.clone());
+        }
+        self
+    }
+
+    /// The states at `sequence` for which f + 1 replicas, and so a correct one, have signed a checkpoint.
+    pub fn states_of_weak_quorums(&self, sequence: SequenceNumber, authenticator: &Authenticator) -> Vec<Digest> {
+        let mut signers: BTreeMap<Digest, BTreeSet<ReplicaId>> = BTreeMap::new();
+        for vote in self.checkpoints.get(&sequence).into_iter().flatten() {
+            if authenticator.verify_signed(vote.clone()).is_ok() {
+                signers.entry(vote.digest).or_default().insert(vote.replica);
+            }
+        }
+        signers.retain(|_, signers| signers.len() >= authenticator.genesis().weak_quorum());
+        signers.into_keys().collect()
     }
 
     /// Removes the batch at `sequence`. Returns it if the log has its body and a valid certificate.
@@ -75,7 +91,7 @@ impl CommitLog {
     pub fn has_vote_above(&self, replica: ReplicaId, sequence: SequenceNumber, authenticator: &Authenticator) -> bool {
         let has_signed = |signatures: &SignatureList| signatures.iter().any(|(signer, _)| *signer == replica);
         let mut committed = self.committed_above(sequence).filter(|one| !one.is_fast(authenticator.genesis()));
-        let mut stable = self.stable.range(sequence.next()..).map(|(_, certificate)| certificate);
+        let mut stable = self.stable.range(sequence.next()..).flat_map(|(_, certificates)| certificates);
         committed.any(|one| has_signed(&one.commits) && authenticator.verify_committed(one.clone()).is_ok())
             || stable.any(|one| has_signed(&one.checkpoints) && authenticator.verify_stable(one.clone()).is_ok())
     }
@@ -94,7 +110,7 @@ impl CommitLog {
     pub fn highest_certified(&self, authenticator: &Authenticator) -> SequenceNumber {
         let committed = self.committed.keys().copied().rfind(|sequence| self.is_committed(*sequence, authenticator));
         let prepared = self.prepared.values().flatten().rfind(|one| authenticator.verify_prepared((*one).clone()).is_ok());
-        let stable = self.stable.values().rfind(|one| authenticator.verify_stable((*one).clone()).is_ok());
+        let stable = self.stable.values().flatten().rfind(|one| authenticator.verify_stable((*one).clone()).is_ok());
         committed.max(prepared.map(|one| one.sequence)).max(stable.map(|one| one.sequence)).unwrap_or_default()
     }
 }

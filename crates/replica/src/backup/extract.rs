@@ -1,11 +1,12 @@
 //! Extracts a backup from a replica's data directory, without modifying it.
 
 use super::contents::BackupContents;
-use super::{BackupError, broken_chain, read_records, replay_batch};
+use super::{BackupError, broken_chain, read_records};
 use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
 use crate::epoch_log::{extend_chain, records_in};
 use crate::needed_snapshot::NeededSnapshot;
+use crate::replay::replay_batch;
 use crate::snapshots::lazy_chunks;
 use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};
 use pbft_protocol::execution::{BatchExecutor, FrozenState, InstalledState, saved_hand_offs};
@@ -26,7 +27,7 @@ pub struct Backup {
 
 impl Backup {
     /// Loads the newest intact snapshot and replays the journal on top of it, up to the first batch that the journal lacks. Fails
-    /// if a file that the journal needs is missing or damaged.
+    /// if a file that the journal needs is missing or damaged, or if the replay differs from a certified checkpoint.
     ///
     /// `service` must be in its initial state. The two disks are handles to the same directory.
     pub fn extract<D: Disk, S: Service>(
@@ -51,8 +52,7 @@ impl Backup {
         let mut batches = Vec::new();
         for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
             let Some(authenticator) = chain.up_to(epoch).map(|chain| authenticator.with_chain(chain)) else { break };
-            let mut log = CommitLog::new(records_in(&records, epoch), &authenticator);
-            log.stable.extend(chain.since(epoch).first().map(|hand_off| (hand_off.end(), hand_off.certificate.clone())));
+            let log = CommitLog::new(records_in(&records, epoch), &authenticator).with_end_of(epoch, &chain);
             if epoch == chain.epoch() {
                 newest_commit =
                     log.committed.keys().chain(log.stable.keys()).fold(newest_commit, |newest, other| newest.max(*other));
@@ -135,12 +135,8 @@ fn replay<S: Service>(
     while !executor.has_ended_epoch()
         && let Some(batch) = log.take_batch(executor.executed().next(), authenticator)
     {
-        replay_batch(executor, &batch.ordered())?;
-        let sequence = executor.executed();
+        replay_batch(executor, &batch.ordered(), &log, authenticator)?;
         batches.push(batch);
-        if let Some(Ok(certificate)) = log.stable.remove(&sequence).map(|certificate| authenticator.verify_stable(certificate)) {
-            executor.stable(certificate);
-        }
     }
     Ok(batches)
 }

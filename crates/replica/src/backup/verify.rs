@@ -1,8 +1,10 @@
 //! Verifies and reads a backup, using only the genesis.
 
 use super::contents::BackupContents;
-use super::{BackupError, broken_chain, replay_batch};
+use super::{BackupError, broken_chain};
+use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
+use crate::replay::replay_batch;
 use pbft_chunkmap::Chunk;
 use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, StatePart, Verified};
 use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
@@ -45,9 +47,13 @@ pub fn replay_backup<D: Disk, S: Service>(
     let (state, contents) = read_backup(file, authenticator)?;
     let mut executor = BatchExecutor::new(authenticator.chain().head().genesis().clone(), service);
     state.map(|state| executor.install(state)).transpose().map_err(BackupError::from)?;
-    executor.enter_epoch(Epoch(contents.hand_offs.len() as u64));
+    let epoch = Epoch(contents.hand_offs.len() as u64);
+    executor.enter_epoch(epoch);
+    // A backup's own checkpoint is its newest, so only a later hand-off that the caller knows can certify its batches' result.
+    let log = CommitLog::default().with_end_of(epoch, authenticator.chain());
+    let authenticator = &authenticator.in_epoch(epoch).unwrap_or_else(|| authenticator.clone());
     for batch in &contents.batches {
-        replay_batch(&mut executor, &batch.ordered())?;
+        replay_batch(&mut executor, &batch.ordered(), &log, authenticator).map_err(BackupError::from)?;
     }
     Ok(executor.into_service())
 }

@@ -3,10 +3,11 @@
 use super::initial_state::state_root;
 use super::votes::SalvagedVotes;
 use super::witness::{Doubt, Witness, cross_check};
-use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records, replay_batch};
+use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records};
 use crate::commit_log::CommitLog;
 use crate::epoch_log::{EpochCursor, extend_chain, hand_off_in};
 use crate::needed_snapshot::NeededSnapshot;
+use crate::replay::{ReplayError, replay_batch, sole_certificate};
 use crate::snapshots::choose_with;
 use pbft_message::{
     Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, ReplicaId, SequenceNumber,
@@ -23,6 +24,8 @@ use std::collections::BTreeMap;
 pub struct Salvage {
     chain: Chain,
     newest: Option<InstalledState>,
+    /// Whether another source certifies a different state at the sequence number of `newest`.
+    is_forked: bool,
     records: BTreeMap<Epoch, Vec<Record>>,
     /// One entry for each data directory.
     witnesses: Vec<Result<Witness, Doubt>>,
@@ -77,7 +80,7 @@ impl Loss {
 impl Salvage {
     /// Starts with the lost cluster's genesis and any known hand-offs.
     pub const fn new(chain: Chain) -> Self {
-        Self { chain, newest: None, records: BTreeMap::new(), witnesses: Vec::new(), files: None }
+        Self { chain, newest: None, is_forked: false, records: BTreeMap::new(), witnesses: Vec::new(), files: None }
     }
 
     /// Copies the large chunks of a state that is kept on disk to `files`, so that it need not fit in memory. A chunk that one source
@@ -167,8 +170,10 @@ impl Salvage {
     }
 
     fn offer(&mut self, state: InstalledState) {
-        if self.newest.as_ref().is_none_or(|newest| newest.state().sequence < state.state().sequence) {
-            self.newest = Some(state);
+        match self.newest.as_ref().map(InstalledState::state) {
+            Some(newest) if newest.sequence > state.state().sequence => {}
+            Some(newest) if newest.sequence == state.state().sequence => self.is_forked |= newest != state.state(),
+            _ => (self.newest, self.is_forked) = (Some(state), false),
         }
     }
 
@@ -179,15 +184,24 @@ impl Salvage {
 
     /// Installs the newest certified state, and executes each later batch that has a commit certificate or, failing that, the one
     /// that a view change would choose from the prepared certificates and votes. `service` must be in its initial state.
+    ///
+    /// Fails with a [`ReplayError`] if a replayed state differs from a checkpoint that any source certifies.
     pub fn finish<S: Service>(self, service: S) -> Result<Salvaged<S>, BackupError> {
-        let Self { chain, newest, records, witnesses, .. } = self;
+        let Self { chain, newest, is_forked, records, witnesses, .. } = self;
         let mut executor = BatchExecutor::new(chain.head().genesis().clone(), service);
         newest.map(|state| executor.install(state)).transpose()?;
+        let start = executor.local().state;
+        if is_forked {
+            return Err(ReplayError::Forked(start.sequence).into());
+        }
         let (mut prepared_only, mut highest_seen) = (0_u64, chain.start().max(executor.executed()));
-        let (mut time, mut doubts) = (executor.local().state.time, Vec::new());
+        let (mut time, mut doubts) = (start.time, Vec::new());
         for epoch in (chain.after(executor.executed()).epoch().0..=chain.epoch().0).map(Epoch) {
             let Some(authenticator) = chain.up_to(epoch).map(Authenticator::for_chain) else { break };
-            let mut log = CommitLog::new(records.get(&epoch).into_iter().flatten(), &authenticator);
+            let mut log = CommitLog::new(records.get(&epoch).into_iter().flatten(), &authenticator).with_end_of(epoch, &chain);
+            if sole_certificate(&log, start.sequence, &authenticator)?.is_some_and(|other| other.digest != start.digest()) {
+                return Err(ReplayError::Forked(start.sequence).into());
+            }
             let mut counted: Vec<ReplicaId> = Vec::new();
             if epoch == chain.epoch() {
                 highest_seen = highest_seen.max(log.highest_certified(&authenticator));
@@ -207,7 +221,10 @@ impl Salvage {
                 };
                 prepared_only = prepared_only.saturating_add((!is_committed).into());
                 time = time.max(ordered.body.as_ref().map_or(0, |batch| batch.time()));
-                replay_batch(&mut executor, &ordered)?;
+                replay_batch(&mut executor, &ordered, &log, &authenticator).map_err(|error| match error {
+                    ReplayError::Differs(sequence) if prepared_only > 0 => ReplayError::Uncommitted(sequence),
+                    other => other,
+                })?;
             }
         }
         // Batches that the newest epoch ordered beyond its end are void, and so are not lost.
@@ -234,7 +251,7 @@ impl Salvage {
 
 impl<S: Service> Salvaged<S> {
     /// The succession to a cluster of these replicas that starts in the service's present state. It keeps the parameters, the
-    /// operators and the clients that may write; a genesis cannot list read-only ones. The key-value store also keeps its
+    /// operators, their threshold and the clients that may write; a genesis cannot list read-only ones. The key-value store also keeps its
     /// version and quota.
     pub fn successor(&self, replicas: Vec<ReplicaEntry>) -> Succession {
         let head = self.chain.head();
@@ -243,6 +260,7 @@ impl<S: Service> Salvaged<S> {
         // A change may have lowered the limit below the number of clients, which a genesis must not exceed.
         let listed = successor.clients.len().saturating_add(successor.operators.len());
         successor.parameters.max_clients = successor.parameters.max_clients.max(listed);
+        successor.set_threshold(head.threshold());
         if successor.service.name == "kv" {
             successor.set_service_settings(head.service_settings());
         }

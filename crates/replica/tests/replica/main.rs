@@ -3,4 +3,5 @@
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic)]
 
 mod recovery;
+mod replay;
 mod state_transfer;

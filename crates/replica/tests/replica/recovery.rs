@@ -17,7 +17,7 @@ use std::time::Duration;
 const SEGMENT: u64 = 64 << 10;
 
 /// A service whose state is its constructor argument, so that two instances can diverge.
-struct Salted(u8);
+pub struct Salted(pub u8);
 
 impl Service for Salted {
     fn execute(&mut self, _: &Context, _: &[u8]) -> Vec<u8> {
@@ -34,11 +34,11 @@ impl Service for Salted {
     }
 }
 
-fn key(number: u8) -> SecretKey {
+pub fn key(number: u8) -> SecretKey {
     SecretKey::from_seed(&[number; 32])
 }
 
-fn genesis() -> Arc<Genesis> {
+pub fn genesis() -> Arc<Genesis> {
     let mut genesis = Genesis {
         name: "test".into(),
         test_network: true,
@@ -57,7 +57,7 @@ fn identity() -> Identity {
 }
 
 /// A stable certificate signed by the three other replicas.
-fn certified(sequence: SequenceNumber, digest: Digest) -> Verified<StableCertificate> {
+pub fn certified(sequence: SequenceNumber, digest: Digest) -> Verified<StableCertificate> {
     let authenticator = Authenticator::new(genesis());
     let sign = |id: u8| {
         let replica = ReplicaId(u32::from(id));
@@ -74,7 +74,7 @@ fn execution(salt: u8) -> ExecutionStage<Salted, MemoryDisk> {
 }
 
 /// Executes up to the first checkpoint. Returns the execution stage, the state digest and the last batch's effects.
-fn executed(salt: u8) -> (ExecutionStage<Salted, MemoryDisk>, Digest, Vec<ExecutionEffect>) {
+pub fn executed(salt: u8) -> (ExecutionStage<Salted, MemoryDisk>, Digest, Vec<ExecutionEffect>) {
     let mut execution = execution(salt);
     let (mut digest, mut last) = (Digest::ZERO, Vec::new());
     for sequence in (1..=4).map(SequenceNumber) {
@@ -195,7 +195,7 @@ fn r09_a_state_that_matches_its_certificate_is_not_reported() {
 }
 
 /// A journal with these records.
-fn journal(records: &[Record]) -> MemoryDisk {
+pub fn journal(records: &[Record]) -> MemoryDisk {
     let mut journal = Journal::create(MemoryDisk::default(), &identity(), &[1; 32], SEGMENT).unwrap();
     for record in records {
         journal.commit(&[codec::encode(record)]).unwrap();

@@ -2,8 +2,8 @@
 
 use pbft_crypto::Digest;
 use pbft_node::ExitCode;
-use pbft_replica::{BACKUP_FILE, BackupContents, BackupError, InvalidBackup};
-use pbft_storage::{FileDisk, SnapshotReader};
+use pbft_replica::{BACKUP_FILE, BackupContents, BackupError, InvalidBackup, ReplayError};
+use pbft_storage::{FileDisk, SnapshotError, SnapshotReader};
 use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 use std::path::Path;
@@ -61,9 +61,14 @@ fn folder_and_name(path: &Path) -> Result<(&Path, &str), Failure> {
 }
 
 pub fn open(path: &Path) -> Result<SnapshotReader<FileDisk>, Failure> {
+    try_open(path)?.map_err(|error| failure(error.into()))
+}
+
+/// Like [`open`], but leaves the errors in the file's contents to the caller.
+pub(super) fn try_open(path: &Path) -> Result<Result<SnapshotReader<FileDisk>, SnapshotError>, Failure> {
     let (folder, name) = folder_and_name(path)?;
     let folder = FileDisk::open_unlocked_to_read(folder).map_err(Failure::io)?;
-    SnapshotReader::open(folder, name).map_err(|error| failure(error.into()))
+    Ok(SnapshotReader::open(folder, name))
 }
 
 pub fn invalid(error: InvalidBackup) -> Failure {
@@ -75,10 +80,11 @@ pub fn invalid(error: InvalidBackup) -> Failure {
 
 /// Maps a backup error to an exit code, distinguishing I/O errors, the wrong cluster or replica, and invalid data.
 pub fn failure(error: BackupError) -> Failure {
-    use pbft_storage::{JournalError, OpenError, SnapshotError};
+    use pbft_storage::{JournalError, OpenError};
     let (exit, code) = match &error {
         BackupError::Snapshot(SnapshotError::Disk(_) | SnapshotError::Full(_))
         | BackupError::Journal(OpenError::Disk(_))
+        | BackupError::Replay(ReplayError::Disk(_))
         | BackupError::Write(JournalError::Disk(_)) => (ExitCode::Io, "Io"),
         BackupError::Snapshot(SnapshotError::Foreign { file, found }) => {
             let message = format!("{file} belongs to {found}, which does not match this genesis or this replica's data directory");
@@ -91,6 +97,10 @@ pub fn failure(error: BackupError) -> Failure {
         }
         BackupError::Journal(OpenError::Foreign { .. }) => (ExitCode::Configuration, "Foreign"),
         BackupError::Journal(OpenError::Empty) => (ExitCode::Configuration, "Empty"),
+        BackupError::Replay(ReplayError::Differs(_) | ReplayError::Uncommitted(_) | ReplayError::Forked(_)) => {
+            (ExitCode::No, "ReplayDiffers")
+        }
+        BackupError::Replay(ReplayError::Version(_)) => (ExitCode::Configuration, "Configuration"),
         BackupError::NothingStable => (ExitCode::No, "NothingStable"),
         BackupError::NotNewer { .. } => (ExitCode::No, "NotNewer"),
         BackupError::Halted(_) | BackupError::Diverged(_) => (ExitCode::No, "Halted"),

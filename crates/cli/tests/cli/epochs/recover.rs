@@ -1,7 +1,7 @@
 //! Tests `pbft recover`.
 
 use super::{AS_OPERATOR, assert_value, rotate, wait_for_epoch};
-use crate::harness::Network;
+use crate::harness::{Network, is_installed};
 use pbft_message::Genesis;
 use serde_json::json;
 use std::fs;
@@ -65,4 +65,42 @@ fn r22_a_successor_keeps_all_clients_although_their_limit_was_lowered() {
     });
     assert_eq!(successor.clients.len(), lost.clients.len());
     assert_eq!(successor.parameters.max_clients, lost.clients.len() + lost.operators.len());
+}
+
+#[test]
+fn r22_a_successor_needs_as_many_signatures_as_the_lost_cluster() {
+    let mut network = Network::start(None);
+    network.redirect("keygen --output second --join net/operator", "second.toml");
+    network.succeed(&format!("operator add second.toml --threshold 1 {AS_OPERATOR}"));
+    wait_for_epoch(&network, 1, 4);
+    network.redirect("keygen --output third --join net/operator", "third.toml");
+    network.succeed(&format!("operator add third.toml --threshold 3 {AS_OPERATOR}"));
+    wait_for_epoch(&network, 2, 4);
+    network.kill_all();
+    let sign = |network: &Network, file: &str| {
+        for home in ["second", "third"] {
+            network.succeed(&format!("proposal sign {file} --home {home}"));
+        }
+    };
+    let replicas = network.successor_replicas();
+    network.succeed(&format!("recover net/replica-0 net/replica-1 {replicas} --output successor {AS_OPERATOR}"));
+    sign(&network, "successor/proposal.toml");
+    network.succeed("proposal submit successor/proposal.toml");
+    network.start_successor();
+    assert_eq!(network.succeed("member list")["signatures_required"], 3);
+
+    // The setting is not carried into a change of the other parameters, and the independent verifier reads it.
+    let shell = network.shell();
+    shell.script("for home in net/operator second third; do cp successor/genesis.toml $home; rm -f $home/hand-offs; done");
+    network.succeed(&format!("change parameters max_clients=500 --proposal change.toml {AS_OPERATOR}"));
+    sign(&network, "change.toml");
+    network.refuse("proposal submit change.toml", "TooFewSignatures");
+    network.succeed(&format!("proposal sign change.toml {AS_OPERATOR}"));
+    network.succeed("proposal submit change.toml");
+    assert_eq!(network.succeed("member list")["signatures_required"], 3);
+    network.succeed("put key value --receipt receipt");
+    if is_installed("python3") {
+        let verifier = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy/verify_receipt.py");
+        shell.script(&format!("python3 '{verifier}' receipt --genesis successor/genesis.toml"));
+    }
 }

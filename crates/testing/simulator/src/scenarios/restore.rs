@@ -6,7 +6,7 @@ use crate::world::World;
 use crate::world::disk::SharedDisk;
 use crate::world::process::Process;
 use pbft_message::SequenceNumber;
-use pbft_replica::{Backup, Salvage, replay_backup, restore_backup, verify_backup};
+use pbft_replica::{Backup, BackupError, ReplayError, Salvage, replay_backup, restore_backup, verify_backup};
 use pbft_services::kv::{KeyRange, KvResult, Operation, RangeEnd, StepResult};
 use pbft_storage::{ChunkFiles, Journal, MemoryDisk, SnapshotReader};
 use std::error::Error;
@@ -62,7 +62,11 @@ impl World {
             // A learner's disk may be damaged again, and is then of no use.
             let _ = salvage.add_data((disk.clone(), disk));
         }
-        let salvaged = salvage.finish(self.new_service())?;
+        let salvaged = match salvage.finish(self.new_service()) {
+            // With too few journals, a prepared batch need not be the one that was committed.
+            Err(BackupError::Replay(ReplayError::Uncommitted(_))) => return Ok(()),
+            salvaged => salvaged?,
+        };
         let (loss, committed) = (salvaged.loss, self.history.reference.through());
         self.situations.reach_if(loss.is_complete(), Situation::CompleteSalvage);
         self.situations.reach_if(loss.prepared_only > 0, Situation::SalvageOfPreparedBatch);
@@ -95,7 +99,7 @@ impl World {
     /// Writes and checks a backup, unless the disk holds no batch yet. Also returns its last sequence number.
     fn back_up(&self, disk: &SharedDisk) -> Result<Option<(MemoryDisk, SequenceNumber)>, Box<dyn Error>> {
         let backup = match Backup::extract((disk.clone(), disk.clone()), self.new_service(), &self.authenticator) {
-            Err(pbft_replica::BackupError::NothingStable) => return Ok(None),
+            Err(BackupError::NothingStable) => return Ok(None),
             extracted => extracted?,
         };
         let (mut file, last) = (MemoryDisk::default(), backup.contents().last_sequence());
