@@ -1,6 +1,6 @@
 //! Tests `pbft snapshot` and `pbft audit` on the homes of real replicas.
 
-use crate::harness::{Network, assert_error, eventually, path, pbft, pbft_json};
+use crate::harness::{Network, assert_contains, assert_error, eventually, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -193,4 +193,29 @@ fn r17_an_audit_of_an_honest_cluster_accuses_nobody() {
     let (code, found) = pbft_json(&["audit", path(&first), path(&second), "--genesis", path(&genesis)]);
     assert_eq!((code, &found["ok"], &found["lies"]), (0, &json!(true), &json!([])), "{found}");
     assert!(found["statements"].as_u64().unwrap() > 10);
+}
+
+#[test]
+fn a_save_replaces_only_an_older_backup_of_its_cluster_and_fails_unless_it_is_current() {
+    let mut network = Network::start(None);
+    let shell = network.shell();
+    shell.succeed("put order 1");
+    shell.succeed("status --wait-stable");
+    network.kill(3);
+    shell.succeed("put order 2");
+    shell.succeed("testnet --replicas 4 --output other");
+    for place in ["file", "directory/"] {
+        let older = shell.succeed(&format!("snapshot save net/replica-3 {place}"))["last_sequence"].as_u64();
+        let newer = shell.succeed(&format!("snapshot save net/replica-0 {place}"))["last_sequence"].as_u64();
+        assert!(older < newer);
+        shell.fail(&format!("snapshot save net/replica-3 {place}"), 1, "NotNewer");
+        assert_contains(shell.fail(&format!("snapshot save other/replica-0 {place}"), 6, "Exists"), "another cluster");
+        assert_eq!(shell.succeed(&format!("snapshot verify {place} --genesis net/genesis.toml"))["last_sequence"].as_u64(), newer);
+    }
+
+    let elsewhere = network.shell().read("net/replica-1/config.toml").parse::<toml::Table>().unwrap()["listen"].clone();
+    let unconfirmed =
+        shell.line(&format!("snapshot save net/replica-0 unconfirmed --http {} -o json", elsewhere.as_str().unwrap()));
+    assert_eq!((unconfirmed.code, &unconfirmed.json()["current"]), (1, &json!(false)), "{unconfirmed:?}");
+    shell.succeed("snapshot verify unconfirmed --genesis net/genesis.toml");
 }

@@ -47,6 +47,8 @@ async fn the_backup_verifies_and_restores() {
         // No peer is running, so the replica can have its state only from the backup.
         let replica = Process::spawn(pbftd().args(["start", "--rejoin", "--home"]).arg(&home), home.join("log")).unwrap();
         eventually("the restored replica is ready", async || replica.log().contains("event=\"ready\"").then_some(())).await;
+        // Without peers, a running replica cannot confirm that its backup is current.
+        drop(replica);
         stored.pbft("snapshot save net/replica-2 restored.snapshot");
         stored.assert_output("snapshot verify restored.snapshot --genesis net/genesis.toml", "backup");
     }

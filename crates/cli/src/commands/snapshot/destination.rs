@@ -1,11 +1,12 @@
 //! The file or directory that `pbft snapshot save` writes.
 
-use super::backup_file::{failure, open};
+use super::backup_file::{failure, try_open};
 use crate::commands::data::lock_failure;
 use pbft_crypto::Digest;
 use pbft_files::{Kind, Output, is_stream, parent_directory};
+use pbft_node::ExitCode;
 use pbft_replica::{BACKUP_FILE, Backup};
-use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, is_segment};
+use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, SnapshotError, is_segment};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::write_failure;
 use pbft_toolkit::testnet::make_folder;
@@ -18,7 +19,13 @@ use std::path::{Path, PathBuf};
 const BACKUP: Kind = Kind { name: "a backup", private: true, replaces: Some(|start| start.starts_with(b"PBFTSNAP")) };
 
 /// The place for a backup.
-pub enum Destination {
+pub struct Destination {
+    path: PathBuf,
+    cluster: Digest,
+    place: Place,
+}
+
+enum Place {
     File(PendingFile),
     /// The lock keeps two saves from removing each other's files.
     Directory(FileDisk),
@@ -26,7 +33,7 @@ pub enum Destination {
 
 impl Destination {
     /// Opens a directory if `path` is one or ends with a slash, and otherwise a file. Fails if `path` holds anything but an earlier
-    /// backup, which for a directory must be of the same `cluster`.
+    /// backup of the same `cluster`.
     pub fn open(path: &Path, cluster: Digest) -> Result<Self, Failure> {
         let refused = |cause| Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
         // A backup is not written sequentially.
@@ -41,25 +48,65 @@ impl Destination {
         }
         if !path.is_dir() && !path.as_os_str().as_encoded_bytes().ends_with(b"/") {
             let output = BACKUP.create(path).map_err(|error| write_failure(path, &error))?;
-            return Ok(Self::File(PendingFile { path: path.to_owned(), output }));
+            reach_of_earlier(path, cluster)?;
+            return Ok(Self { path: path.to_owned(), cluster, place: Place::File(PendingFile { path: path.to_owned(), output }) });
         }
         if has_other_files(path) {
             return refused("it is a directory that holds other files than a backup; choose an empty or a new one");
         }
-        if open(path).is_ok_and(|earlier| earlier.identity().cluster != cluster) {
-            return refused("it holds the backup of another cluster; choose another directory");
-        }
+        reach_of_earlier(path, cluster)?;
         make_folder(path)?;
-        FileDisk::open(path).map(Self::Directory).map_err(lock_failure)
+        let place = Place::Directory(FileDisk::open(path).map_err(lock_failure)?);
+        Ok(Self { path: path.to_owned(), cluster, place })
     }
 
-    /// Writes the backup durably, and returns the number of bytes copied.
+    /// Writes the backup durably, and returns the number of bytes copied. Fails if the earlier backup reaches further.
     pub fn write(self, backup: &Backup) -> Result<u64, Failure> {
-        match self {
-            Self::File(mut file) => backup.write(&mut file, "backup").map_err(failure).and_then(|()| file.commit()),
-            Self::Directory(mut directory) => backup.write_directory(&mut directory).map_err(failure),
+        let check = || check_loses_nothing(&self.path, self.cluster, backup);
+        match self.place {
+            Place::File(mut file) => {
+                backup.write(&mut file, "backup").map_err(failure)?;
+                // A file has no lock, so another save may have replaced it meanwhile.
+                check()?;
+                file.commit()
+            }
+            Place::Directory(mut directory) => {
+                check()?;
+                backup.write_directory(&mut directory).map_err(failure)
+            }
         }
     }
+}
+
+fn check_loses_nothing(path: &Path, cluster: Digest, backup: &Backup) -> Result<(), Failure> {
+    let (earlier, offered) = (reach_of_earlier(path, cluster)?, backup.contents().last_sequence().0);
+    if earlier <= offered {
+        return Ok(());
+    }
+    let message = format!(
+        "{} holds a backup up to sequence number {earlier}, and this replica has only reached {offered}. Nothing was changed: \
+         save another replica, or choose another name",
+        path.display()
+    );
+    Err(Failure::new(ExitCode::No, "NotNewer", message))
+}
+
+/// The last sequence number of the backup at `path`, or 0 if there is none that can be opened. Fails if it is another cluster's.
+fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Failure> {
+    let file = if path.is_dir() { path.join(BACKUP_FILE) } else { path.to_owned() };
+    if !file.metadata().is_ok_and(|metadata| metadata.len() > 0) {
+        return Ok(0);
+    }
+    let mut earlier = match try_open(path)? {
+        Ok(earlier) => earlier,
+        Err(SnapshotError::Damaged { .. }) => return Ok(0),
+        Err(error) => return Err(failure(error.into())),
+    };
+    if earlier.identity().cluster != cluster {
+        let cause = "it holds the backup of another cluster; choose another name";
+        return Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
+    }
+    Ok(earlier.sequence().saturating_add(earlier.take_attachments().len() as u64))
 }
 
 /// Whether a directory holds anything but a backup, complete or not.

@@ -1,17 +1,15 @@
 //! Finds out how far a backup must reach to be current, by asking the running replica what its peers have executed.
 
-use crate::commands::data::data_directory;
 use pbft_message::{Chain, Genesis, SequenceNumber};
 use pbft_node::{Home, fetch_status, local_report};
 use pbft_protocol::agreement::Timing;
-use pbft_storage::FileDisk;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Time allowed for the peers' reports and for the replica to catch up with them.
-const TIMEOUT: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Allowance for the time that a peer's report takes to appear in `/status`.
 const REPORT_DELAY: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -20,9 +18,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// briefly for the replica to execute it.
 pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Arc<Genesis>) -> Result<SequenceNumber, String> {
     let started = Instant::now();
-    if FileDisk::open_to_read(&data_directory(home)).is_ok() {
-        return Err("the replica is not running".to_owned());
-    }
     let mut config = Home::read_config(home).map_err(|error| error.to_string())?;
     // The HTTP port follows this address by default.
     config.listen = std::env::var("PBFT_LISTEN").ok().and_then(|listen| listen.parse().ok()).unwrap_or(config.listen);

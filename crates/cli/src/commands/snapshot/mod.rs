@@ -25,8 +25,8 @@ enum SnapshotSubcommand {
     /// Write a replica's newest stable state and all later batches, with their certificates, to a file or a directory.
     ///
     /// This only reads the replica's data, so the replica can keep running. It prints the backup's last sequence number, and
-    /// warns if it cannot confirm that the cluster had acknowledged nothing later. Prefer a directory for a large store:
-    /// saving to it again copies only what is new, and an interrupted save resumes.
+    /// exits with 1 if a running replica cannot confirm that the cluster had acknowledged nothing later. Prefer a directory for a
+    /// large store: saving to it again copies only what is new, and an interrupted save resumes.
     #[command(
         after_help = "Examples:\n  pbft snapshot save net/replica-0 backup.snapshot\n  pbft snapshot save net/replica-0 backup/"
     )]
@@ -46,6 +46,7 @@ enum SnapshotSubcommand {
     ///
     /// `pbft recover` keeps revisions and clients too; use this to fill a cluster that already runs. The snapshot is verified against the lost cluster's genesis.
     /// Existing keys are never overwritten, so the command can be repeated after an error. Loaded keys get new revisions.
+    /// Nothing is loaded unless this cluster protects the keys as the lost one did.
     #[command(after_help = "Example:\n  pbft snapshot load backup.snapshot --genesis lost/genesis.toml --home net/client-0")]
     Load(load::Load),
 }

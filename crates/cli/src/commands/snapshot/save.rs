@@ -15,7 +15,7 @@ use pbft_services::null::NullService;
 use pbft_storage::{ChunkFiles, FileDisk, Identity, Journal, LockError, Snapshots};
 use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
+use pbft_toolkit::output::{FormatOption, by_ok, escape_path, print_text, print_warning};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,8 @@ pub struct Save {
     /// The replica's home.
     #[arg(value_name = "DIR")]
     home: PathBuf,
-    /// The file to write, or a directory if it is one or ends with a slash. An earlier backup is replaced; any other file is not.
+    /// The file to write, or a directory if it is one or ends with a slash. Only a backup of the same cluster is replaced, and
+    /// only if it does not reach further.
     file: PathBuf,
     /// The replica's HTTP address, if it differs from the one in config.toml.
     #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
@@ -43,6 +44,7 @@ pub struct Save {
 
 #[derive(Serialize)]
 pub struct Output {
+    /// Whether the backup is current or, if the replica is stopped, holds all that it knew to be committed.
     ok: bool,
     cluster_id: Digest,
     #[serde(flatten)]
@@ -60,7 +62,7 @@ pub struct Output {
 
 impl Save {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(save(&self.home, &self.file, self.http).map(|output| (output, ExitCode::Yes)), |output| {
+        self.output.format.end(save(&self.home, &self.file, self.http).map(|output| by_ok(output.ok, output)), |output| {
             print_text(&format!(
                 "{}: saved {}, not encrypted; copied {}",
                 escape_path(&output.file),
@@ -76,7 +78,9 @@ pub fn save(home: &Path, file: &Path, http: Option<SocketAddr>) -> Result<Output
     let genesis = Arc::new(read_genesis(&home.join("genesis.toml"))?);
     let destination = Destination::open(file, genesis.cluster_id())?;
     let data = data_directory(home);
-    let acknowledged = acknowledged_sequence(home, http, &genesis);
+    let is_stopped = FileDisk::open_to_read(&data).is_ok();
+    let acknowledged =
+        if is_stopped { Err("the replica is not running".to_owned()) } else { acknowledged_sequence(home, http, &genesis) };
     let _kept = FileDisk::open_unlocked_to_read(&data).and_then(|disk| disk.keep_chunk_files()).map_err(Failure::io)?;
     let mut backup = read(home, &data, &genesis)?;
     if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
@@ -90,7 +94,7 @@ pub fn save(home: &Path, file: &Path, http: Option<SocketAddr>) -> Result<Output
     }
     let (cluster_id, extent) = (genesis.cluster_id(), Extent::of(backup.contents()));
     Ok(Output {
-        ok: true,
+        ok: warning.is_none() || (is_stopped && backup.newest_commit() <= backup.contents().last_sequence()),
         cluster_id,
         extent,
         file: file.to_owned(),
@@ -111,7 +115,7 @@ fn warning(last: SequenceNumber, newest_commit: SequenceNumber, acknowledged: Re
     };
     Some(format!(
         "cannot confirm that the backup is current: {reason}. Writes after sequence number {last} are not in it; \
-         save other replicas too, and keep the backup that reaches furthest"
+         save other replicas to the same place, which keeps the backup that reaches furthest"
     ))
 }
 
