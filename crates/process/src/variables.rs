@@ -3,13 +3,14 @@
 use strsim::damerau_levenshtein;
 
 /// The variables of both programs, which often share an environment. A name that ends with an underscore is a prefix.
-const KNOWN: [&str; 36] = [
+const KNOWN: [&str; 37] = [
     "PBFT_BACKUP_KEEP",
     "PBFT_BACKUP_KEEP_DAILY",
     "PBFT_BACKUP_METRICS_FILE",
     "PBFT_BACKUP_RECIPIENTS",
     "PBFT_BACKUP_REPOSITORY",
     "PBFT_BACKUP_STAGING",
+    "PBFT_BACKUP_UNENCRYPTED",
     "PBFT_CLIENT_CONFIG_",
     "PBFT_CONFIG_",
     "PBFT_GATEWAY_ADVERTISE_CLIENT_URLS",

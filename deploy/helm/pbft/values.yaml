@@ -69,7 +69,7 @@ backup:
   caSecret: ""
   resources:
     requests: { cpu: 100m, memory: 512Mi }
-  # Options, such as PBFT_BACKUP_RECIPIENTS.
+  # Options. Backups need PBFT_BACKUP_RECIPIENTS, with public keys from age-keygen, or else PBFT_BACKUP_UNENCRYPTED: true.
   env: {}
 
 monitoring:

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 const VERIFY: &str = "snapshot verify vault --genesis net/genesis.toml";
+const UNENCRYPTED: &str = "backup run vault --home net/replica-0 --unencrypted";
 
 /// Starts a cluster whose state has chunk files.
 fn filled_network() -> (Network, Shell) {
@@ -56,7 +57,8 @@ fn encrypted_backups_share_their_chunks_expire_and_restore_in_one_command() {
     let genesis = objects(&shell, &first, "genesis").pop_first().unwrap();
     shell.script(&format!("age --decrypt -i one.key {genesis} | cmp - net/genesis.toml"));
     assert_contains(shell.fail(&format!("{VERIFY} --identity two.key"), 3, "KeyUnavailable"), &one);
-    assert_contains(shell.fail("backup run vault --home net/replica-0", 3, "Configuration"), "the repository is encrypted");
+    assert_contains(shell.fail(UNENCRYPTED, 3, "Configuration"), "the repository is encrypted");
+    assert_contains(shell.fail(&format!("{UNENCRYPTED} --recipient {one}"), 2, "Usage"), "contradict each other");
 
     // A new recipient must be able to read the old chunks too.
     let third = back_up(&shell, &format!("--recipient {one},{two} --keep 1 --keep-daily 0"));
@@ -75,7 +77,7 @@ fn encrypted_backups_share_their_chunks_expire_and_restore_in_one_command() {
 #[ignore = "a long scenario"]
 fn damage_in_the_repository_or_the_staging_directory_is_found_and_the_next_backup_is_whole() {
     let (_network, shell) = filled_network();
-    let first = back_up(&shell, "--keep 1");
+    let first = back_up(&shell, "--keep 1 --unencrypted");
     let object = objects(&shell, &first, "chunks/").pop_first().unwrap();
     shell.script(&format!(
         "for file in {object} net/replica-0/backup-staging/*/chunks/*; do echo rot | dd of=$file conv=notrunc; done"
@@ -85,7 +87,7 @@ fn damage_in_the_repository_or_the_staging_directory_is_found_and_the_next_backu
     assert_contains(shell.fail(VERIFY, 1, "Invalid"), &object);
     shell.script(&format!("rm {object}"));
     assert_contains(shell.fail("backup check vault", 1, "Invalid"), &object);
-    let second = back_up(&shell, "--keep 1");
+    let second = back_up(&shell, "--keep 1 --unencrypted");
     assert_eq!(shell.succeed(VERIFY)["last_sequence"], second["last_sequence"]);
 
     shell.write(&manifest(&second), shell.read(&manifest(&second)).replace("genesis.toml", "../escaped"));
@@ -96,7 +98,7 @@ fn damage_in_the_repository_or_the_staging_directory_is_found_and_the_next_backu
     shell.script(&format!("echo rot | dd of={object} conv=notrunc"));
     shell.succeed("put key value");
     shell.succeed("status --wait-stable");
-    let third = shell.line("backup run vault --home net/replica-0");
+    let third = shell.line(UNENCRYPTED);
     assert_eq!(third.code, 1);
     assert_contains(third.stderr, "it was damaged and has been deleted");
     assert!(shell.succeed(VERIFY)["last_sequence"].as_u64() > second["last_sequence"].as_u64());
@@ -106,6 +108,10 @@ fn damage_in_the_repository_or_the_staging_directory_is_found_and_the_next_backu
 fn a_stale_or_failed_backup_fails_is_reported_and_displaces_nothing() {
     let mut network = Network::start(None);
     let shell = network.shell().with("PBFT_BACKUP_METRICS_FILE", "nightly.prom");
+    assert_contains(shell.fail("backup run vault --home net/replica-0", 2, "Usage"), "give --recipient");
+    assert!(!shell.path("vault").exists());
+    assert_contains(shell.read("nightly.prom"), "pbft_backup_failed{backup=\"nightly\"} 1");
+    let shell = shell.with("PBFT_BACKUP_UNENCRYPTED", "true");
     assert_contains(shell.fail("backup run unmounted/vault --home net/replica-0", 6, "Io"), "unmounted/vault");
     let samples = "pbft_backup_failed{backup=\"nightly\"} 1\npbft_backup_last_success_timestamp_seconds{backup=\"nightly\"} 0";
     assert_eq!(shell.script("grep -v '#' nightly.prom"), samples);
@@ -133,13 +139,13 @@ fn a_backup_that_would_fill_the_replicas_disk_is_refused() {
     let shell = Shell::new(folder.path());
     shell.succeed("testnet --replicas 4 --output net");
     shell.script("mkdir -p net/replica-0/data/chunks; cd net/replica-0/data/chunks; truncate -s 1T $(seq 1024)");
-    assert_contains(shell.fail("backup run vault --home net/replica-0", 6, "Io"), "needs 1.00 PiB of free space");
+    assert_contains(shell.fail(UNENCRYPTED, 6, "Io"), "needs 1.00 PiB of free space");
     assert_eq!(shell.script("find vault net/replica-0/backup-staging -type f"), "");
 
     // A state in memory has no chunk files. Its larger snapshot and its journal count twice.
     let [older, newer] = [1, 2].map(|sequence| format!("snapshot-{sequence:020}.bin"));
     shell.script(&format!("cd net/replica-1/data; truncate -s 8T {older}; truncate -s 4T {newer} journal-00000009.log"));
-    assert_contains(shell.fail("backup run vault --home net/replica-1", 6, "Io"), "needs 24.00 TiB of free space");
+    assert_contains(shell.fail("backup run vault --home net/replica-1 --unencrypted", 6, "Io"), "needs 24.00 TiB of free space");
 }
 
 #[test]

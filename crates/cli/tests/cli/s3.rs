@@ -77,7 +77,7 @@ fn back_up(network: &Network, mut bucket: Bucket, variables: &str) -> String {
     // An empty environment keeps the developer's own credentials and proxies out.
     let script = format!(
         "env -i AWS_ENDPOINT_URL={url} AWS_ALLOW_HTTP=true AWS_CONTAINER_CREDENTIALS_FULL_URI={url}/credentials {variables} \
-         AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=token '{}' backup run s3://vault --home net/replica-0 || test $? = 1",
+         AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=token '{}' backup run s3://vault --home net/replica-0 --unencrypted || test $? = 1",
         env!("CARGO_BIN_EXE_pbft")
     );
     eventually("a current backup", || Some(network.shell().script(&script)).filter(|said| !said.is_empty()))

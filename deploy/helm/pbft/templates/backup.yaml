@@ -1,5 +1,8 @@
 {{- $backup := .Values.backup }}
 {{- if $backup.repository }}
+{{- if not (or $backup.env.PBFT_BACKUP_RECIPIENTS (eq (toString $backup.env.PBFT_BACKUP_UNENCRYPTED) "true")) }}
+{{- fail "set backup.env.PBFT_BACKUP_RECIPIENTS to a public key from age-keygen, or backup.env.PBFT_BACKUP_UNENCRYPTED=true" }}
+{{- end }}
 {{- range .Values.organisations }}
 {{- $name := printf "%s-%v" $.Release.Name . }}
 {{- $labels := include "pbft.labels" (list $ "backup" .) }}

@@ -25,7 +25,7 @@ use std::time::SystemTime;
 /// of its own.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
-        \n  pbft backup run /mnt/backups/alpha --home alpha/replica\
+        \n  pbft backup run /mnt/backups/alpha --home alpha/replica --unencrypted\
         \n  pbft backup run s3://backups/alpha --home alpha/replica --recipient age1...")]
 pub struct Run {
     /// A directory, or s3://BUCKET/PREFIX.
@@ -37,6 +37,9 @@ pub struct Run {
     /// Encrypt to this public key from age-keygen. Any one of several recipients can restore.
     #[arg(long, env = "PBFT_BACKUP_RECIPIENTS", value_name = "KEY", value_delimiter = ',')]
     recipient: Vec<String>,
+    /// Store the backup without encryption, so that whoever can read the repository can read all data.
+    #[arg(long, env = "PBFT_BACKUP_UNENCRYPTED")]
+    unencrypted: bool,
     #[command(flatten)]
     retention: Retention,
     /// The directory for an unencrypted copy of the last backup. The default is backup-staging in the home.
@@ -85,10 +88,25 @@ impl Run {
         result.and_then(|output| reported.map(|()| output))
     }
 
+    /// The argument parser would print a secret key that was given by mistake, and its errors would not reach the metrics.
+    fn recipients(&self) -> Result<Vec<Recipient>, Failure> {
+        let usage = |problem: &str| Failure::new(ExitCode::Usage, "Usage", problem);
+        match (self.recipient.is_empty(), self.unencrypted) {
+            (true, false) => Err(usage(
+                "a backup holds all data, so give --recipient or PBFT_BACKUP_RECIPIENTS with a public key from age-keygen. To store \
+                 it without encryption, give --unencrypted or PBFT_BACKUP_UNENCRYPTED=true",
+            )),
+            (false, true) => Err(usage("a recipient and --unencrypted contradict each other: remove one, or its variable")),
+            _ => self
+                .recipient
+                .iter()
+                .map(|text| text.parse().map_err(|problem| Failure::new(ExitCode::Usage, "Usage", problem)))
+                .collect(),
+        }
+    }
+
     fn back_up(&self) -> Result<Output, Failure> {
-        // The argument parser would print a secret key that was given by mistake.
-        let recipients = self.recipient.iter().map(|text| text.parse()).collect::<Result<Vec<Recipient>, _>>();
-        let recipients = recipients.map_err(|problem| Failure::new(ExitCode::Usage, "Usage", problem))?;
+        let recipients = self.recipients()?;
         let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
         let repository = Repository::create(&self.repository)?;
         let staging = self.staging.clone().unwrap_or_else(|| self.home.join(STAGING_DIRECTORY));
