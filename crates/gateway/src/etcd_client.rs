@@ -8,6 +8,9 @@ use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
+/// The limit on a page of [`EtcdClient::range`].
+const MAX_PAGE_BYTES: usize = 1 << 30;
+
 /// One gRPC connection, without TLS. Clones share it. A failed call returns the name of its error.
 #[derive(Clone)]
 pub struct EtcdClient(KvClient<Channel>);
@@ -18,7 +21,7 @@ impl EtcdClient {
         plain_endpoint(address).map(|_| address.to_owned())
     }
 
-    /// Connects to `host:port` or an `http://` URL. `timeout` applies to that, and to each call.
+    /// Connects to `host:port`, or to an `http://` or `unix://` URL. `timeout` applies to that, and to each call.
     pub async fn connect(address: &str, timeout: Duration) -> Result<Self, String> {
         let endpoint = plain_endpoint(address)?.connect_timeout(timeout).timeout(timeout);
         endpoint.connect().await.map(|channel| Self(KvClient::new(channel))).map_err(|error| root_cause(&error))
@@ -35,11 +38,22 @@ impl EtcdClient {
         let request = RangeRequest { key: key.into(), ..RangeRequest::default() };
         self.0.clone().range(request).await.map(|response| !response.get_ref().kvs.is_empty()).map_err(name)
     }
+
+    /// Reads the first `limit` keys from `start` to before `end`, with their values.
+    pub async fn range(&self, start: &[u8], end: &[u8], limit: u16) -> Result<Vec<(Vec<u8>, Vec<u8>)>, &'static str> {
+        let (key, range_end) = (start.to_vec().into(), end.to_vec().into());
+        let request = RangeRequest { key, range_end, limit: limit.into(), ..RangeRequest::default() };
+        let response = self.0.clone().max_decoding_message_size(MAX_PAGE_BYTES).range(request).await.map_err(name)?;
+        Ok(response.get_ref().kvs.iter().map(|pair| (pair.key.to_vec(), pair.value.to_vec())).collect())
+    }
 }
 
 fn plain_endpoint(address: &str) -> Result<Endpoint, &'static str> {
+    if address.starts_with("unix://") {
+        return Endpoint::from_shared(address.to_owned()).or(Err("write a URL such as unix:///run/etcd.sock"));
+    }
     let endpoint = parse_endpoint(address, "http")?;
-    (endpoint.uri().scheme_str() == Some("http")).then_some(endpoint).ok_or("only http:// is supported, without TLS")
+    (endpoint.uri().scheme_str() == Some("http")).then_some(endpoint).ok_or("only http:// and unix:// are supported, without TLS")
 }
 
 fn name(status: Status) -> &'static str {

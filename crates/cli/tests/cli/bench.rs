@@ -205,6 +205,16 @@ fn reads_are_measured_natively_and_through_etcds_api() {
     let found = measure(|duration| bench(&["--etcd", &gateway.url, "--keys", "20", "--reads", "50", "--duration", duration]));
     check_answers(&found);
     assert_eq!(network.line("get key- --prefix --count-only").text(), "20\n");
+
+    network.succeed("put key-00000019 precious");
+    let native = |options: &str| format!("bench --home net/client-0 --warmup 0s --duration 2s {options}");
+    network.refuse(&native("--keys 20"), "KeyExists");
+    network.refuse(&format!("bench --etcd {} --keys 20", gateway.url), "KeyExists");
+    network.succeed(&native("--keys 19 --in-flight 1"));
+    assert_eq!(network.succeed("get key-00000019")["value"], "precious");
+    network.succeed(&native("--keys 20 --in-flight 1 --fill --overwrite"));
+    assert_ne!(network.succeed("get key-00000019")["value"], "precious");
+
     assert_eq!(bench(&["--etcd", &gateway.url.replace("http:", "https:")]).code, 2);
     assert_eq!(bench(&["--reads", "1", "--service", "null"]).code, 2);
 }

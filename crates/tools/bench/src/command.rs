@@ -1,6 +1,7 @@
 //! The options and top-level flow of `pbft bench`.
 
 use crate::etcd::EtcdReport;
+use crate::existing_keys::check_existing_keys;
 use crate::folder::Durability;
 use crate::impairment::Impairment;
 use crate::machine::Machine;
@@ -8,6 +9,7 @@ use crate::plot::PLOT;
 use crate::report::Report;
 use crate::run::{Times, run};
 use crate::strategies::{liars, parse_liar, strategies};
+use crate::submitter::Submitter;
 use crate::sweep::{Sweep, levels};
 use crate::target::{Plan, Target};
 use crate::wide_area::{WideArea, cases};
@@ -102,18 +104,21 @@ pub struct Bench {
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
     #[arg(conflicts_with_all = ["home", "etcd", "floor"])]
     protocol_version: Option<u16>,
-    /// Measure an existing cluster, using this client home directory. Repeat it for more clients. This permanently overwrites up
-    /// to --keys keys in that cluster, starting at key-00000000.
+    /// Measure an existing cluster, using this client home directory. Repeat it for more clients. This leaves up to --keys keys
+    /// in that cluster, starting at key-00000000, and refuses to start if one of them holds other data.
     #[arg(long, value_name = "DIR")]
     #[arg(conflicts_with_all = ["replicas", "clients", "service", "durability", "byzantine", "base_timeout"])]
     #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth"])]
     home: Vec<PathBuf>,
     /// Measure etcd or a gateway instead, through etcd's API without TLS. Repeat it to spread the clients over several members.
-    /// This permanently overwrites up to --keys keys there, starting at key-00000000.
+    /// It writes the same keys as --home, after the same check.
     #[arg(long, value_name = "URL", value_delimiter = ',', value_parser = EtcdClient::check_address)]
     #[arg(conflicts_with_all = ["home", "replicas", "service", "durability", "byzantine", "base_timeout", "ops_per_request"])]
     #[arg(conflicts_with_all = ["profile", "latency", "loss", "bandwidth", "sweep", "floor", "wide_area"])]
     etcd: Vec<String>,
+    /// With --home or --etcd: write the keys without checking that they hold no other data.
+    #[arg(long)]
+    overwrite: bool,
     /// Measure with 1, 2, 4 and so on operations in flight, up to --in-flight.
     #[arg(long, conflicts_with = "rate")]
     sweep: bool,
@@ -227,6 +232,9 @@ impl Bench {
             Ok(target) => target,
             Err(failure) => return Err(keep_logs(folder, failure)),
         };
+        if let Some(client) = target.clients.first().filter(|_| !is_own && target.service == Service::Kv) {
+            check_existing_keys(&Submitter::Operations(client.clone()), &self.workload(1)).await?;
+        }
         let mut levels = if self.sweep { levels(self.in_flight.get()) } else { vec![self.in_flight.get()] };
         levels.dedup_by_key(|in_flight| self.workload(*in_flight).workers());
         let mut reports = Vec::new();
@@ -285,6 +293,7 @@ impl Bench {
             rate: self.rate,
             reads_percent: self.reads,
             fills: self.fill.unwrap_or(self.reads > 0),
+            overwrites: self.overwrite,
         }
     }
 }

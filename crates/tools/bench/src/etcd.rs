@@ -1,5 +1,6 @@
 //! Measures a server that speaks etcd's API, such as etcd or the gateway, with the benchmark's load generator.
 
+use super::existing_keys::check_existing_keys;
 use super::figures::rounded;
 use super::fill::Fill;
 use super::load::Load;
@@ -52,6 +53,9 @@ impl EtcdReport {
         for url in urls.iter().cycle().take(clients) {
             let client = EtcdClient::connect(url, REQUEST_TIMEOUT).await;
             submitters.push(Submitter::Etcd(client.map_err(|error| Failure::io(format!("cannot connect to {url}: {error}")))?));
+        }
+        if let Some(client) = submitters.first() {
+            check_existing_keys(client, workload).await?;
         }
         let fill = Fill::measure(&submitters, Format::Command, workload, progress).await?;
         let load = Load::start(submitters, Format::Command, workload)?;

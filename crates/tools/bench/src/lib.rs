@@ -3,7 +3,7 @@
 //! - `command` has the options. `run` drives one measurement, and `etcd` one through etcd's API.
 //! - `target`, `folder` and `timers` start a cluster or connect to one. `impairment` gives one of its replicas a fault.
 //! - `workload` and `operations` define the load; `load`, `worker`, `submitter` and `schedule` generate it, after `fill` has
-//!   written the keys.
+//!   written the keys. `existing_keys` first checks that they hold nobody's data.
 //! - `meter`, `process` and `metrics` collect data from the clients, the operating system and the replicas.
 //! - `floor`, `machine` and `quic` measure the machine's raw speed.
 //! - `report` computes the figures and `show` prints them; `sweep` and `plot` do so for a series of load levels.
@@ -14,6 +14,7 @@
 
 mod command;
 mod etcd;
+mod existing_keys;
 mod figures;
 mod fill;
 mod floor;

@@ -4,6 +4,9 @@ use pbft_services::kv::{ActionResult, Command, KeyRange, KvResult, Operation, Pu
 use pbft_toolkit::testnet::Service;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+/// The start of every value, by which a later run knows that it may overwrite the key.
+const MARK: &[u8] = b"pbft-bench";
+
 /// A source of operations: puts and gets spread evenly over the keys, or plain payloads for the null service.
 #[derive(Debug)]
 pub struct Operations {
@@ -43,6 +46,12 @@ pub enum Access {
     Get(Vec<u8>),
 }
 
+/// A key that a store holds, with its value.
+pub struct Entry {
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+}
+
 impl Operations {
     /// A source of `payload`-byte values for `keys` distinct keys.
     pub const fn new(format: Format, payload: usize, keys: u64, reads_percent: u8) -> Self {
@@ -60,7 +69,10 @@ impl Operations {
     /// A put to the key with this number. `index` varies the value.
     pub fn put(&self, number: u64, index: u64) -> Access {
         let ([byte, ..], is_keyed) = (index.to_le_bytes(), self.format != Format::Null);
-        Access::Put(if is_keyed { key(number) } else { Vec::new() }, vec![byte; self.payload])
+        let mut value = Vec::with_capacity(self.payload.max(MARK.len()));
+        value.extend_from_slice(MARK);
+        value.resize(self.payload, byte);
+        Access::Put(if is_keyed { key(number) } else { Vec::new() }, value)
     }
 
     pub fn encode(&self, access: Access) -> Vec<u8> {
@@ -102,8 +114,19 @@ fn scatter(index: u64, keys: u64) -> u64 {
     (index.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16).checked_rem(keys).unwrap_or(0)
 }
 
-fn key(number: u64) -> Vec<u8> {
+pub fn key(number: u64) -> Vec<u8> {
     format!("key-{number:08}").into_bytes()
+}
+
+/// The number for which [`key`] gives this key.
+pub fn number_of(found: &[u8]) -> Option<u64> {
+    let number = str::from_utf8(found).ok()?.strip_prefix("key-")?.parse().ok()?;
+    (key(number) == found).then_some(number)
+}
+
+/// Whether a benchmark wrote this value. One that is shorter than the mark is not recognised.
+pub fn is_own_value(value: &[u8]) -> bool {
+    value.starts_with(MARK)
 }
 
 #[cfg(test)]

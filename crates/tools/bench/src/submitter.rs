@@ -1,10 +1,12 @@
 //! Submits the benchmark's operations through the client library or through etcd's API.
 
-use super::operations::{Access, Operations};
+use super::operations::{Access, Entry, Operations};
 use super::workload::Grouping;
 use pbft_client::Client;
 use pbft_gateway::EtcdClient;
+use pbft_services::kv::{KvResult, Operation, RangeEnd, StepResult};
 
+const PAGE_KEYS: u16 = 1000;
 const UNEXPECTED: &str = "UnexpectedResult";
 
 /// One client, and the API through which its workers submit operations.
@@ -47,6 +49,27 @@ impl Submitter {
             }
         };
         is_valid.map_err(|error| error.name())?.then_some(()).ok_or(UNEXPECTED)
+    }
+
+    /// The first entries from `start` to before `end`. There are none only if the range is empty.
+    pub async fn page(&self, start: &[u8], end: &[u8]) -> Result<Vec<Entry>, String> {
+        match self {
+            Self::Etcd(etcd) => {
+                let pairs = etcd.range(start, end, PAGE_KEYS).await?;
+                Ok(pairs.into_iter().map(|(key, value)| Entry { key, value }).collect())
+            }
+            Self::Requests { client, .. } | Self::Operations(client) => {
+                // Every version of the store reads this format.
+                let range = Operation::range(start, RangeEnd::before(end), PAGE_KEYS.into());
+                let result = client.read(range.encode()).await.map_err(|error| error.to_string())?;
+                match KvResult::decode(&result) {
+                    Ok(KvResult::Step(StepResult::Range { entries, .. })) => {
+                        Ok(entries.iter().map(|entry| Entry { key: entry.key.to_vec(), value: entry.value.to_vec() }).collect())
+                    }
+                    _ => Err("the store refuses to list them".to_owned()),
+                }
+            }
+        }
     }
 
     /// The same client, with requests of any number of operations.

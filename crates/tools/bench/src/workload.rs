@@ -25,6 +25,8 @@ pub struct Workload {
     pub reads_percent: u8,
     /// Whether every key is written once first.
     pub fills: bool,
+    /// Whether keys may be written that hold other data than a benchmark's.
+    pub overwrites: bool,
 }
 
 /// The grouping of operations into signed requests.
@@ -96,6 +98,7 @@ mod tests {
             rate: None,
             reads_percent: 0,
             fills: false,
+            overwrites: false,
         };
         let fixed = |operations| Grouping::Fixed(NonZeroUsize::new(operations).unwrap());
         assert_eq!(workload(256, fixed(1)).workers(), (256, 1));
