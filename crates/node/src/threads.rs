@@ -205,7 +205,7 @@ pub fn start<S: Service>(
         execution,
         inbox: Inbox::new(executor_inbox, query_inbox),
         core: for_core,
-        ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone() },
+        ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone(), home: home.path.clone() },
         authenticator: Authenticator::new(home.genesis.clone()),
         queries: query_server,
         fetches: fetch_server,

@@ -2,7 +2,7 @@
 
 use super::limits::{MAX_EPOCH, MAX_NAME_BYTES};
 use crate::{ClientId, Epoch, ReplicaId};
-use pbft_crypto::{Digest, PublicKey};
+use pbft_crypto::{Digest, PublicKey, Signature};
 use serde::{Deserialize, Serialize};
 
 /// The reason why a [`ClusterAction`](super::ClusterAction) is refused. The cluster is then unchanged.
@@ -68,9 +68,23 @@ pub enum ChangeError {
          at most 10000 clients have names"
     )]
     BadName,
+    /// The replica whose keys the change rotates cannot sign with the next key.
+    #[error("the replica cannot sign with its next key, and would stop: {problem}")]
+    NextKeyUnusable {
+        /// The signer's failure.
+        problem: String,
+        /// The signature of the next transport key on [`ChangeError::objection_digest`]. A faulty replica that is being replaced
+        /// lacks that key, and so cannot object.
+        proof: Signature,
+    },
 }
 
 impl ChangeError {
+    /// The digest that proves [`NextKeyUnusable`](Self::NextKeyUnusable) for the action with this digest.
+    pub fn objection_digest(action: Digest) -> Digest {
+        Digest::of("pbft unusable next key", &[action.as_bytes()])
+    }
+
     /// The error's stable name, for programs.
     pub const fn name(&self) -> &'static str {
         match self {
@@ -88,6 +102,7 @@ impl ChangeError {
             Self::NotReady => "NotReady",
             Self::UnknownClient(_) => "UnknownClient",
             Self::BadName => "BadName",
+            Self::NextKeyUnusable { .. } => "NextKeyUnusable",
         }
     }
 }

@@ -49,7 +49,12 @@ pub(crate) fn require_signer(key: &SecretKey) {
 
 /// Checks that the agent holds a key, and that it signs as RFC 8032 says.
 pub fn try_signer(key: PublicKey) -> Result<(), String> {
-    let agent = Agent::from_environment(TIMEOUT);
+    try_signer_within(key, TIMEOUT)
+}
+
+/// Like [`try_signer`], with another `timeout` for each answer of the agent.
+pub(crate) fn try_signer_within(key: PublicKey, timeout: Duration) -> Result<(), String> {
+    let agent = Agent::from_environment(timeout);
     agent.check_has_key(key)?;
     // A restarted replica signs some messages again, and they must have the same bytes.
     if agent.sign(key, &probe())? != agent.sign(key, &probe())? {

@@ -5,7 +5,7 @@ use crate::doctor::observation::name_replicas;
 use crate::failure::Failure;
 use crate::voters::able_voters;
 use pbft_client::Client;
-use pbft_crypto::Signature;
+use pbft_crypto::{Signature, SignedDigest, verify};
 use pbft_message::{
     Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
 };
@@ -125,7 +125,7 @@ async fn collect_ready(
         if client.chain().epoch() > current.epoch() {
             return Err(refusal(&ChangeError::Stale { proposed: current.epoch(), current: client.chain().epoch() }));
         }
-        if let Some(objection) = shared_objection(&answers, &current) {
+        if let Some(objection) = shared_objection(&answers, &current).or_else(|| objection_to_rotation(&answers, action)) {
             return Err(refusal(objection));
         }
         let ready: SignatureList = answers.iter().filter_map(|(replica, answer)| Some((*replica, answer.clone().ok()?))).collect();
@@ -143,6 +143,16 @@ fn shared_objection<'a>(answers: &'a Answers, current: &Configuration) -> Option
     let is_behind = |error: &ChangeError| matches!(error, ChangeError::Stale { current: theirs, .. } if *theirs < current.epoch());
     let objections = || answers.values().filter_map(|answer| answer.as_ref().err()).filter(|error| !is_behind(error));
     objections().find(|one| objections().filter(|other| other == one).count() >= current.amended().weak_quorum())
+}
+
+/// The objection of a replica that holds the new transport key, and cannot sign with the new signing key.
+fn objection_to_rotation<'a>(answers: &'a Answers, action: &ClusterAction) -> Option<&'a ChangeError> {
+    let ClusterAction::Change(signed) = action else { return None };
+    let Amendment::ReplaceReplica { replica, keys, .. } = &signed.change.amendment else { return None };
+    let objection = answers.get(replica)?.as_ref().err()?;
+    let ChangeError::NextKeyUnusable { proof, .. } = objection else { return None };
+    let claim = SignedDigest { key: keys.transport_key, digest: ChangeError::objection_digest(action.digest()), signature: *proof };
+    verify(&claim).is_ok().then_some(objection)
 }
 
 /// Refuses a change after which the replicas that vote now would not be a quorum.
@@ -221,6 +231,20 @@ pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option
 mod tests {
     use super::*;
     use crate::doctor::fixture::healthy;
+
+    #[test]
+    fn r22_only_the_holder_of_the_new_keys_can_object_to_its_replacement() {
+        let [signing, transport, liar] = [1, 2, 3].map(|seed| pbft_crypto::SecretKey::from_seed(&[seed; 32]));
+        let keys = pbft_message::ReplicaEntry { signing_key: signing.public(), transport_key: transport.public() };
+        let amendment = Amendment::ReplaceReplica { replica: ReplicaId(3), keys, address: None };
+        let change = Configuration::of_genesis(healthy().genesis).propose(amendment);
+        let action = ClusterAction::Change(Box::new(SignedChange { change, approvals: Vec::new() }));
+        for (key, counts) in [(transport, true), (liar, false)] {
+            let proof = key.sign(&ChangeError::objection_digest(action.digest()));
+            let answers = Answers::from([(ReplicaId(3), Err(ChangeError::NextKeyUnusable { problem: String::new(), proof }))]);
+            assert_eq!(objection_to_rotation(&answers, &action).is_some(), counts);
+        }
+    }
 
     #[test]
     fn r22_a_replica_that_objects_does_not_count_towards_the_next_quorum() {

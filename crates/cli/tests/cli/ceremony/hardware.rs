@@ -27,10 +27,13 @@ fn r16_a_running_replica_moves_to_an_agent_whose_key_never_gets_a_second_journal
     }
     let mut network = Network::start(None);
     let (_agent, shell) = agent_with_keys(&network.shell());
-    network.restart_in(&shell, 3);
     network.shell().fail("key rotate --replica-key one.pub --home net/replica-3", 3, "KeyUnavailable");
     shell.write("next.toml", shell.line("key rotate --replica-key one.pub --home net/replica-3").text());
     shell.fail("key rotate --replica-key two.pub --home net/replica-3", 6, "Exists");
+    // The replica still runs without the agent.
+    network.refuse(&format!("member rotate 3 --with next.toml {AS_OPERATOR}"), "NextKeyUnusable");
+    assert_eq!(network.succeed("member list")["epoch"], 0);
+    network.restart_in(&shell, 3);
     network.wait_for_connections();
     eventually("the rotation", || {
         (network.line(&format!("member rotate 3 --with next.toml {AS_OPERATOR}")).code == 0).then_some(())
