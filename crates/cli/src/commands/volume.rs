@@ -26,6 +26,8 @@ use toml::Table;
 
 const FILE: Kind = Kind { name: "a home's file", private: true, replaces: Some(|_| true) };
 const GRANT_FILE: &str = "keys/volume.grant";
+/// The file in which a client remembers the sealed ranges.
+const SEALS_FILE: &str = "seals";
 /// With the volume's id, the name of its journal until that is granted.
 const WAITING_PREFIX: &str = "data.waiting-";
 /// With the volume's id, the name of the journal that was given up.
@@ -138,6 +140,10 @@ fn copy_files(secret: &Path, home: &Path) -> Result<(), Failure> {
         chain = chain.extend_from_file(&file).map_err(|error| Failure::configuration(format!("{}: {error}", file.display())))?;
     }
     chain.write_file(&file).map_err(|error| path_failure("write", &file, &error))?;
+    // A gateway adds the seals that it sees to the volume's file, and must not forget them.
+    if secret.join(SEALS_FILE).exists() && !home.join(SEALS_FILE).exists() {
+        copy_file(FILE, &secret.join(SEALS_FILE), &home.join(SEALS_FILE))?;
+    }
     let mut names =
         ["genesis.toml", "config.toml", ClusterFile::FILE, "gateway.secret"].into_iter().filter(|name| secret.join(name).exists());
     names.try_for_each(|name| copy_file(FILE, &secret.join(name), &home.join(name)))
