@@ -3,9 +3,9 @@
 use std::net::{IpAddr, SocketAddr};
 
 /// Whether a configuration may list this address. One with an [`address_mistake`] still passes, because the other replicas may
-/// be enough to work with.
+/// be enough to work with. One with a password does not, because addresses are logged.
 pub fn is_host_and_port(address: &str) -> bool {
-    host_and_port(address).is_some()
+    host_and_port(address).is_some() && !address.contains('@')
 }
 
 fn host_and_port(address: &str) -> Option<(&str, u16)> {
@@ -15,6 +15,9 @@ fn host_and_port(address: &str) -> Option<(&str, u16)> {
 
 /// Explains why nothing can connect to this `host:port`, if that is evident without a lookup.
 pub fn address_mistake(address: &str) -> Option<String> {
+    if let Some((_, host)) = address.rsplit_once('@') {
+        return Some(format!("the address of {host:?} has a user or a password, which belong only in the proxy of a route"));
+    }
     if let Some((scheme, rest)) = address.split_once("://") {
         let (scheme, rest) = (scheme.escape_debug(), rest.trim_end_matches('/'));
         return Some(format!("{address:?} is a URL: remove {scheme}:// and write {rest:?}"));
@@ -45,6 +48,7 @@ mod tests {
         }
         for (address, cause) in [
             ("https://a:7100/", "remove https:// and write \"a:7100\""),
+            ("http://ann:sesame@a:7100", "the address of \"a:7100\" has a user or a password"),
             ("a", "not host:port"),
             ("a:0", "port 0"),
             ("0.0.0.0:7100", "only for listening"),

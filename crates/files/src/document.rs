@@ -57,7 +57,7 @@ fn describe(text: &str, Mistake { error, position, is_syntax }: &Mistake) -> Str
     if text.trim_start().starts_with('{') {
         return "it looks like JSON, but must be TOML, with lines such as name = \"value\"".to_owned();
     }
-    let message = error.message();
+    let message = &*hint::without_credentials(error.message());
     let Some(before) = position.and_then(|position| text.get(..position)) else { return printable(message) };
     let index = before.matches('\n').count();
     let start = before.rsplit('\n').next().unwrap_or_default();
@@ -139,6 +139,20 @@ mod tests {
             assert!(message.starts_with("line 2, column ") && message.contains(words), "{line}: {message}");
         }
         assert!(parse_toml::<Settings>("{\"count\": 4}").unwrap_err().to_string().contains("looks like JSON"));
+    }
+
+    #[test]
+    fn a_toml_mistake_does_not_repeat_a_password() {
+        for value in
+            ["http://ann:sesame@proxy:1", "ann:sesame@proxy:1", "http://ann:sesame#@p@proxy:1", "http://ann:`sesame @proxy"]
+        {
+            let quoted = ["count", "timeout", "bytes", "listen"].map(|name| format!("{name} = '{value}'"));
+            let malformed = [format!("name = {value}"), format!("name: {value}"), format!("'{value}' = 1")];
+            for line in quoted.iter().chain(&malformed) {
+                let message = parse_toml::<Settings>(line).unwrap_err().to_string();
+                assert!(message.starts_with("line 1, ") && !message.contains("sesame"), "{line}: {message}");
+            }
+        }
     }
 
     #[test]

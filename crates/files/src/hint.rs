@@ -34,6 +34,9 @@ pub fn for_value(message: &str) -> Option<String> {
 
 /// Advice for a line that is not valid TOML.
 pub(crate) fn for_toml_syntax(line: &str) -> Option<String> {
+    // A password may contain `#`, so the sign that ends it may seem to be in a comment.
+    let may_have_password = line.contains('@');
+    let without_password = |value| if may_have_password { "..." } else { value };
     let line = line.split('#').next().unwrap_or_default();
     if let Some(hint) = line.chars().find_map(for_character) {
         return Some(hint);
@@ -60,9 +63,14 @@ pub(crate) fn for_toml_syntax(line: &str) -> Option<String> {
     }
 }
 
-/// A URL with a password must not reach a log.
-fn without_password(value: &str) -> &str {
-    if value.contains("://") && value.contains('@') { "..." } else { value }
+/// Removes the user and the password from any URL that a message quotes. They may contain any character, so all is removed from
+/// the first quotation mark to the last `@`.
+pub fn without_credentials(message: &str) -> String {
+    let quoted = message.split_once(['"', '`']).and_then(|(start, rest)| Some((start, rest.rsplit_once('@')?.1)));
+    match quoted.and_then(|(start, end)| Some((message.get(..=start.len())?, end))) {
+        Some((start, end)) if end.contains(['"', '`']) => format!("{start}...@{end}"),
+        _ => message.to_owned(),
+    }
 }
 
 /// Splits `name = value`.

@@ -9,7 +9,7 @@ use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{Addresses, ClusterFile};
 use pbft_toolkit::client_home::{ClientOptions, local_chain, read_toml};
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
+use pbft_toolkit::files::{write_failure, write_file};
 use pbft_toolkit::output::{Format, print_stderr, print_warning};
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,6 +17,8 @@ use std::time::Duration;
 use toml::{Table, Value};
 
 const FILE: Kind = Kind { name: "a home's file", private: false, replaces: None };
+/// A route may hold a proxy's password.
+const CONFIG: Kind = Kind { private: true, ..FILE };
 /// Time allowed for connecting to the replicas, and again for their answers.
 const ASK_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -133,8 +135,9 @@ impl HomeFiles {
 
     pub fn write(&self, home: &Path) -> Result<(), Failure> {
         let config = toml::to_string_pretty(&self.config).map_err(Failure::configuration)?;
+        write_file(CONFIG, &home.join("config.toml"), config)?;
         let names = self.cluster_file.as_ref().map(|text| (ClusterFile::FILE, text.as_bytes()));
-        for (name, bytes) in [("genesis.toml", &*self.genesis), ("config.toml", config.as_bytes())].into_iter().chain(names) {
+        for (name, bytes) in [("genesis.toml", &*self.genesis)].into_iter().chain(names) {
             FILE.write(&home.join(name), bytes).map_err(|error| write_failure(&home.join(name), &error))?;
         }
         let file = home.join(Chain::FILE);

@@ -1,6 +1,6 @@
 //! Tests homes whose keys are systemd credentials, and homes that are unusual but valid.
 
-use crate::harness::{Network, Outcome, assert_contains, command, path, pbft, pbft_json};
+use crate::harness::{Network, Outcome, Shell, assert_contains, command, path, pbft, pbft_json};
 use crate::offline::testnet;
 use pbft_crypto::Digest;
 use pbft_localnet::free_ports;
@@ -104,4 +104,42 @@ fn the_library_check_accepts_a_custom_service() {
     fs::remove_dir_all(home.data()).unwrap();
     initialise_data(&home.path, Digest::ZERO, home.signing_key.public()).unwrap();
     assert_eq!(check(&home).unwrap(), [""; 0]);
+}
+
+#[test]
+fn a_proxys_password_is_neither_copied_into_a_public_file_nor_printed() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    shell.succeed("testnet --replicas 4 --output net");
+    let (proxy, config) = ("http://ann:sesame@127.0.0.1:1", shell.read("net/client-0/config.toml"));
+    shell.write("net/client-0/config.toml", format!("{config}\n[[routes]]\nmember = '*'\nto = 'tcp://*:1'\nproxy = '{proxy}'\n"));
+    shell.succeed("keygen --output new --join net/client-0");
+    assert_contains(shell.read("new/config.toml"), proxy);
+    assert_eq!(shell.path("new/config.toml").metadata().unwrap().mode() & 0o777, 0o600);
+
+    for (home, command) in [("net/client-0", "get key"), ("net/replica-0", "replica")] {
+        let file = format!("{home}/config.toml");
+        let config = if home == "net/client-0" { config.clone() } else { shell.read(&file) };
+        for mistake in
+            [format!("routes = '{proxy}'\n{config}"), format!("routes = ['{proxy}']\n{config}"), format!("replicas = ['{proxy}/']")]
+        {
+            shell.write(&file, &mistake);
+            let refused = shell.line(&format!("{command} --home {home}"));
+            assert!(refused.code == 3 && !format!("{refused:?}").contains("sesame"), "{mistake}: {refused:?}");
+        }
+    }
+    assert!(!shell.fail("backup list s3://ann:sesame@bucket/prefix", 3, "Configuration").contains("sesame"));
+}
+
+#[test]
+fn a_volume_starts_with_the_seals_of_its_secret_and_then_keeps_its_own() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    shell.succeed("testnet --replicas 4 --output net");
+    shell.script("mkdir -p volume/keys; cp net/client-0/keys/* net/client-0/*.toml volume/keys");
+    for uploaded in ["first", "second"] {
+        shell.write("volume/keys/seals", uploaded);
+        shell.succeed("volume prepare --home volume");
+        assert_eq!(shell.read("volume/seals"), "first");
+    }
 }

@@ -48,7 +48,7 @@ impl FromStr for Proxy {
 
     /// The error never repeats the password.
     fn from_str(url: &str) -> Result<Self, String> {
-        let form = "write it like \"http://proxy.example.org:3128\" or \"http://USER:PASSWORD@proxy.example.org:3128\"";
+        let form = "write it like \"http://proxy.example.org:3128\", or like http://USER:PASSWORD@HOST:PORT";
         let scheme = url.split_once("://").filter(|(scheme, _)| scheme.eq_ignore_ascii_case("http"));
         let (_, rest) = scheme.ok_or_else(|| format!("proxy must begin with http://: {form}"))?;
         let rest = rest.trim_end_matches('/');

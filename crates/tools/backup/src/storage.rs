@@ -38,6 +38,11 @@ pub fn as_url(location: &Path) -> Option<&str> {
 impl Storage {
     pub fn open(location: &Path) -> Result<Self, Failure> {
         let store: Arc<dyn ObjectStore> = match as_url(location) {
+            Some(url) if url.split('/').nth(2).is_some_and(|host| host.contains([':', '@'])) && url.contains('@') => {
+                return Err(Failure::configuration(
+                    "put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, not into the URL",
+                ));
+            }
             Some(url) => Arc::new(open_bucket(url).map_err(|problem| Failure::configuration(format!("{url}: {problem}")))?),
             None => {
                 location.read_dir().map_err(|error| path_failure("open the repository", location, &error))?;

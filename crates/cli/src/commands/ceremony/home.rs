@@ -19,6 +19,8 @@ use toml::{Table, Value};
 /// The checks have shown that the home's files may be replaced.
 const HOME_FILE: Kind = Kind { name: "a home's file", private: false, replaces: Some(|_| true) };
 const STATE_FILE: Kind = Kind { private: true, ..HOME_FILE };
+/// A route may hold a proxy's password, now or later.
+const CONFIG_FILE: Kind = STATE_FILE;
 
 /// A home that may adopt a cluster file.
 pub struct Adoption<'a> {
@@ -142,7 +144,7 @@ impl<'a> Adoption<'a> {
         if config == self.config {
             return Ok(());
         }
-        write_file(HOME_FILE, &self.home.join("config.toml"), toml::to_string_pretty(&config).map_err(Failure::configuration)?)
+        write_file(CONFIG_FILE, &self.home.join("config.toml"), toml::to_string_pretty(&config).map_err(Failure::configuration)?)
     }
 
     /// Keeps the lost cluster's genesis and hand-offs, which still verify its backups, receipts and evidence.

@@ -15,7 +15,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 const OLD_PREFIX: &str = "replica.old-";
-const OLD_SETTINGS: Kind = Kind { name: "a copy of the settings", private: false, replaces: None };
+const OLD_SETTINGS: Kind = Kind { name: "a copy of the settings", private: true, replaces: None };
 
 pub fn has_own_disk(home: &Path) -> bool {
     let data = home.join("data");
