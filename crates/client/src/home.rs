@@ -179,6 +179,8 @@ fn read_config(home: &Path, genesis: &Genesis) -> Result<ConfigFile, HomeError> 
         return Err(refused(format!("replicas lists {found} addresses, the genesis has {expected} replicas")));
     }
     if let Some(address) = config.replicas.iter().find(|address| !is_host_and_port(address)) {
+        // Whatever precedes an `@` may be a password.
+        let address = address.rsplit('@').next().unwrap_or_default();
         return Err(refused(format!("{address:?} in replicas is not host:port, such as \"alpha.example.org:7100\"")));
     }
     Ok(config)
