@@ -102,6 +102,8 @@ class Server:
 
     def forget(self) -> None:
         url = urllib.parse.urlsplit(self.etcd)
+        if url.scheme == "unix":
+            return
         key, end = (base64.b64encode((self.prefix + last).encode()).decode() for last in "/0")
         try:
             connection = http.client.HTTPConnection(url.hostname or "", url.port, timeout=2)

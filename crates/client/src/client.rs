@@ -71,6 +71,7 @@ pub struct Client {
     fetcher: Arc<Fetcher>,
     routes: Arc<Routes>,
     pub(crate) home: Option<Arc<Path>>,
+    pub(crate) state_directory: Option<Arc<Path>>,
 }
 
 impl Client {
@@ -146,6 +147,7 @@ impl Client {
             fetcher,
             routes,
             home: None,
+            state_directory: None,
         })
     }
 
@@ -205,6 +207,12 @@ impl Client {
     #[doc(hidden)]
     pub fn home(&self) -> Option<&Path> {
         self.home.as_deref()
+    }
+
+    /// The directory of the files that this client writes, if it was loaded from a home.
+    #[doc(hidden)]
+    pub fn state_directory(&self) -> Option<&Path> {
+        self.state_directory.as_deref()
     }
 
     /// Whether a quorum refuses this client for a reason that waiting does not cure: its keys, genesis, addresses or version.

@@ -60,8 +60,8 @@ pub enum HomeError {
 pub struct ConfigFile {
     /// The `host:port` of each replica of the genesis, indexed by replica ID. `[[routes]]` can override any member's address.
     pub replicas: Vec<String>,
-    /// Where the client keeps `hand-offs` and `timestamp-floor`, if not in its home. Set it for a read-only home. A relative path
-    /// starts at the home.
+    /// Where the client keeps `hand-offs`, `seals` and `timestamp-floor`, if not in its home. Set it for a read-only home. A
+    /// relative path starts at the home.
     pub state_directory: Option<PathBuf>,
     #[serde(default)]
     network: NetworkConfig,
@@ -125,12 +125,20 @@ impl ClientHome {
         let stored = is_own.then(|| (self.chain.clone(), Some(self.hand_offs_file())));
         let mut client = Client::start(self.config.clone(), self.signer.clone(), self.network, self.routes.clone(), clock, stored)?;
         client.home = Some(self.path.as_path().into());
+        client.state_directory = Some(self.state_directory.as_path().into());
         Ok(client)
     }
 
     /// The verified hand-offs in the `hand-offs` files of the home and the state directory, when the home was loaded.
     pub const fn chain(&self) -> &Chain {
         &self.chain
+    }
+
+    /// The directory of the files that a home's client writes. It reads no keys.
+    #[doc(hidden)]
+    pub fn state_directory_of(path: &Path) -> Result<PathBuf, HomeError> {
+        let config = read_config(path, &read_genesis(&path.join("genesis.toml"))?)?;
+        Ok(path.join(config.state_directory.unwrap_or_default()))
     }
 
     /// Checks that the client will be able to save hand-offs. Call it when a long-running program starts.

@@ -111,6 +111,9 @@ pub fn to_status(error: Error) -> Status {
         Error::TemporaryFile(_) => gateway_error(Code::ResourceExhausted, error),
         Error::Seal(SealError::Moved { .. } | SealError::Damaged { .. }) => gateway_error(Code::DataLoss, error),
         Error::Seal(SealError::Compared { .. }) => gateway_error(Code::InvalidArgument, error),
+        Error::Seal(SealError::Withheld { .. }) => gateway_error(Code::PermissionDenied, error),
+        // No client takes this code for a refusal, or repeats the call after it.
+        Error::ResultSealed { .. } => gateway_error(Code::Unknown, error),
         Error::Seal(_) => gateway_error(Code::FailedPrecondition, error),
         _ => gateway_error(Code::Internal, error),
     }

@@ -116,7 +116,8 @@ impl Observer {
                 let (current, mut results) = read_until_answered(store, &self.election.first_candidate(revision).into()).await?;
                 let Some(ActionResult::Range(mut read)) = results.pop() else { return Err(Error::UnexpectedResult) };
                 let read_at = if revision == 0 { current } else { revision };
-                self.step = Step::Wait(Box::new(Watch::new(store, Queue::new(name).keys(), read_at.saturating_add(1))));
+                self.step =
+                    Step::Wait(Box::new(Watch::new(&store.as_stored(), Queue::new(name).keys(), read_at.saturating_add(1))));
                 let previous = self.reported.replace(read.entries.pop());
                 Ok(previous != self.reported)
             }

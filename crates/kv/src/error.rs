@@ -40,6 +40,14 @@ pub enum Error {
     /// A value in a sealed range cannot be written, read or compared.
     #[error(transparent)]
     Seal(#[from] SealError),
+    /// A write took effect, but a sealed value in its result does not open.
+    #[error("the write took effect at revision {revision}, so do not repeat it, but its result cannot be returned: {cause}")]
+    ResultSealed {
+        /// The store's revision after the write.
+        revision: u64,
+        /// The reason why the value does not open.
+        cause: Box<Self>,
+    },
 }
 
 impl From<ReceiptError> for Error {

@@ -46,7 +46,7 @@ pub use retry::Retries;
 pub use scan::Scan;
 pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, Shortfall, ValueKey};
 #[doc(hidden)]
-pub use sealing::{has_sealed_value, sealed_values};
+pub use sealing::{copy_seals, has_sealed_value, sealed_values};
 pub use store::Store;
 pub use update::Update;
 pub use watch::Watch;

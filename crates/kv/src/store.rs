@@ -31,12 +31,25 @@ pub struct Store {
     pub(crate) sealing: Sealing,
     /// Whether reads return sealed values unopened.
     pub(crate) is_as_stored: bool,
+    /// Whether sealed values count as unreadable even if their secret is at hand.
+    pub(crate) withholds_values: bool,
+    /// Whether a joint write is returned even if its values do not open.
+    pub(crate) keeps_sealed_proposals: bool,
 }
 
 impl Store {
     /// Uses a connected client.
     pub const fn new(client: Client) -> Self {
-        Self { client, receipts: None, login: None, turns: None, sealing: Sealing::new(), is_as_stored: false }
+        Self {
+            client,
+            receipts: None,
+            login: None,
+            turns: None,
+            sealing: Sealing::new(),
+            is_as_stored: false,
+            withholds_values: false,
+            keeps_sealed_proposals: false,
+        }
     }
 
     /// A store on the same connections whose commands wait for as long as the store is busy, for callers with deadlines of their own.
@@ -57,6 +70,26 @@ impl Store {
     #[must_use]
     pub fn as_stored(&self) -> Self {
         Self { is_as_stored: true, ..self.clone() }
+    }
+
+    /// A store on the same connections that seals what it writes, but opens nothing. A gateway uses it for unknown callers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn withholding_values(&self) -> Self {
+        Self { withholds_values: true, ..self.clone() }
+    }
+
+    /// Whether this store comes from [`withholding_values`](Self::withholding_values).
+    #[doc(hidden)]
+    pub const fn withholds_values(&self) -> bool {
+        self.withholds_values
+    }
+
+    /// A store on the same connections for a caller that marks the sealed values in the joint writes that it shows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeping_sealed_proposals(&self) -> Self {
+        Self { keeps_sealed_proposals: true, ..self.clone() }
     }
 
     pub(crate) fn without_receipts(&self) -> Self {
@@ -95,8 +128,11 @@ impl Store {
     /// unknown outcome. Ranges and read-only transactions are ordered only if they must be (R21). Read large ranges
     /// with [`pages`](Self::pages).
     ///
-    /// In a sealed range, it seals the values that it writes and opens those that it reads. A read fails if one of its values is
-    /// damaged, or if it lies within a sealed range and a secret is missing. Any other value that does not open stays sealed.
+    /// A deletion from an empty key or prefix fails with [`StoreError::EmptyKey`]. `KeyRange::all` names every key.
+    ///
+    /// In a sealed range, it seals the values that it writes and opens those that it reads. It fails with [`Error::Seal`], and
+    /// has no effect, if a value does not open. If that shows only after a write, it fails with [`Error::ResultSealed`], except that
+    /// a deletion leaves such entries out. [`as_stored`](Self::as_stored) gives the sealed bytes.
     pub async fn execute(&self, command: &Command) -> Result<Response, Error> {
         // An empty prefix is far more often a missing setting than the wish to delete every key.
         if deletes(command, |keys| keys.start.is_empty()) {

@@ -1,6 +1,6 @@
 //! [`Watch`], the events of a range of keys.
 
-use crate::{Error, Feed, Store, Update, has_sealed_value};
+use crate::{Error, Feed, Store, Update};
 use pbft_services::kv::{Denial, KeyRange, Revision, Selection, StoreError, Wait};
 use std::collections::VecDeque;
 
@@ -38,17 +38,11 @@ impl Watch {
     ///
     /// Fails with [`Compacted`](StoreError::Compacted) if the start is compacted or the range has lost an event, and with
     /// [`Denied`](StoreError::Denied) if the client may not read the whole range, or loses that right. It fails with
-    /// [`Error::Seal`] where a read of the same keys would.
+    /// [`Error::Seal`] if a new value does not open. A replaced entry that does not open is left out.
     pub async fn next(&mut self) -> Result<Revision, Error> {
         loop {
-            if let Some(revision) = self.ready.front_mut()
-                && !self.store.is_as_stored
-                && revision.events.iter().any(has_sealed_value)
-            {
-                // A call that fails or is cancelled must leave the events as they were.
-                let mut events = revision.events.clone();
-                self.store.open_events(&self.keys, &mut events).await?;
-                revision.events = events;
+            if let Some(revision) = self.ready.front_mut() {
+                self.store.open_events(&mut revision.events).await?;
             }
             if let Some(revision) = self.ready.pop_front() {
                 return Ok(revision);

@@ -1,8 +1,11 @@
 //! `pbft keygen`: generates the signing and transport keys of a replica or client.
 
 use super::join::{HomeFiles, Listen};
+use super::kv::seal_failure;
 use crate::replica_key::{ReplicaKey, used_before};
+use pbft_client::ClientHome;
 use pbft_crypto::{Digest, PublicKey, SecretKey, write_secret_key};
+use pbft_kv::copy_seals;
 use pbft_node::{ExitCode, initialise_data, is_development_key, pair_journal};
 use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::failure::Failure;
@@ -88,6 +91,9 @@ impl Keygen {
         }
         make_folder(&folder)?;
         home.map(|home| home.write(&self.output)).transpose()?;
+        if let Some(like) = self.join.as_deref().filter(|_| !self.replica) {
+            inherit_seals(like, &self.output)?;
+        }
         write_keys(&self.output, [&signing, &transport])?;
         if self.replica {
             create_journal_for(&self.output, [&signing, &transport])?;
@@ -96,6 +102,13 @@ impl Keygen {
         let keys = PublicKeys { signing_key: signing.public(), transport_key: transport.public() };
         Ok(Output { ok: true, keys, files, insecure })
     }
+}
+
+/// Makes a new client's home remember the seals that the home `like` has seen (R38).
+fn inherit_seals(like: &Path, home: &Path) -> Result<(), Failure> {
+    // A replica's home has no state directory.
+    let state_directory = ClientHome::state_directory_of(like).unwrap_or_else(|_| like.to_owned());
+    copy_seals(like, &state_directory, home).map_err(|error| seal_failure(&error))
 }
 
 /// Writes a signing key and a transport key into a home's `keys/`.

@@ -1,6 +1,7 @@
 //! etcd's calls, other than watches, in terms of the store's commands.
 
 mod auth;
+mod caller;
 mod duplicates;
 mod hash;
 mod keep_alive;
@@ -23,7 +24,6 @@ use crate::limits::{
 use crate::lock;
 use crate::login::Logins;
 use crate::proto::ResponseHeader;
-use hyper::HeaderMap;
 use pbft_client::Client;
 use pbft_kv::{Error, Retries, Store};
 use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError, Zones};
@@ -113,12 +113,6 @@ impl Api {
         };
         // A call is dropped when its client's deadline has passed.
         Self { store: Store::new(client).patient(), common: Arc::new(common), last_watch_start: Mutex::default() }
-    }
-
-    /// The calls of the user that a request's headers or its connection's certificate name.
-    pub fn for_caller(self: &Arc<Self>, headers: &HeaderMap, common_name: Option<&String>) -> Arc<Self> {
-        let Some(login) = self.common.logins.identify(headers, common_name) else { return self.clone() };
-        Arc::new(Self { store: self.store.with_login(login), common: self.common.clone(), last_watch_start: Mutex::default() })
     }
 
     /// The permit for a unary call.

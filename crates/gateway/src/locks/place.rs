@@ -32,17 +32,21 @@ impl Place {
     /// Joins the queue, or resumes the place that the lease has in it.
     pub async fn take(api: &Arc<Api>, queue: Queue, lease: LeaseId, value: Bytes) -> Result<Self, Status> {
         let (api, key) = (api.clone(), Blob::from(queue.key_of(lease)));
-        let put = Put { key: key.clone(), value: Some(Blob(value)), lease: Some(lease), previous: true };
+        let put = Put { key: key.clone(), value: Some(Blob(value)), lease: Some(lease), previous: false };
+        // The replaced entry itself may be sealed for others.
+        let own = Range { keys_only: true, ..Range::new(KeyRange::key(&key)) };
         let second = Range { offset: 1, limit: 1, keys_only: true, ..Range::new(queue.keys()) };
-        let join = Transaction { success: vec![Action::Put(put), Action::Range(second)], ..Transaction::default() };
+        let join =
+            Transaction { success: vec![Action::Range(own), Action::Put(put), Action::Range(second)], ..Transaction::default() };
         // A task of its own, so that the key is deleted even if the call is cancelled during the put.
         let joined = tokio::spawn(async move {
             let ResponseBody::Actions(mut results) = api.execute(Command::Transaction(vec![join])).await?.body else {
                 return Err(unexpected_result());
             };
             let was_alone = matches!(results.pop(), Some(ActionResult::Range(second)) if second.entries.is_empty());
-            let Some(ActionResult::Put { revision, previous }) = results.pop() else { return Err(unexpected_result()) };
-            let created = previous.map_or(revision, |previous| previous.create_revision);
+            let Some(ActionResult::Put { revision, .. }) = results.pop() else { return Err(unexpected_result()) };
+            let Some(ActionResult::Range(own)) = results.pop() else { return Err(unexpected_result()) };
+            let created = own.entries.first().map_or(revision, |previous| previous.create_revision);
             Ok(Self {
                 api,
                 queue,

@@ -14,6 +14,7 @@ use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
 use std::pin::pin;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -29,6 +30,8 @@ const FIRST_REQUEST_WAIT: Duration = Duration::from_secs(1);
 pub struct Shared {
     pub config: GatewayConfig,
     pub api: Arc<Api>,
+    /// The calls of callers that are not authenticated.
+    pub anonymous: Arc<Api>,
     pub hub: Arc<Hub>,
     pub metrics: Arc<Metrics>,
     /// A permit for each open stream or waiting call of the kind.
@@ -47,6 +50,8 @@ pub struct Shared {
 pub struct Connection {
     /// Closes the connection when cancelled.
     pub close: CancellationToken,
+    /// Whether the socket's mode or a client certificate has authenticated the client.
+    pub is_authenticated: AtomicBool,
     /// The common name of the client's certificate.
     pub common_name: OnceLock<String>,
     /// The client's address, for the log.

@@ -17,6 +17,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use std::convert::Infallible;
 use std::pin::pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -96,13 +97,15 @@ impl OpenConnections {
     }
 }
 
-async fn serve_socket(Arrival { socket, peer, site }: Arrival, connection: Arc<Connection>, shared: Arc<Shared>) {
+async fn serve_socket(Arrival { socket, peer, is_private, site }: Arrival, connection: Arc<Connection>, shared: Arc<Shared>) {
     let _counted = GaugeGuard::new(&shared.metrics.connections);
     let serve = async {
         let peer = connection.peer.get_or_init(|| peer);
+        connection.is_authenticated.store(is_private, Ordering::Relaxed);
         let Some(tls) = &site.tls else { return serve_http(socket, &site, &connection, &shared).await };
         match tls.accept(socket).await {
-            Ok(Accepted::Client { stream, common_name }) => {
+            Ok(Accepted::Client { stream, is_verified, common_name }) => {
+                connection.is_authenticated.fetch_or(is_verified, Ordering::Relaxed);
                 common_name.into_iter().for_each(|name| _ = connection.common_name.set(name));
                 serve_http(stream, &site, &connection, &shared).await;
             }

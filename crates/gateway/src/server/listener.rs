@@ -7,12 +7,14 @@ use crate::tls::{Socket, Tls};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::{TcpListener, UnixListener};
 use tokio_util::either::Either;
+
+const WRITABLE_BY_OTHERS: u32 = 0o002;
 
 /// The services and settings that a listener offers to its connections.
 pub struct Site {
@@ -32,6 +34,8 @@ pub struct Arrival {
     pub socket: Socket,
     /// The client's address, for the log.
     pub peer: String,
+    /// Whether it came through a Unix socket that other users cannot connect to.
+    pub is_private: bool,
     pub site: Arc<Site>,
 }
 
@@ -60,8 +64,15 @@ impl Listener {
             }
             Either::Right(listener) => (Either::Right(listener.accept().await?.0), self.site.url.to_string()),
         };
-        Ok(Arrival { socket, peer, site: self.site.clone() })
+        // The owner may change the mode while the gateway runs.
+        let is_private = matches!(&self.site.url.address, Address::Unix(path) if keeps_others_out(path));
+        Ok(Arrival { socket, peer, is_private, site: self.site.clone() })
     }
+}
+
+/// Connecting takes the right to write. The socket's group is the owner's way to admit further users.
+fn keeps_others_out(socket: &Path) -> bool {
+    socket.metadata().is_ok_and(|file| file.mode() & WRITABLE_BY_OTHERS == 0)
 }
 
 /// Replaces the socket of a process that has ended, but never one in use or another kind of file.

@@ -93,6 +93,7 @@ impl Gateway {
             stream_budget: SendBudget::new(STREAM_BUDGET_BYTES, metrics.slow_clients.clone()),
             stopping: CancellationToken::new(),
             config: self.config,
+            anonymous: Arc::new(api.for_anonymous_callers()),
             api,
             metrics,
         });

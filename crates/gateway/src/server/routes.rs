@@ -13,6 +13,7 @@ use crate::{snapshot, watch};
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tonic::Code;
 
 /// Answers an HTTP request.
@@ -38,7 +39,9 @@ pub async fn respond(
     if request.method() != Method::POST {
         return pages::method_not_allowed("POST");
     }
-    let (api, authority) = (&shared.api.for_caller(request.headers(), connection.common_name.get()), browser::authority(&request));
+    let base = if connection.is_authenticated.load(Ordering::Relaxed) { &shared.api } else { &shared.anonymous };
+    let api = &shared.api.for_caller(base, request.headers(), connection.common_name.get());
+    let authority = browser::authority(&request);
     let call = Call::new(method, request, connection.clone(), shared.clone());
     match (method.service, method.name) {
         (AUTH, "Authenticate") => call.unary(|request| api.authenticate(request, connection.peer.get())).await,
@@ -98,6 +101,11 @@ async fn respond_to_contender(name: &str, call: Call, locks: Locks) -> Response<
 }
 
 async fn respond_to_auth(name: &str, call: Call, api: &Api) -> Response<Body> {
+    if !matches!(name, "AuthStatus" | "UserGet" | "UserList" | "RoleGet" | "RoleList")
+        && let Err(status) = api.check_may_change_users()
+    {
+        return call.fail(&status).await;
+    }
     match name {
         "AuthStatus" => call.unary(|request| api.auth_status(request)).await,
         "AuthEnable" => call.unary(|request| api.auth_enable(request)).await,

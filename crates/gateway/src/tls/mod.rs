@@ -51,13 +51,12 @@ type Stamp = (u64, u64, i64, i64);
 pub enum Accepted {
     Client {
         stream: TlsStream<Socket>,
+        /// Whether the client has shown a trusted certificate, which need not have a common name.
+        is_verified: bool,
         common_name: Option<String>,
     },
     /// The client is not authenticated. The connection only serves to tell it why.
-    Refused {
-        stream: TlsStream<Socket>,
-        reason: String,
-    },
+    Refused { stream: TlsStream<Socket>, reason: String },
 }
 
 impl Tls {
@@ -75,11 +74,11 @@ impl Tls {
             Some(cause) => advice::describe(cause),
             None => error.to_string(),
         })?;
-        let Some(verifier) = verifier else { return Ok(Accepted::Client { stream, common_name: None }) };
+        let Some(verifier) = verifier else { return Ok(Accepted::Client { stream, is_verified: false, common_name: None }) };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let (certificate, intermediates) = chain.split_first().ok_or("the client sent no certificate")?;
         Ok(match verifier.check(certificate, intermediates, UnixTime::now()) {
-            Ok(()) => Accepted::Client { common_name: common_name(certificate), stream },
+            Ok(()) => Accepted::Client { common_name: common_name(certificate), is_verified: true, stream },
             Err(error) => Accepted::Refused { reason: advice::describe(&error), stream },
         })
     }

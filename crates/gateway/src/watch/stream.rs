@@ -311,13 +311,13 @@ impl WatchStream {
         Ok(batch.end == missing.end)
     }
 
-    /// Opens a watcher's sealed values. The shared ring keeps them sealed, because only some watchers must fail on one that does not open.
+    /// Opens a watcher's sealed values. The shared ring keeps them sealed, because only some watchers may read them.
     async fn opened(&self, watcher: &Watcher, mut batch: Batch) -> Result<Batch, Error> {
         for revision in &mut batch.revisions {
             let selected = || watcher.select(slice::from_ref(revision));
             if selected().any(has_sealed_value) {
                 let mut events: Vec<Event> = selected().cloned().collect();
-                self.api.store().open_events(&watcher.keys, &mut events).await?;
+                self.api.store().open_events(&mut events).await?;
                 *revision = Arc::new(Revision { revision: revision.revision, events });
             }
         }

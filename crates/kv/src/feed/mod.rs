@@ -12,6 +12,7 @@ use pbft_services::kv::{
     WatchPage, WatchQuestion,
 };
 use poll::{Patience, poll};
+use std::mem;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -73,8 +74,8 @@ impl Feed {
 
     /// Waits, through outages too, for at least one more revision. Cancelling the call loses nothing.
     ///
-    /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position. A sealed value that this client
-    /// cannot open stays sealed.
+    /// Fails with [`StoreError::Compacted`] if the history does not reach back to the position, and with [`Error::Seal`]
+    /// if a new value does not open. The feed of [`Store::as_stored`] has the sealed bytes.
     pub async fn next(&mut self) -> Result<Vec<Revision>, Error> {
         loop {
             match self.opened_step(Wait::ForEvent).await? {
@@ -107,12 +108,17 @@ impl Feed {
     }
 
     async fn opened_step(&mut self, wait: Wait) -> Result<Update, Error> {
+        let start = self.position();
         let mut update = self.step(wait).await?;
-        if let Update::Revisions(revisions) = &mut update
-            && !self.store.is_as_stored
-        {
-            let events = revisions.iter_mut().flat_map(|revision| &mut revision.events);
-            self.store.open_where_possible(events.flat_map(|event| event.entry.iter_mut().chain(&mut event.previous)));
+        if let Update::Revisions(revisions) = &mut update {
+            // After a call that fails or is cancelled, the next one must fetch the same revisions.
+            let assembler = mem::replace(&mut self.assembler, PageAssembler::new(start));
+            let backlog = mem::take(&mut self.backlog);
+            for revision in revisions {
+                self.store.open_events(&mut revision.events).await?;
+            }
+            self.assembler = assembler;
+            self.backlog = backlog;
         }
         Ok(update)
     }

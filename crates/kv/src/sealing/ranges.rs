@@ -3,10 +3,15 @@
 //! A plain value reaches the replicas' journals even if they refuse it, so a client must know of a seal before it writes. Asking before
 //! every write would cost a round trip. A copy is therefore trusted for a short time, and renewed in the background while it is in use.
 
+use super::error::SealError;
+use super::history::{earlier_seals, without_timestamp};
+use super::keyring::Keyring;
+use super::memory::Memory;
+use super::record::Record;
 use crate::Error;
 use crate::moment::Moment;
 use pbft_client::{Client, ClientError};
-use pbft_services::kv::{Command, Response, ResponseBody, SEALING_STORE_VERSION, SealedRanges, StoreError};
+use pbft_services::kv::{Command, Interval, KeySet, Response, ResponseBody, SEALING_STORE_VERSION, SealedRanges, StoreError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -29,29 +34,77 @@ pub(super) struct KnownRanges {
 }
 
 #[derive(Default)]
-struct Latest(Mutex<Option<Answer>>);
+struct Latest {
+    answer: Mutex<Option<Answer>>,
+    keyring: Keyring,
+    memory: Memory,
+}
 
 struct Answer {
-    ranges: Arc<SealedRanges>,
+    seals: Arc<Seals>,
     /// The time of the question. The answer reflects every change that was complete by then.
     asked_at: Moment,
     used_at: Instant,
 }
 
+/// The policy's sealed ranges, compared with those that the client remembers.
+pub(super) struct Seals {
+    pub ranges: Arc<SealedRanges>,
+    /// The keys whose remembered seal the policy has removed or changed. It is an error if the record cannot be read.
+    pub disputed: Result<KeySet, SealError>,
+}
+
+impl Seals {
+    fn new(ranges: SealedRanges, record: Result<Record, SealError>) -> Self {
+        Self { disputed: record.map(|record| record.disputed(ranges.all())), ranges: Arc::new(ranges) }
+    }
+
+    /// Whether no key is sealed, or remembered as sealed.
+    pub fn is_empty(&self) -> bool {
+        self.ranges.all().is_empty() && self.disputed.as_ref().is_ok_and(|keys| keys.intervals().is_empty())
+    }
+
+    /// Whether a plain value may be written to a key.
+    pub fn is_plain(&self, key: &[u8]) -> bool {
+        self.ranges.around(key).is_none() && self.disputed.as_ref().is_ok_and(|keys| !keys.contains(key))
+    }
+
+    /// Fails if the seal of any of these keys is disputed.
+    pub fn check_undisputed(&self, keys: impl FnOnce() -> Interval) -> Result<(), SealError> {
+        let disputed = self.disputed.as_ref().map_err(SealError::clone)?.intervals();
+        if disputed.is_empty() {
+            return Ok(());
+        }
+        let keys = keys();
+        match disputed.iter().find(|range| !range.ends_by(&keys.start) && !keys.ends_by(&range.start)) {
+            Some(range) => Err(SealError::Disputed { key: keys.start.max(range.start.clone()), range: Box::new(range.clone()) }),
+            None => Ok(()),
+        }
+    }
+}
+
 impl KnownRanges {
+    pub fn keyring(&self) -> &Keyring {
+        &self.latest.keyring
+    }
+
+    pub fn memory(&self) -> &Memory {
+        &self.latest.memory
+    }
+
     /// The copy, if it is still trusted.
-    pub fn recent(&self) -> Option<Arc<SealedRanges>> {
+    pub fn recent(&self) -> Option<Arc<Seals>> {
         let mut latest = self.latest.lock();
         let copy = latest.as_mut().filter(|copy| copy.asked_at.is_within(SEALING_DELAY))?;
         copy.used_at = Instant::now();
-        Some(copy.ranges.clone())
+        Some(copy.seals.clone())
     }
 
     /// Asks the cluster, unless a concurrent call does. The wait for that call is short, so that timeouts do not add up in an outage.
-    pub async fn fetch_unless_recent(&self, client: &Client) -> Result<Arc<SealedRanges>, Error> {
+    pub async fn fetch_unless_recent(&self, client: &Client) -> Result<Arc<Seals>, Error> {
         let _turn = timeout(client.timeout().min(QUORUM_WAIT), self.asking.lock()).await;
         match self.recent() {
-            Some(ranges) => Ok(ranges),
+            Some(seals) => Ok(seals),
             None => self.fetch(client).await,
         }
     }
@@ -63,7 +116,7 @@ impl KnownRanges {
     }
 
     /// Asks the cluster.
-    pub async fn fetch(&self, client: &Client) -> Result<Arc<SealedRanges>, Error> {
+    pub async fn fetch(&self, client: &Client) -> Result<Arc<Seals>, Error> {
         if self.latest.lock().is_none() {
             let _ = client.wait_for_quorum(client.timeout().min(QUORUM_WAIT)).await;
         }
@@ -72,7 +125,8 @@ impl KnownRanges {
             Some(ranges) => ranges,
             None => decode(&client.operation(Command::SealedRanges.encode()).await.map_err(without_timestamp)?.result)?,
         };
-        let ranges = self.latest.update(ranges, asked_at);
+        let record = self.latest.catch_up(client, &ranges).await?;
+        let seals = self.latest.update(Seals::new(ranges, record), asked_at);
         if let Some(copy) = self.latest.lock().as_mut() {
             copy.used_at = Instant::now();
         }
@@ -80,25 +134,48 @@ impl KnownRanges {
         if renewal.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
             *renewal = Some(AbortOnDropHandle::new(tokio::spawn(renew(client.clone(), self.latest.clone(), asked_at))));
         }
-        Ok(ranges)
+        Ok(seals)
     }
 }
 
 impl Latest {
     fn lock(&self) -> MutexGuard<'_, Option<Answer>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.answer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Adds the policy's seals to the record. A held secret that the record lacks may belong to a seal that has been removed
+    /// unseen, so the register is searched for it.
+    async fn catch_up(&self, client: &Client, ranges: &SealedRanges) -> Result<Result<Record, SealError>, Error> {
+        let held = self.keyring.held(client.home());
+        let known = match self.memory.update(client, |_| {}) {
+            Ok(known) => known,
+            Err(error) => return Ok(Err(error)),
+        };
+        let mut earlier = if held.iter().all(|secret| known.knows(*secret)) { Vec::new() } else { earlier_seals(client).await? };
+        earlier.retain(|range| held.contains(&range.secret));
+        Ok(self.memory.update(client, |record| {
+            // Another process may have recorded a secret meanwhile, and the owner may have lifted its seal.
+            let missed: Vec<_> = earlier.iter().filter(|range| !record.knows(range.secret)).cloned().collect();
+            record.catch_up(&missed, ranges.all(), &held);
+        }))
+    }
+
+    /// Like [`catch_up`](Self::catch_up), for a client that has followed the policy without a gap.
+    fn follow(&self, client: &Client, ranges: &SealedRanges) -> Result<Record, SealError> {
+        let held = self.keyring.held(client.home());
+        self.memory.update(client, |record| record.follow(ranges.all(), &held))
     }
 
     /// Keeps the answer to the later question, and returns it.
-    fn update(&self, ranges: SealedRanges, asked_at: Moment) -> Arc<SealedRanges> {
-        let ranges = Arc::new(ranges);
+    fn update(&self, seals: Seals, asked_at: Moment) -> Arc<Seals> {
+        let seals = Arc::new(seals);
         let mut latest = self.lock();
-        let copy = latest.get_or_insert_with(|| Answer { ranges: ranges.clone(), asked_at, used_at: asked_at.monotonic });
+        let copy = latest.get_or_insert_with(|| Answer { seals: seals.clone(), asked_at, used_at: asked_at.monotonic });
         if copy.asked_at.monotonic < asked_at.monotonic {
-            copy.ranges = ranges;
+            copy.seals = seals;
             copy.asked_at = asked_at;
         }
-        copy.ranges.clone()
+        copy.seals.clone()
     }
 }
 
@@ -112,7 +189,10 @@ async fn renew(client: Client, latest: Arc<Latest>, mut asked_at: Moment) {
         }
         asked_at = Moment::now();
         match ask(&client).await {
-            Ok(Some(ranges)) => drop(latest.update(ranges, asked_at)),
+            Ok(Some(ranges)) => {
+                let record = latest.follow(&client, &ranges);
+                latest.update(Seals::new(ranges, record), asked_at);
+            }
             Err(Error::Client(ClientError::Closed)) => return,
             _ => {}
         }
@@ -141,24 +221,13 @@ fn decode(result: &[u8]) -> Result<SealedRanges, Error> {
     }
 }
 
-/// The caller would take the question's timestamp for that of its own write, which has not been sent.
-fn without_timestamp(error: ClientError) -> ClientError {
-    match error {
-        ClientError::NoQuorum { connected, quorum, refused, .. } => {
-            ClientError::NoQuorum { timestamp: None, connected, quorum, refused }
-        }
-        ClientError::OutcomeUnknown { .. } | ClientError::ResultGone(_) => ClientError::NoAgreement,
-        error => error,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn is_trusted(asked_at: Moment) -> bool {
         let known = KnownRanges::default();
-        known.latest.update(SealedRanges::default(), asked_at);
+        known.latest.update(Seals::new(SealedRanges::default(), Ok(Record::default())), asked_at);
         known.recent().is_some()
     }
 

@@ -29,6 +29,10 @@ impl<'a> From<&'a mut Entry> for Slot<'a> {
 }
 
 impl<'a> Sent<'a> {
+    pub const fn is_empty(&self) -> bool {
+        self.written.is_empty() && self.compared.is_empty()
+    }
+
     pub fn of_command(command: &'a mut Command) -> Self {
         let mut sent = Self::default();
         match command {
@@ -152,35 +156,59 @@ fn entries_of_step(result: &mut StepResult) -> &mut [Entry] {
     }
 }
 
-/// The keys that a command asked for, if it has written nothing. A write must not seem to fail because of what it returns.
-pub(super) fn asked_by_command(command: &Command, body: &ResponseBody) -> Vec<KeyRange> {
-    let of_action = |action: &Action| if let Action::Range(range) = action { Some(range.keys.clone()) } else { None };
-    let is_write = |result: &ActionResult| matches!(result, ActionResult::Put { .. } | ActionResult::Delete { .. });
-    match (command, body) {
-        (_, ResponseBody::Actions(results)) if results.iter().any(is_write) => Vec::new(),
-        (Command::Action(action), _) => of_action(action).into_iter().collect(),
-        (Command::Transaction(all), _) => {
+/// The lists of deleted entries in a response.
+pub(super) fn deleted_entries(body: &mut ResponseBody) -> impl Iterator<Item = &mut Vec<Entry>> {
+    let results = if let ResponseBody::Actions(results) = body { results.as_mut_slice() } else { &mut [] };
+    results.iter_mut().filter_map(|result| match result {
+        ActionResult::Delete { previous, .. } if !previous.is_empty() => Some(previous),
+        _ => None,
+    })
+}
+
+/// The reads that give the values that a writing command may return.
+pub(super) fn returned_by_command(command: &Command) -> Vec<Range> {
+    let of_action = |action: &Action| match action {
+        Action::Range(range) if !range.keys_only && !range.count_only => Some(range.clone()),
+        Action::Put(put) if put.previous => Some(Range::new(KeyRange::key(&put.key))),
+        Action::Delete { keys, previous: true } => Some(Range::new(keys.clone())),
+        _ => None,
+    };
+    match command {
+        _ if command.is_read() => Vec::new(),
+        Command::Action(action) => of_action(action).into_iter().collect(),
+        Command::Transaction(all) => {
             all.iter().flat_map(|one| one.success.iter().chain(&one.failure)).filter_map(of_action).collect()
         }
-        (Command::History { key, .. } | Command::TimedHistory { key, .. }, _) => vec![KeyRange::key(key)],
         _ => Vec::new(),
     }
 }
 
-/// The keys that an operation asked for, if it has written nothing.
-pub(super) fn asked_by_operation(operation: &Operation, result: &KvResult) -> Vec<KeyRange> {
+/// The same for an operation.
+pub(super) fn returned_by_operation(operation: &Operation) -> Vec<Range> {
     let of_step = |step: &Step| match step {
-        Step::Get { key } => Some(KeyRange::key(key)),
-        Step::Range { start, end, .. } => Some(KeyRange { start: start.clone(), end: end.clone() }),
+        Step::Get { key } => Some(Range::new(KeyRange::key(key))),
+        Step::Range { start, end, .. } => Some(Range::new(KeyRange { start: start.clone(), end: end.clone() })),
         Step::Put { .. } | Step::Delete { .. } => None,
     };
-    let is_write = |result: &StepResult| matches!(result, StepResult::Put { .. } | StepResult::Delete { .. });
-    match (operation, result) {
-        (_, KvResult::Transaction { results, .. }) if results.iter().any(is_write) => Vec::new(),
-        (Operation::Step(step), _) => of_step(step).into_iter().collect(),
-        (Operation::CompareAndSwap { key, .. }, _) => vec![KeyRange::key(key)],
-        (Operation::Transaction { success, failure, .. }, _) => success.iter().chain(failure).filter_map(of_step).collect(),
+    match operation {
+        Operation::Transaction { success, failure, .. } if !operation.is_read() => {
+            success.iter().chain(failure).filter_map(of_step).collect()
+        }
+        _ => Vec::new(),
     }
+}
+
+/// Whether a command with this response has changed anything.
+pub(super) fn has_written(command: &Command, body: &ResponseBody) -> bool {
+    let is_write = |result: &ActionResult| matches!(result, ActionResult::Put { .. } | ActionResult::Delete { .. });
+    if let ResponseBody::Actions(results) = body { results.iter().any(is_write) } else { !command.is_read() }
+}
+
+/// The revision after a transaction that has written.
+pub(super) fn revision_of_write(result: &KvResult) -> Option<u64> {
+    let is_write = |result: &StepResult| matches!(result, StepResult::Put { .. } | StepResult::Delete { .. });
+    let KvResult::Transaction { revision, results, .. } = result else { return None };
+    results.iter().any(is_write).then_some(*revision)
 }
 
 /// The keys and sealed values in an encoded command or operation and in its result, as a receipt holds them.

@@ -42,6 +42,8 @@ pub struct Arguments {
 /// can use it acts as the client in --home, until `etcdctl auth enable` makes its account require users.
 /// Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
 ///
+/// It opens sealed values only for callers with a client certificate or a login, or on a Unix socket that keeps other users out.
+///
 /// The TLS files are loaded again when they change. The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft-gateway --home net/client-1\n  \

@@ -29,6 +29,7 @@ use pbft_toolkit::testnet::Service;
 use ports::consecutive_ports;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -83,16 +84,13 @@ impl Devnet {
         let runtime = tokio::runtime::Runtime::new().map_err(Failure::io)?;
         runtime.block_on(async {
             let signalled = exit_signal()?;
-            let bind = |address| {
-                let mut config = GatewayConfig::new(address);
-                config.secret_file = Some(home.join("gateway.secret"));
-                bind_gateway(config, "--etcd", "run `pbft gateway` for such an address")
-            };
+            let bind = |address| bind_gateway(gateway_config(home, address), "--etcd", "run `pbft gateway` for such an address");
             let gateway = self.etcd.map(bind).transpose()?;
             let server = if self.web { Some(Server::bind(self.web_listen, "--web-listen")?) } else { None };
             let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;
+            let socket = self.etcd.and_then(|address| bind_socket(home, address));
             let ended = tokio::select! {
-                failed = self.start_and_watch(&mut cluster, &liars, gateway, server) => failed,
+                failed = self.start_and_watch(&mut cluster, &liars, gateway, socket, server) => failed,
                 code = signalled => Ok(code),
             };
             cluster.stop_all().await;
@@ -107,19 +105,23 @@ impl Devnet {
         cluster: &mut Cluster,
         liars: &BTreeMap<ReplicaId, Lie>,
         gateway: Option<Gateway>,
+        socket: Option<Gateway>,
         server: Option<Server>,
     ) -> Result<ExitCode, Failure> {
         let collector = server.as_ref().map(|_| attach_collector(cluster, liars)).transpose()?;
         let client = start_all(cluster, liars, START_TIMEOUT).await?;
         let (format, etcd, web) = (self.format.format, gateway.as_ref().map(Gateway::url), server.as_ref().map(Server::url));
+        let socket_url = socket.as_ref().map(Gateway::url);
         if let Some(gateway) = gateway {
             // The example commands use the first client, and each user of an identity takes from its window of timestamps.
             let client = configured_client(cluster, cluster.client_homes.len().saturating_sub(1))?;
-            tokio::spawn(gateway.serve(client, std::future::pending()));
+            for gateway in [gateway].into_iter().chain(socket) {
+                tokio::spawn(gateway.serve(client.clone(), std::future::pending()));
+            }
         }
         match format {
             Format::Json => print_json(&Event::ready(cluster, etcd, web)),
-            Format::Table => print_introduction(cluster, liars, etcd.as_deref(), web.as_deref()),
+            Format::Table => print_introduction(cluster, liars, etcd.as_deref(), socket_url.as_deref(), web.as_deref()),
         }
         let cluster = RefCell::new(cluster);
         let Some((server, collector)) = server.zip(collector) else {
@@ -167,7 +169,27 @@ async fn watch(
     }
 }
 
-fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>, etcd: Option<&str>, web: Option<&str>) {
+fn gateway_config(home: &Path, address: SocketAddr) -> GatewayConfig {
+    let mut config = GatewayConfig::new(address);
+    config.secret_file = Some(home.join("gateway.secret"));
+    config
+}
+
+/// A gateway on a Unix socket, whose callers may read sealed values. There is none if the home's path is too long for a socket.
+fn bind_socket(home: &Path, address: SocketAddr) -> Option<Gateway> {
+    let socket = std::path::absolute(home.join("etcd.sock")).ok()?;
+    let mut config = gateway_config(home, address);
+    config.client_urls = vec![format!("unix://{}", socket.to_str()?).parse().ok()?];
+    Gateway::bind(config).ok()
+}
+
+fn print_introduction(
+    cluster: &Cluster,
+    liars: &BTreeMap<ReplicaId, Lie>,
+    etcd: Option<&str>,
+    socket: Option<&str>,
+    web: Option<&str>,
+) {
     let genesis = &cluster.genesis;
     let (n, f) = (genesis.replica_count(), genesis.max_faulty());
     print_text(&format!("A cluster of {n} replicas, of which {f} may fail in any way, is ready."));
@@ -183,6 +205,9 @@ fn print_introduction(cluster: &Cluster, liars: &BTreeMap<ReplicaId, Lie>, etcd:
         for command in ["put colour blue", "get colour", "watch colour"] {
             print_text(&format!("  etcdctl --endpoints {url} {command}"));
         }
+    }
+    if let Some(url) = socket {
+        print_text(&format!("To read sealed values, use --endpoints {}", escape(url)));
     }
     if let Some(url) = web {
         print_text(&format!("\nThe live view is at {url}"));

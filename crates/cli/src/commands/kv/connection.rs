@@ -35,7 +35,7 @@ pub fn with_store<T>(options: &StoreOptions, work: impl AsyncFnOnce(&Store) -> R
     options.receipt.collect(|receipts| {
         options.client.run(|cluster| async move {
             require_data_access(&cluster.client)?;
-            let store = Store::new(cluster.client);
+            let store = Store::new(cluster.client).keeping_sealed_proposals();
             let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
             let result = work(&store).await;
             require_data_access(store.client())?;
@@ -132,6 +132,7 @@ pub fn failure(store: &Store, error: Error) -> Failure {
         Error::Purge(pbft_kv::PurgeError::NotStable) => Failure::new(ExitCode::Unknown, "NotStable", error),
         Error::Purge(_) => Failure::new(ExitCode::No, "NotPurged", error),
         Error::Seal(error) => seal_failure(&error),
+        Error::ResultSealed { .. } => Failure::new(ExitCode::Unknown, "ResultSealed", error),
         _ => unexpected(),
     }
 }
@@ -139,8 +140,11 @@ pub fn failure(store: &Store, error: Error) -> Failure {
 /// The failure for a value in a sealed range that cannot be written, read or compared.
 pub fn seal_failure(error: &SealError) -> Failure {
     let exit = match error {
-        SealError::NoSecret { .. } | SealError::File { .. } => ExitCode::Configuration,
-        SealError::NoRandomness(_) => ExitCode::Io,
+        SealError::NoSecret { .. }
+        | SealError::File { .. }
+        | SealError::UnusableSecret { .. }
+        | SealError::RecordUnreadable { .. } => ExitCode::Configuration,
+        SealError::NoRandomness(_) | SealError::RecordNotSaved { .. } => ExitCode::Io,
         _ => ExitCode::Refused,
     };
     Failure::new(exit, error.name(), error)

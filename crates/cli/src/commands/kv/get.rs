@@ -33,6 +33,9 @@ pub struct Get {
     /// Read the store as it was at this revision; 0 is the current one.
     #[arg(long, value_name = "N", default_value_t = 0)]
     rev: u64,
+    /// Print sealed values as the replicas hold them, which needs no secret.
+    #[arg(long)]
+    as_stored: bool,
     #[command(flatten)]
     listing: Listing,
     #[command(flatten)]
@@ -77,17 +80,18 @@ impl Get {
             return Err(usage("a listing may take several requests and changes nothing: repeat it without --timestamp"));
         }
         let RequestOptions { client, receipt, .. } = self.options.clone();
-        self.listing.print(&StoreOptions { client, receipt }, self.keys.range()?, self.rev)
+        self.listing.print(&StoreOptions { client, receipt }, self.keys.range()?, self.rev, self.as_stored)
     }
 
     /// The key's entry, and the store's revision.
     fn read(&self, key: &[u8]) -> Result<(Option<Entry>, u64, Position), Failure> {
-        if self.rev == 0 {
+        if self.rev == 0 && !self.as_stored {
             let (result, position) = self.options.execute(&Operation::get(key))?;
             let KvResult::Step(StepResult::Get { revision, entry }) = result else { return Err(unexpected()) };
             return Ok((entry, revision, position));
         }
-        match self.options.execute_action(Action::Range(Range { revision: self.rev, ..Range::new(KeyRange::key(key)) }))? {
+        let options = RequestOptions { as_stored: self.as_stored, ..self.options.clone() };
+        match options.execute_action(Action::Range(Range { revision: self.rev, ..Range::new(KeyRange::key(key)) }))? {
             (ActionResult::Range(mut read), position) => Ok((read.entries.pop(), read.revision, position)),
             _ => Err(unexpected()),
         }

@@ -55,16 +55,17 @@ impl Listing {
     }
 
     /// Reads `keys` at `revision` and prints them.
-    pub fn print(&self, options: &StoreOptions, keys: KeyRange, revision: u64) -> Result<(), Failure> {
+    pub fn print(&self, options: &StoreOptions, keys: KeyRange, revision: u64, as_stored: bool) -> Result<(), Failure> {
         let Self { keys_only, count_only, .. } = *self;
         let range =
             Range { revision, limit: self.limit.unwrap_or(0), sort: self.sort(), keys_only, count_only, ..Range::new(keys) };
-        with_store(options, async |store| match options.client.format {
-            Format::Table => self.print_pages(store, range).await,
-            Format::Json => {
-                self.document(&store.range(range).await?).send().await;
-                Ok(())
+        with_store(options, async |store| {
+            let store = if as_stored { store.as_stored() } else { store.clone() };
+            if options.client.format == Format::Table {
+                return self.print_pages(&store, range).await;
             }
+            self.document(&store.range(range).await?).send().await;
+            Ok(())
         })
     }
 

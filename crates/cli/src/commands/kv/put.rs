@@ -8,7 +8,7 @@ use super::stream::Lines;
 use super::text::{EntryJson, parse_lease};
 use pbft_kv::Store;
 use pbft_node::ExitCode;
-use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, SEALING_OVERHEAD, StepResult};
+use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, SEALING_OVERHEAD, SecretId, StepResult};
 use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::store_access::has_commands;
@@ -95,7 +95,10 @@ impl Put {
     }
 
     async fn put_with_options(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, put: kv::Put) -> Result<Output, Failure> {
-        let (result, position) = self.options.act(cluster, receipts, Action::Put(put)).await?;
+        // Without --prev-kv, the replaced value need not open. A new value that looks sealed must still be sealed.
+        let as_stored = !self.prev_kv && put.value.as_deref().and_then(SecretId::of_value).is_none();
+        let options = RequestOptions { as_stored, ..self.options.clone() };
+        let (result, position) = options.act(cluster, receipts, Action::Put(put)).await?;
         let ActionResult::Put { revision, previous } = result else { return Err(unexpected()) };
         let previous_revision = previous.as_ref().map(|entry| entry.mod_revision);
         let previous = previous.filter(|_| self.prev_kv);

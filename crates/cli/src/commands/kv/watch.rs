@@ -31,6 +31,9 @@ pub struct Watch {
     /// Also print the entry that each change replaced.
     #[arg(long)]
     prev_kv: bool,
+    /// Print sealed values as the replicas hold them, which needs no secret.
+    #[arg(long)]
+    as_stored: bool,
     #[command(flatten)]
     options: ClientOptions,
 }
@@ -66,7 +69,8 @@ impl Watch {
         }
         // Read even if --rev is given: a watch alone would wait silently for a cluster that cannot be reached.
         let next = store.revision().await?.saturating_add(1);
-        let mut watch = pbft_kv::Watch::new(store, keys, if self.rev == 0 { next } else { self.rev });
+        let store = if self.as_stored { store.as_stored() } else { store.clone() };
+        let mut watch = pbft_kv::Watch::new(&store, keys, if self.rev == 0 { next } else { self.rev });
         if !self.prev_kv {
             watch.omit_previous();
         }

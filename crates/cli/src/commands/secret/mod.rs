@@ -1,5 +1,6 @@
 //! `pbft secret`: creates, shares and uses the secrets of sealed ranges (R38).
 
+mod lift;
 mod list;
 mod reseal;
 mod reveal;
@@ -37,6 +38,7 @@ enum SecretSubcommand {
     List(ClientOptions),
     Reseal(reseal::Reseal),
     Reveal(reveal::Reveal),
+    Lift(lift::Lift),
 }
 
 /// The options of the commands that need no cluster.
@@ -67,6 +69,7 @@ impl SecretCommand {
             SecretSubcommand::List(options) => list::run(&options),
             SecretSubcommand::Reseal(reseal) => reseal.run(),
             SecretSubcommand::Reveal(reveal) => reveal.run(),
+            SecretSubcommand::Lift(lift) => lift.run(),
         }
     }
 }

@@ -1,15 +1,22 @@
 //! Tests sealed ranges through `pbft`, the gateway and the library (R38).
 
+mod callers;
+mod remembered;
+mod unreadable;
+
 use super::{AS_BETA, AS_OPERATOR, with_accounts};
 use crate::background::Background;
 use crate::gateway::http::{Gateway, base64};
-use crate::harness::{Network, assert_contains};
+use crate::harness::{Network, assert_contains, path};
 use pbft_client::Client;
 use pbft_kv::{SEALING_DELAY, Store};
 use pbft_localnet::Signal;
-use pbft_services::kv::{Command, Denial, KeyRange, KvResult, Operation, Put, Range, Response, SecretId};
+use pbft_services::kv::{Command, Denial, KvResult, Operation, Put, Response, SecretId};
 use pbft_storage::{FileDisk, Journal};
 use serde_json::{Value, json};
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
 use std::time::Instant;
 
 /// Creates a secret at alpha, and returns its ID.
@@ -52,6 +59,15 @@ fn with_store<T>(network: &Network, work: impl AsyncFnOnce(Store) -> T) -> T {
     })
 }
 
+/// Starts a gateway that also listens on a Unix socket with this mode, and returns the socket's path.
+fn gateway_with_socket(network: &Network, mode: u32) -> (Gateway, PathBuf) {
+    let socket = network.folder().join("etcd.sock");
+    let urls = format!("--listen-client-urls=http://127.0.0.1:0,unix://{}", path(&socket));
+    let gateway = Gateway::start(network, "net/client-0", &[&urls]);
+    fs::set_permissions(&socket, Permissions::from_mode(mode)).unwrap();
+    (gateway, socket)
+}
+
 fn values(entries: &Value) -> Vec<Value> {
     entries.as_array().unwrap().iter().map(|entry| entry["value"].clone()).collect()
 }
@@ -83,7 +99,7 @@ fn r38_holders_use_a_sealed_range_as_any_other_and_no_replica_sees_a_value() {
             &format!("\"shared/s/a\" is sealed with the secret {secret}, which this client does not hold: ask alpha"),
         );
     }
-    assert_eq!(network.succeed(&format!("range shared/ --prefix {AS_BETA}"))["kvs"][0]["value"], "visible-value");
+    assert_eq!(network.succeed(&format!("get shared/open {AS_BETA}"))["value"], "visible-value");
     network.succeed(&format!("del shared/s/b {AS_BETA}"));
     assert_eq!(network.succeed(&format!("secret list {AS_BETA}"))["held"], json!([]));
     share_with_beta(&network, &secret);
@@ -103,11 +119,18 @@ fn r38_holders_use_a_sealed_range_as_any_other_and_no_replica_sees_a_value() {
 #[test]
 fn r38_a_running_gateway_without_the_secret_sends_no_plain_value_and_serves_its_other_keys() {
     let mut network = with_accounts(None);
-    let [alpha, beta] = ["net/client-0", "net/client-1"].map(|home| Gateway::start(&network, home, &[]));
+    let [mut alpha, mut beta] = ["net/client-0", "net/client-1"].map(|home| Gateway::start(&network, home, &[]));
+    for gateway in [&mut alpha, &mut beta] {
+        gateway.call("auth/user/add", json!({ "name": "root", "password": "first" }));
+        gateway.call("auth/user/grant", json!({ "user": "root", "role": "root" }));
+        gateway.call("auth/enable", json!({}));
+        gateway.log_in("root", "first");
+    }
     let prefix =
         |prefix: &str| json!({ "key": base64(format!("{prefix}/")), "range_end": base64(format!("{prefix}0")), "prev_kv": true });
     let list = |keys: &str| json!({ "key": prefix(keys)["key"], "range_end": prefix(keys)["range_end"] });
     let [mut wide, mut narrow] = ["shared", "shared/s"].map(|keys| beta.watch(prefix(keys)));
+    let mut elsewhere = beta.watch(json!({ "key": base64("shared/z") }));
     let mut holder = alpha.watch(prefix("shared/s"));
     [&alpha, &beta].iter().for_each(|gateway| drop(gateway.put("shared/a", "before")));
     let secret = create(&network);
@@ -121,12 +144,12 @@ fn r38_a_running_gateway_without_the_secret_sends_no_plain_value_and_serves_its_
     beta.put("shared/z", "after");
     let second = holder.events(2).remove(1);
     assert_eq!([&second["prev_kv"]["value"], &second["kv"]["value"]], [&base64("hidden-2"), &base64("hidden-3")]);
-    assert_eq!(wide.events(5)[4]["kv"]["value"], base64("after"));
-    assert_contains(narrow.next()["cancel_reason"].as_str().unwrap(), "\"shared/s/k\" is sealed");
-    assert!(beta.error("kv/range", list("shared/s")).starts_with(&refusal));
-    let listed = values(&beta.call("kv/range", list("shared"))["kvs"]);
-    assert_eq!([&listed[0], &listed[2]], [&base64("before"), &base64("after")]);
-    assert!(listed[1].as_str().unwrap().starts_with(&base64("pbft-sealed1")));
+    assert_eq!(wide.events(2).len(), 2);
+    for (watcher, keys) in [(&mut wide, "shared"), (&mut narrow, "shared/s")] {
+        assert_contains(watcher.next()["cancel_reason"].as_str().unwrap(), "\"shared/s/k\" is sealed");
+        assert!(beta.error("kv/range", list(keys)).starts_with(&refusal));
+    }
+    assert_eq!(elsewhere.events(1)[0]["kv"]["value"], base64("after"));
     let compare = json!({ "compare": [{ "key": base64("shared/s/k"), "target": "VALUE", "value": base64("hidden-4") }] });
     assert_contains(alpha.error("kv/txn", compare), "400 3 pbft: the value of \"shared/s/k\" is sealed");
 
@@ -182,6 +205,7 @@ fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
     });
     let secrets = [create(&network), create(&network)];
     let gateway = Gateway::start(&network, "net/client-0", &[]);
+    let mut earlier = None;
     for secret in &secrets {
         seal(&network, secret);
         let mut interrupted = Background::start(&network, "secret reseal shared/s/");
@@ -200,15 +224,13 @@ fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
                 assert_eq!((&*entry.value, entry.lease), expected, "{number}");
                 assert_eq!(SecretId::of_value(&store.as_stored().get(key(number)).await.unwrap().unwrap().value), Some(id));
             }
+            // A copy from before the rotation, as `snapshot load` writes one.
+            earlier.get_or_insert(store.as_stored().get(key(199)).await.unwrap().unwrap());
         });
     }
     assert_eq!(network.succeed("secret reseal shared/s/")["current"], 200);
     with_store(&network, async |store| {
-        // A copy from before the rotation, as `snapshot load` writes one.
-        let at = |revision| Range { revision, ..Range::new(KeyRange::key(key(199))) };
-        let versions = store.history(key(199), u64::MAX).await.unwrap().versions;
-        let first = versions.iter().find(|version| *version.entry.as_ref().unwrap().value == *secrets[0].as_bytes()).unwrap();
-        let earlier = store.as_stored().range(at(first.revision)).await.unwrap().entries.remove(0);
+        let earlier = earlier.unwrap();
         let stranger = Store::new(Client::open(network.folder().join("net/client-1")).unwrap()).as_stored();
         let refusal = stranger.put(&earlier.key, &earlier.value).await.unwrap_err().to_string();
         assert_contains(refusal, &format!("\"shared/s/199\" is sealed with the secret {}", secrets[0]));
@@ -218,7 +240,7 @@ fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
     network.refuse("secret reseal shared/", "NotSealed");
 
     network.succeed(&format!("account guard =shared/s/000 --threshold 2 --of alpha,beta {AS_OPERATOR}"));
-    seal(&network, &secrets[0]);
+    seal(&network, &create(&network));
     let partial = network.line("secret reseal shared/s/00 -o json");
     assert_eq!((partial.code, &partial.json()["rewritten"], &partial.json()["skipped"]), (1, &json!(9), &json!(1)));
     let unsealed = network.line(&format!("account unseal shared/s/ {AS_OPERATOR}"));

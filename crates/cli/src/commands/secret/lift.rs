@@ -1,0 +1,54 @@
+//! `pbft secret lift`: lets a home's owner accept that the operators have removed or changed a seal.
+
+use crate::commands::account::parse_range;
+use crate::commands::kv::{interval_json, require_store, store_failure};
+use pbft_kv::Store;
+use pbft_node::ExitCode;
+use pbft_services::kv::{Interval, KeySet};
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
+use pbft_toolkit::failure::Failure;
+use pbft_toolkit::output::print_text;
+use serde_json::{Value, json};
+
+/// Accept that the operators have unsealed a range, or given it a secret that is or was in use elsewhere.
+///
+/// A home remembers the seals that it has seen, and sends no value to a range whose seal has changed in such a way. After this
+/// command, it follows the policy again: in an unsealed range, it writes plain values. A running gateway needs no restart.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft secret lift deals/ --home alpha/client")]
+pub struct Lift {
+    /// The keys: a prefix, =KEY for one key, or START..END.
+    #[arg(value_parser = parse_range)]
+    range: Interval,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+impl Lift {
+    pub fn run(self) -> ExitCode {
+        let lifted = match self.client.run(|cluster| self.lift(cluster)) {
+            Ok(lifted) => lifted,
+            Err(failure) => return self.client.format.fail(&failure),
+        };
+        let output = json!({ "ok": true, "lifted": lifted.intervals().iter().map(interval_json).collect::<Vec<Value>>() });
+        self.client.format.end(Ok((output, ExitCode::Yes)), |_| {
+            for keys in lifted.intervals() {
+                print_text(&format!("This home now follows the policy for {keys}."));
+            }
+        })
+    }
+
+    async fn lift(&self, cluster: Cluster) -> Result<KeySet, Failure> {
+        require_store(&cluster.genesis)?;
+        let store = Store::new(cluster.client);
+        let lifted = store.lift_seal(&self.range).await.map_err(|error| store_failure(&store, error))?;
+        if lifted.intervals().is_empty() {
+            let message = format!(
+                "this home already follows the policy for {}. Only the operators remove a seal, with pbft account unseal",
+                self.range
+            );
+            return Err(Failure::new(ExitCode::No, "NothingToLift", message));
+        }
+        Ok(lifted)
+    }
+}
