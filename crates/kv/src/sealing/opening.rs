@@ -62,7 +62,7 @@ impl Store {
         // They are set aside, so that no value is opened twice.
         let mut deleted: Vec<Vec<Entry>> = deleted_entries(&mut response.body).map(mem::take).collect();
         let unopened = self.open_all(in_response(&mut response.body));
-        for entries in &mut deleted {
+        for entries in deleted.iter_mut().filter(|entries| !entries.is_empty()) {
             // The box keeps the future of every other command small.
             Box::pin(self.open_or_omit(entries)).await;
         }

@@ -160,7 +160,7 @@ fn entries_of_step(result: &mut StepResult) -> &mut [Entry] {
 pub(super) fn deleted_entries(body: &mut ResponseBody) -> impl Iterator<Item = &mut Vec<Entry>> {
     let results = if let ResponseBody::Actions(results) = body { results.as_mut_slice() } else { &mut [] };
     results.iter_mut().filter_map(|result| match result {
-        ActionResult::Delete { previous, .. } if !previous.is_empty() => Some(previous),
+        ActionResult::Delete { previous, .. } => Some(previous),
         _ => None,
     })
 }

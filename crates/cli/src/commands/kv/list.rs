@@ -5,7 +5,7 @@ use super::stream::Lines;
 use super::text::EntryJson;
 use clap::ValueEnum;
 use pbft_kv::{Error, Store};
-use pbft_services::kv::{KeyRange, Range, RangeResult, Sort, SortField};
+use pbft_services::kv::{KeyRange, Range, RangeResult, SecretId, Sort, SortField};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::Format;
 use serde_json::json;
@@ -60,10 +60,10 @@ impl Listing {
         let range =
             Range { revision, limit: self.limit.unwrap_or(0), sort: self.sort(), keys_only, count_only, ..Range::new(keys) };
         with_store(options, async |store| {
-            let store = if as_stored { store.as_stored() } else { store.clone() };
             if options.client.format == Format::Table {
-                return self.print_pages(&store, range).await;
+                return self.print_pages(store, range, as_stored).await;
             }
+            let store = if as_stored { store.as_stored() } else { store.clone() };
             self.document(&store.range(range).await?).send().await;
             Ok(())
         })
@@ -81,10 +81,17 @@ impl Listing {
         (descending || field != SortField::Key).then_some(Sort { field, descending })
     }
 
-    /// Prints each page as it arrives, so that a listing of any size needs the memory of one page.
-    async fn print_pages(&self, store: &Store, range: Range) -> Result<(), Error> {
-        let mut pages = store.pages(range);
-        while let Some(page) = pages.next().await? {
+    /// Prints each page as it arrives, so that a listing of any size needs the memory of one page. After a sealed value that
+    /// does not open, it still prints the readable entries, and then fails.
+    async fn print_pages(&self, store: &Store, range: Range, as_stored: bool) -> Result<(), Error> {
+        let keys = range.keys.clone();
+        let mut pages = store.as_stored().pages(range);
+        let mut first_failure = None;
+        while let Some(mut page) = pages.next().await? {
+            if !as_stored && let Err(error) = store.open_entries(&keys, &mut page.entries).await {
+                page.entries.retain(|entry| SecretId::of_value(&entry.value).is_none());
+                first_failure.get_or_insert(error);
+            }
             let mut lines = Lines::new();
             if self.count_only {
                 lines.text(&page.count.to_string());
@@ -100,7 +107,7 @@ impl Listing {
                 break;
             }
         }
-        Ok(())
+        first_failure.map_or(Ok(()), Err)
     }
 
     fn document(&self, read: &RangeResult) -> Lines {

@@ -27,6 +27,10 @@ fn r38_a_value_that_does_not_open_fails_the_call_and_no_write_seems_refused_afte
     assert_eq!(network.succeed(&format!("get shared/s/a --as-stored {AS_BETA}"))["sealed_with"], secret);
     assert_eq!(network.succeed(&format!("get shared/ --prefix --as-stored {AS_BETA}"))["kvs"][1]["sealed_with"], secret);
 
+    network.succeed("put shared/z visible");
+    let listing = network.line(&format!("get shared/ --prefix {AS_BETA}"));
+    assert_eq!((listing.code, listing.text()), (3, "shared/z\nvisible\n"));
+
     network.succeed(&format!("account guard =shared/s/g --threshold 2 --of alpha,beta {AS_OPERATOR}"));
     shell.write("joint.json", json!({ "success": [{ "op": "put", "key": "shared/s/g", "value": "hidden-3" }] }).to_string());
     let id = network.succeed("joint propose joint.json")["joint_write"]["id"].as_str().unwrap().to_owned();
