@@ -135,3 +135,22 @@ fn a_signing_key_leaves_the_agent_only_on_request() {
     assert_eq!(shell.script("ls net/replica-3/keys"), "signing.key\ntransport.key");
     shell.succeed(&format!("{} --leave-agent", commands[1]));
 }
+
+#[test]
+fn r29_an_approver_withdraws_from_a_joint_write_and_can_approve_again() {
+    let (_network, shell) = start();
+    let id = post(&shell, "account guard shared/ --threshold 3 --of alpha,beta,gamma,delta --post");
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    shell.write("write.json", r#"{"success": [{"op": "put", "key": "shared/fee", "value": "10"}]}"#);
+    let write = shell.succeed("joint propose write.json --home alpha/client")["joint_write"].clone();
+    let [id, digest] = ["id", "digest"].map(|field| write[field].as_str().unwrap());
+    let state_after =
+        |name: &str| shell.succeed(&format!("joint approve {id} {digest} --home {name}/client"))["joint_write"]["state"].clone();
+
+    assert_eq!(state_after("beta"), "pending");
+    shell.fail(&format!("joint withdraw {id} --home gamma/client"), 4, "PermissionDenied");
+    shell.succeed(&format!("joint withdraw {id} --home beta/client"));
+    assert_eq!(state_after("gamma"), "pending");
+    assert_eq!(state_after("beta"), "succeeded");
+    shell.fail(&format!("joint withdraw {id} --home beta/client"), 4, "NoSuchJointWrite");
+}

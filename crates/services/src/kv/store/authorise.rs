@@ -64,6 +64,7 @@ impl State {
             Command::Compact { .. } | Command::Approve { .. } => caller.check_root(),
             Command::Grant { .. } if caller.account.write.intervals().is_empty() => Err(Denial::Account),
             Command::Renew { id, .. } => self.check_renewal(caller, *id, work),
+            Command::Revoke { id } if self.has_approved(caller.id, *id) => caller.check_root(),
             Command::Revoke { id } => {
                 self.check_owner(caller, *id)?;
                 match self.access.proposal(caller.id, *id) {

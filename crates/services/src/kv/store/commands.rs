@@ -66,6 +66,9 @@ impl KeyValueStore {
             }
             Command::Grant { id, ttl, sent } => state.grant(writer.account, (id, ttl), sent, time).map(ResponseBody::Lease),
             Command::Renew { id, sent } => state.renew(id, sent, time).map(ResponseBody::Lease),
+            Command::Revoke { id } if state.has_approved(writer.account, id) => {
+                state.withdraw_approval(call, id).map(|()| ResponseBody::Done)
+            }
             Command::Revoke { id } => {
                 work.pay(state.entries.lease_size(id).ending(state.rules()))?;
                 state.revoke(id, Some(writer)).map(|()| ResponseBody::Done)

@@ -74,6 +74,16 @@ impl Model {
         Some((JointState::Ran { succeeded: matches!(results[0], ActionResult::Transaction { succeeded: true, .. }) }, approvers))
     }
 
+    /// Whether revoking this lease only withdraws the account's approval of another account's joint write.
+    pub fn withdraws_approval(&self, account: usize, id: LeaseId) -> bool {
+        let is_approver = |proposal: &Proposal| proposal.proposer.account != account && proposal.approvals.contains_key(&account);
+        self.version() >= 6 && self.proposals.get(&id).is_some_and(is_approver)
+    }
+
+    pub(super) fn withdraw_approval(&mut self, account: usize, id: LeaseId) {
+        self.proposals.entry(id).and_modify(|proposal| _ = proposal.approvals.remove(&account));
+    }
+
     pub fn has_pending_approval_of(&self, client: ClientId) -> bool {
         self.proposals.values().any(|proposal| proposal.approvals.values().any(|approver| *approver == client))
     }

@@ -138,6 +138,10 @@ impl Model {
             }
             Command::Renew { id, .. } => self.describe(id, false)?,
             Command::TimeToLive { id, keys } => self.describe(id, keys)?,
+            Command::Revoke { id } if self.withdraws_approval(account, id) => {
+                self.withdraw_approval(account, id);
+                ResponseBody::Done
+            }
             Command::Revoke { id } => {
                 self.leases.remove(&id).ok_or(StoreError::LeaseNotFound)?;
                 self.proposals.remove(&id);

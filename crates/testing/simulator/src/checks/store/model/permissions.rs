@@ -31,6 +31,7 @@ impl Model {
                 may_use(*id) && account.keys.write != 0 && has_keys(*id, account.keys.write)
             }
             Command::Renew { id, .. } => may_use(*id),
+            Command::Revoke { id } if self.withdraws_approval(sender.account, *id) => sender.is_root,
             Command::Revoke { id } => {
                 let is_proposer = self.proposals.get(id).is_none_or(|proposal| proposal.proposer.author.user == sender.author.user);
                 is_own(*id) && has_keys(*id, sender.keys.write) && (is_proposer || sender.is_root)

@@ -248,7 +248,7 @@ impl Oracle {
                 self.start_lease(lease.id, lease.granted_ttl, *sent);
                 self.situations.reach_if(self.deadlines.batch_time + SECOND < *sent, Situation::RenewalAtFalseTime);
             }
-            (Command::Revoke { id }, Ok(_)) => self.end_lease(*id),
+            (Command::Revoke { id }, Ok(_)) if !self.model.proposals.contains_key(id) => self.end_lease(*id),
             (Command::Renew { .. }, Err(StoreError::LeaseNotFound)) => self.situations.reach(Situation::LateRenewal),
             (_, Err(StoreError::NoSpace { .. })) => self.situations.reach(Situation::QuotaReached),
             _ => {}
