@@ -28,7 +28,7 @@ enum ChangeSubcommand {
         options: ProposeOptions,
     },
     /// Raise the protocol version or the service version, once the replicas run a build that has it.
-    #[command(after_help = "Example:\n  pbft change version --service-version 5 --post --home net/operator")]
+    #[command(after_help = "Example:\n  pbft change version --service-version 6 --post --home net/operator")]
     Version {
         /// The new protocol version.
         #[arg(long = "protocol-version", alias = "protocol", value_name = "NUMBER", required_unless_present = "service")]

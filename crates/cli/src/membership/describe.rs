@@ -7,7 +7,7 @@ use super::proposal::Subject;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
-use pbft_services::kv::ACCESS_STORE_VERSION;
+use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat};
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_text, print_warning};
@@ -116,6 +116,12 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         "an account that lost its rights before this change stays in its guards: afterwards, repeat pbft account revoke --all for it"
             .to_owned()
     });
+    let [old_format, new_format] = [current, next].map(|configuration| SealedFormat::newest_in(configuration.service_version()));
+    let has_seals = after.service.name == "kv" && current.service_version() >= SEALING_STORE_VERSION;
+    let readers = (has_seals && old_format != new_format).then(|| {
+        "programs before release 0.1.5 then take new sealed values for plain ones: first upgrade all that read a sealed range"
+            .to_owned()
+    });
     let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
         .then(|| "any single operator can then take over the cluster".to_owned());
     let outgrown = (after.max_faulty() > before.max_faulty()).then(|| {
@@ -132,6 +138,7 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
             stranded_clients(current, next),
             quota_warning(current, next),
             raised,
+            readers,
             guards,
         ]
         .into_iter()
@@ -155,7 +162,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
         return (is_changed && next.amended().service.name == "kv")
-            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 5".to_owned());
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 6".to_owned());
     };
     let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
     old.is_none_or(|old| new < old).then_some(warning)

@@ -28,9 +28,9 @@ fn testnet_sets_the_version_and_the_quota() {
         (made.code == 0).then(|| pbft_json(&["genesis", "show", path(&output.join("genesis.toml"))]).1).ok_or(made.code)
     };
     for (options, expected) in [
-        ("", json!([5, 2_u64 << 30])),
+        ("", json!([6, 2_u64 << 30])),
         ("--service-version 2", json!([2, 2_u64 << 30])),
-        ("--quota-bytes 64MiB", json!([5, 64 << 20])),
+        ("--quota-bytes 64MiB", json!([6, 64 << 20])),
         ("--service-version 1", json!([1, null])),
         ("--service null", json!([1, null])),
     ] {
@@ -64,18 +64,18 @@ fn the_ceremony_makes_the_newest_version_and_a_finalised_genesis_keeps_its_id() 
     let draft = fs::read_to_string(file("draft")).unwrap().replace("name = \"cluster\"", "name = \"ledger\"");
     fs::write(file("draft"), &draft).unwrap();
     let finalise = |from: &str, to: &str, options: &[&str]| {
-        pbft(&[&["genesis", "finalise", &file(from), &file(to), "-o", "json"], options].concat())
+        pbft(&[&["genesis", "finalise", &file(from), &file(to), "--open", "-o", "json"], options].concat())
     };
-    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([5, 2_u64 << 30]));
+    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([6, 2_u64 << 30]));
     let small = finalise("draft", "small", &["--quota-bytes", "1MiB"]).json();
-    assert_eq!((settings(&small), &small["name"]), (json!([5, 1 << 20]), &json!("ledger")));
+    assert_eq!((settings(&small), &small["name"]), (json!([6, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
     // Release 0.1.0 writes no opening comment.
     fs::write(file("released"), draft.split_once('\n').unwrap().1).unwrap();
     let kept = finalise("released", "kept", &[]);
     assert_eq!(kept.json(), pbft_json(&["genesis", "show", &file("released")]).1);
-    assert!(kept.stderr.contains("--service-version 5"), "{kept:?}");
+    assert!(kept.stderr.contains("--service-version 6"), "{kept:?}");
     let faster = finalise("released", "faster", &["--protocol-version", "2"]).json();
     assert_eq!((settings(&faster), &faster["protocol_version"]), (json!([1, null]), &json!(2)));
 
@@ -108,7 +108,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     network.succeed(&put("e"));
 
     network.succeed(&format!("change quota 8KiB {AS_OPERATOR}"));
-    assert_eq!(settings(&network.succeed("member list")), json!([5, 8192]));
+    assert_eq!(settings(&network.succeed("member list")), json!([6, 8192]));
     network.succeed(&put("f"));
 
     // A quota below the usage deletes nothing, and still allows writes that free space.

@@ -27,8 +27,11 @@ pub enum ChangeError {
     /// A change is ordered, and its epoch has not ended yet.
     #[error("another change is in progress: wait for it, then write a new proposal")]
     Pending,
-    /// Fewer than k operators have signed.
-    #[error("{found} of the {required} required operators have signed: collect more signatures with pbft proposal sign")]
+    /// Fewer than k operators have signed, or some of them have withdrawn their approval.
+    #[error(
+        "{found} of the {required} required operators have signed, not counting withdrawn approvals: collect more signatures with \
+         pbft proposal sign"
+    )]
     TooFewSignatures {
         /// The number of distinct signers.
         found: u32,

@@ -87,7 +87,7 @@ impl Register {
         if is_whole && chain.head().service_version() < REGISTER_STORE_VERSION {
             print_warning(
                 "this store has no register, so only the changes of the cluster are listed. Joint writes and changes of the policy \
-                 are recorded once the operators run pbft change version --service-version 5",
+                 are recorded once the operators run pbft change version --service-version 6",
             );
             return Ok(Listing { earlier_changes: chain.hand_offs().to_vec(), entries: Vec::new(), chain });
         }

@@ -60,7 +60,7 @@ fn r22_after_the_loss_of_every_disk_a_successor_is_adopted_once_the_operators_ha
     shell.succeed(&format!("ceremony combine {CARDS} --open"));
     let mut network = founders.start(&shell);
     shell.succeed("put key kept --home delta/client");
-    eventually("a current backup", || (shell.line("backup run vault --home alpha/replica").code == 0).then_some(()));
+    eventually("a current backup", || (shell.line("backup run vault --unencrypted --home alpha/replica").code == 0).then_some(()));
     shell.fail("ceremony card alpha --address 127.0.0.1:1 --new-replica", 6, "Locked");
     network.kill_all();
     shell.script("rm -r */replica/data alpha/replica; cp beta/beta.card old.card");

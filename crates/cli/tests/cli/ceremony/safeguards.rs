@@ -49,6 +49,7 @@ fn r36_a_cluster_that_cannot_enforce_a_withdrawal_says_so_until_its_store_is_upg
     assert!(pending(&shell).is_empty());
 
     let upgrade = post(&shell, "change version --service-version 6 --post");
+    assert_contains(pending(&shell)[0]["warnings"].to_string(), "first upgrade all that read a sealed range");
     assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &upgrade, name)), [false, true]);
     let id = post(&shell, "change quota 4GiB --post");
     shell.succeed(&format!("proposal withdraw {id}"));

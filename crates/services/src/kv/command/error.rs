@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum StoreError {
     /// The cluster runs a version of the store that lacks the command.
     #[error(
-        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 5`"
+        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 6`"
     )]
     Unsupported,
     /// The nested transactions do not form a tree.
