@@ -25,7 +25,8 @@ fn released_plan() -> Plan {
         ..4 => Plan { store_version: 1, protocol_version: 1, ..Plan::of(4) },
         4..6 => Plan { store_version: 2, protocol_version: 1, ..Plan::of(4) },
         6 => Plan { store_version: 3, protocol_version: 2, ..Plan::of(4) },
-        7.. => Plan { store_version: 4, protocol_version: 2, ..Plan::of(4) },
+        7 => Plan { store_version: 4, protocol_version: 2, ..Plan::of(4) },
+        8.. => Plan { store_version: 5, protocol_version: 2, ..Plan::of(4) },
     }
 }
 
