@@ -37,15 +37,17 @@ fn testnet_sets_the_version_and_the_quota() {
         let shown = testnet(options).unwrap();
         assert_eq!((settings(&shown), &shown["name"]), (expected, &json!("testnet")), "{options}");
     }
-    for (options, expected) in [("--service kv", 2), ("--protocol-version 1", 1), ("--service-version=2", 1)] {
+    for (options, expected) in
+        [("--service kv", 3), ("--service-version 5", 2), ("--protocol-version 1", 1), ("--service-version=2", 1)]
+    {
         assert_eq!(testnet(options).unwrap()["protocol_version"], expected, "{options}");
     }
     for options in [
-        "--protocol-version 3",
+        "--protocol-version 4",
         "--quota-bytes 1023",
         "--quota-bytes 2TiB",
         "--quota-bytes 5M",
-        "--service-version 6",
+        "--service-version 7",
         "--service-version 1 --quota-bytes 1MiB",
         "--service null --quota-bytes 1MiB",
     ] {
