@@ -86,11 +86,11 @@ fn r22_four_replicas_become_seven_and_then_four_without_an_original_key() {
 
     rotate(&network, 3);
     changed(&network, 7);
-    for original in 0..3 {
+    for (original, key) in originals.iter().enumerate().take(3) {
         if original > 0 {
             network.refuse(&format!("member remove 0 {AS_OPERATOR}"), "AlreadyRemoved");
         }
-        network.succeed(&format!("member remove {} {AS_OPERATOR}", originals[original].as_str().unwrap()));
+        network.succeed(&format!("member remove {} {AS_OPERATOR}", key.as_str().unwrap()));
         let (code, log) = network.wait_for_exit(original);
         assert_eq!((code, log.contains(r#""event":"retired""#)), (Some(0), true), "{log}");
         changed(&network, 6 - original);

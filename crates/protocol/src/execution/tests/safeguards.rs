@@ -9,6 +9,7 @@ const OPERATORS: [u64; 3] = [10, 11, 12];
 fn fixture(protocol: u16) -> Fixture {
     Fixture::with(|genesis| {
         genesis.operators = OPERATORS.map(entry).into();
+        genesis.service = ServiceParameters::default();
         genesis.set_protocol_version(protocol);
     })
 }

@@ -76,7 +76,7 @@ fn r38_a_home_follows_a_rotation_to_a_new_secret_but_not_one_back() {
     network.succeed("put shared/s/a hidden-2");
     assert_eq!(sealed_with(), second);
 
-    seal(&network, &first);
+    network.succeed(&format!("account seal shared/s/ --secret {first} --reuse-secret --contact alpha --home net/operator"));
     network.shell().fail("put shared/s/a hidden-3", 4, "SealChanged");
     network.succeed("secret lift shared/s/");
     network.succeed("put shared/s/a hidden-3");
