@@ -2,7 +2,9 @@
 
 use crate::{Error, Store};
 use pbft_message::{ReplicaId, ReplicaReport, SequenceNumber};
-use pbft_services::kv::{Command, KeyRange, LeaseId, Purge, ResponseBody, SecretId, StoreError, TimedHistory};
+use pbft_services::kv::{
+    Command, Denial, KeyRange, KeySet, LeaseId, Purge, ResponseBody, SealedRange, SecretId, StoreError, TimedHistory,
+};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -31,6 +33,12 @@ pub enum PurgeError {
         "this cluster's store version cannot erase old values: its operators can run `pbft change version --service-version 6`"
     )]
     OldStoreVersion,
+    /// Some of the keys are guarded, and the client may not compact.
+    #[error(
+        "the old values of guarded keys are evidence, so only an account that may compact can purge them: have the operators run \
+         `pbft account grant ACCOUNT --compact`, and repeat this"
+    )]
+    Guarded,
     /// A pending joint write holds a value of one of the keys.
     #[error("the pending joint write {0:016x} still holds a value of these keys: repeat this once it has run or been withdrawn")]
     JointWrite(LeaseId),
@@ -47,11 +55,26 @@ impl Store {
     ///
     /// It does not reach earlier backups and receipts, or the journals and files that replicas have yet to replace.
     pub async fn purge(&self, keys: KeyRange) -> Result<Purged, Error> {
-        self.purge_except(keys, None).await
+        let versions = self.erase(keys, None).await?;
+        self.confirm_purge(versions).await
     }
 
-    /// Like [`purge`](Self::purge), but keeps the values that the range's current secret has sealed, if `spared` names that secret.
-    pub(crate) async fn purge_except(&self, keys: KeyRange, spared: Option<SecretId>) -> Result<Purged, Error> {
+    /// Purges the values of a sealed range that its current secret has not sealed. If the client may not purge the range's guarded keys,
+    /// it purges the others and then fails.
+    pub(crate) async fn purge_outdated(&self, range: &SealedRange) -> Result<Purged, Error> {
+        match self.erase(range.keys.clone().into_range(), Some(range.secret)).await {
+            Err(Error::Purge(PurgeError::Guarded)) => {}
+            versions => return self.confirm_purge(versions?).await,
+        }
+        let guarded: KeySet = self.policy().await?.policy.guards.into_iter().map(|guard| guard.keys).collect();
+        for keys in KeySet::from_iter([range.keys.clone()]).without(&guarded).intervals() {
+            self.erase(keys.clone().into_range(), Some(range.secret)).await?;
+        }
+        Err(PurgeError::Guarded.into())
+    }
+
+    /// Runs all steps of a purge, and returns the number of erased versions. It keeps the values that `spared` has sealed.
+    async fn erase(&self, keys: KeyRange, spared: Option<SecretId>) -> Result<u64, Error> {
         let store = self.patient();
         let mut purge = Purge { keys, spared, from: None };
         let mut versions = 0_u64;
@@ -60,6 +83,7 @@ impl Store {
                 Ok(ResponseBody::Purged(progress)) => progress,
                 Ok(_) => return Err(Error::UnexpectedResult),
                 Err(Error::Store(StoreError::Unsupported)) => return Err(PurgeError::OldStoreVersion.into()),
+                Err(Error::Store(StoreError::Denied(Denial::Guarded))) => return Err(PurgeError::Guarded.into()),
                 Err(error) => return Err(error),
             };
             versions = versions.saturating_add(progress.versions);
@@ -68,10 +92,14 @@ impl Store {
             }
             purge.from = progress.next;
             if purge.from.is_none() {
-                let (checkpoint, unconfirmed) = self.await_next_checkpoint().await?;
-                return Ok(Purged { versions, checkpoint, unconfirmed });
+                return Ok(versions);
             }
         }
+    }
+
+    async fn confirm_purge(&self, versions: u64) -> Result<Purged, Error> {
+        let (checkpoint, unconfirmed) = self.await_next_checkpoint().await?;
+        Ok(Purged { versions, checkpoint, unconfirmed })
     }
 
     /// Like [`timed_history`](Self::timed_history), but with the versions that a purge has hidden, and with every value left empty.
@@ -83,7 +111,7 @@ impl Store {
     /// Waits until a quorum reports the next checkpoint as stable. Returns it with the replicas that do not.
     async fn await_next_checkpoint(&self) -> Result<(SequenceNumber, Vec<ReplicaId>), Error> {
         let now = self.order_any_request().await?;
-        let interval = self.client().chain().head().genesis().parameters.checkpoint_interval;
+        let interval = self.client().chain().head().amended().parameters.checkpoint_interval;
         let checkpoint = SequenceNumber(now.0.checked_next_multiple_of(interval).unwrap_or(u64::MAX));
         let mut standing = self.await_stable(checkpoint, IDLE_CHECKPOINT_TIME).await;
         if !standing.is_settled {
@@ -107,7 +135,7 @@ impl Store {
             let reports = client.prompt_reports(client.timeout()).await;
             let behind = reports.iter().filter(|(_, report)| !report.as_ref().is_some_and(has_reached));
             let unconfirmed: Vec<ReplicaId> = behind.map(|(replica, _)| *replica).collect();
-            let has_quorum = reports.len().saturating_sub(unconfirmed.len()) >= client.chain().head().genesis().quorum();
+            let has_quorum = reports.len().saturating_sub(unconfirmed.len()) >= client.chain().head().amended().quorum();
             let is_settled = has_quorum && reports.iter().flat_map(|(_, report)| report).all(has_reached);
             if is_settled || began.elapsed() >= time {
                 return Standing { unconfirmed, has_quorum, is_settled };
@@ -117,7 +145,7 @@ impl Store {
     }
 }
 
-/// What the replicas report about a checkpoint.
+/// The replicas' reports about a checkpoint.
 struct Standing {
     unconfirmed: Vec<ReplicaId>,
     has_quorum: bool,

@@ -64,7 +64,7 @@ impl Store {
                 }
             }
         }
-        report.purged = self.purge_except(range.keys.clone().into_range(), Some(range.secret)).await;
+        report.purged = self.purge_outdated(range).await;
         Ok(report)
     }
 

@@ -130,6 +130,7 @@ pub fn failure(store: &Store, error: Error) -> Failure {
         Error::TemporaryFile(_) => Failure::io(error.to_string()),
         Error::NoRoom(_) => Failure::new(ExitCode::Refused, "NoSpace", error),
         Error::Purge(pbft_kv::PurgeError::NotStable) => Failure::new(ExitCode::Unknown, "NotStable", error),
+        Error::Purge(pbft_kv::PurgeError::Guarded) => Failure::new(ExitCode::Refused, "PermissionDenied", error),
         Error::Purge(_) => Failure::new(ExitCode::No, "NotPurged", error),
         Error::Seal(error) => seal_failure(&error),
         Error::ResultSealed { .. } => Failure::new(ExitCode::Unknown, "ResultSealed", error),

@@ -2,10 +2,10 @@
 
 use super::{require_data_access, store_failure};
 use crate::commands::account::parse_range;
-use pbft_kv::{Error, Purged, Store};
+use pbft_kv::{Purged, Store};
 use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Denial, Interval, StoreError};
+use pbft_services::kv::Interval;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::print_text;
@@ -30,6 +30,9 @@ pub struct Purge {
     /// A prefix, =KEY for one key, or START..END.
     #[arg(value_parser = parse_range)]
     range: Interval,
+    /// Allow a range without a start or an end, such as .. for all keys.
+    #[arg(long)]
+    allow_empty_key: bool,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -41,7 +44,7 @@ struct Output {
     report: PurgeReport,
 }
 
-/// What a purge has covered, and what it has not.
+/// The copies that a purge has covered, and those that it has not.
 #[derive(Serialize)]
 pub struct PurgeReport {
     erased_versions: u64,
@@ -52,6 +55,12 @@ pub struct PurgeReport {
 
 impl Purge {
     pub fn run(self) -> ExitCode {
+        // An unset shell variable in "$START..$END" must not erase the whole history.
+        let is_unbounded = self.range.end.is_none() || self.range.start <= Interval::prefix("").start;
+        if is_unbounded && !self.allow_empty_key {
+            let message = format!("the range lacks a start or an end: to purge {}, give --allow-empty-key", self.range);
+            return self.client.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
+        }
         let output = self.client.run(|cluster| self.purge(cluster));
         self.client.format.end(output.map(|report| (Output { ok: true, report }, ExitCode::Yes)), |output| {
             output.report.show(&format!("deleted or replaced value of {}", self.range));
@@ -61,15 +70,8 @@ impl Purge {
     async fn purge(&self, cluster: Cluster) -> Result<PurgeReport, Failure> {
         require_data_access(&cluster.client)?;
         let store = Store::new(cluster.client);
-        match store.purge(self.range.clone().into_range()).await {
-            Ok(purged) => Ok(purged.into()),
-            Err(Error::Store(error @ StoreError::Denied(Denial::Guarded))) => Err(Failure::new(
-                ExitCode::Refused,
-                error.name(),
-                "permission denied: the old values of guarded keys are evidence, so only an account that may compact can purge them",
-            )),
-            Err(error) => Err(store_failure(&store, error)),
-        }
+        let purged = store.purge(self.range.clone().into_range()).await;
+        purged.map(PurgeReport::from).map_err(|error| store_failure(&store, error))
     }
 }
 

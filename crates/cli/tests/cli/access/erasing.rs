@@ -146,3 +146,29 @@ fn r38_under_store_version_5_resealing_spares_the_quota_and_reports_the_old_valu
     assert_eq!(network.succeed("secret reseal shared/s/ --timeout 60s")["rewritten"], 20);
     assert!(!is_backed_up(&network, 0, "hidden-"));
 }
+
+#[test]
+fn r39_one_writer_purges_no_guarded_value_and_a_purge_follows_changed_parameters() {
+    let network = with_accounts(None);
+    let shell = network.shell();
+    for range in ["..", "shared/..", "..shared/"] {
+        assert_contains(shell.fail(&format!("purge {range}"), 2, "Usage"), "--allow-empty-key");
+    }
+    for (key, value) in [("guarded", "evidence"), ("guarded", ""), ("open", "hidden-val")] {
+        put_all(&network, AS_ALPHA, [(format!("shared/s/{key}"), value.to_owned())].into_iter());
+    }
+    network.succeed(&format!("account guard =shared/s/guarded --threshold 2 --of alpha,beta {AS_OPERATOR}"));
+    seal(&network);
+    network.succeed(&format!("change parameters checkpoint_interval=100 {AS_OPERATOR}"));
+
+    shell.fail("purge shared/s/", 4, "PermissionDenied");
+    let resealed = network.line("secret reseal shared/s/ --timeout 60s");
+    assert_eq!(resealed.code, 1);
+    assert_contains(resealed.stderr, "only an account that may compact");
+    shell.fail("get shared/s/open --rev 4", 4, "Compacted");
+    assert_eq!(network.succeed("get shared/s/guarded --rev 2")["value"], "evidence");
+
+    network.succeed(&format!("account grant alpha --compact {AS_OPERATOR}"));
+    let purged = network.succeed("secret reseal shared/s/ --timeout 60s")["purged"].clone();
+    assert_eq!((&purged["erased_versions"], purged["checkpoint"].as_u64().unwrap() % 100), (&json!(1), 0));
+}

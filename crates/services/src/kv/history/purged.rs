@@ -41,7 +41,7 @@ impl PurgedRanges {
         self.highest_among(|own| *own.start <= *key && !own.ends_by(key))
     }
 
-    pub(super) fn highest_floor(&self) -> Floor {
+    pub fn highest_floor(&self) -> Floor {
         self.highest_among(|_| true)
     }
 

@@ -16,8 +16,8 @@ const STEP_WORK: u64 = 1_000_000;
 const CACHED_RESULT_BYTES: usize = 32 << 20;
 
 impl Purge {
-    /// Whoever may delete the keys may purge them. The old values of guarded keys are evidence, so the operators must also have ruled
-    /// them out by a seal, or have trusted the account with compactions.
+    /// Whoever may delete the keys may purge them. The old values of guarded keys are evidence, so the operators must also have
+    /// trusted the account with compactions.
     pub(super) fn check_rights(&self, caller: &Caller<'_>, work: &Work) -> Result<(), Denial> {
         let keys = Interval::from(&self.keys);
         let sealed = caller.sealed.around(&keys.start).filter(|range| range.keys.reaches_end_of(&keys));
@@ -26,7 +26,7 @@ impl Purge {
         }
         let unguarded = KeySet::default();
         let mut caller = *caller;
-        if self.spared.is_some() || (caller.account.may_compact && caller.is_root()) {
+        if caller.account.may_compact && caller.is_root() {
             caller.guarded = &unguarded;
         }
         caller.check_action(&Action::Delete { keys: self.keys.clone(), previous: false }, work)

@@ -98,6 +98,7 @@ impl Search {
 
         let work = Work::new(u64::MAX);
         let mut read = 0_usize;
+        let last_purge = state.history.purged.highest_floor();
         for (passed, change) in changes.take_while(|change| change.at.revision < self.end).enumerate() {
             self.page.next = change.at;
             if passed >= budget.step_keys || read >= budget.step_bytes || work.done() >= MAX_STEP_WORK {
@@ -107,7 +108,12 @@ impl Search {
             if !reader.may_read(change.key, &work) || !self.selection.keys.contains(change.key) {
                 continue;
             }
-            let floor = state.history.floor_of_key(change.key);
+            // Only an event from before the last purge needs the search of the purged ranges.
+            let floor = if change.at.revision > last_purge.compacted {
+                state.history.zones().floor_of_key(change.key)
+            } else {
+                state.history.floor_of_key(change.key)
+            };
             let Some(record) = change.record.filter(|record| record.at.revision >= floor.oldest_event) else { return Stop::Loss };
             let wants_previous = self.selection.with_previous.contains(change.key);
             let has_previous = record.at.revision > floor.compacted;

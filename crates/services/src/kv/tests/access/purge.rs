@@ -94,7 +94,7 @@ fn r39_no_event_has_an_emptied_value() {
 }
 
 #[test]
-fn r39_guarded_keys_are_purged_only_under_a_seal_or_the_right_to_compact() {
+fn r39_guarded_keys_are_purged_only_with_the_right_to_compact() {
     let mut fixture = Fixture::with_accounts();
     let write = |fixture: &mut Fixture, value: &[u8]| {
         let JointWrite { id, digest, .. } = fixture.by(2).joint(proposal(value)).unwrap();
@@ -111,13 +111,14 @@ fn r39_guarded_keys_are_purged_only_under_a_seal_or_the_right_to_compact() {
         assert_eq!(fixture.purge(prefix, Some(secret)), Err(Denial::Sealed.into()));
     }
     assert_eq!(fixture.by(9).purge("j", Some(1)), Err(Denial::Account.into()));
+    assert_eq!(fixture.by(1).purge("j", Some(1)), Err(Denial::Guarded.into()));
     assert!(fixture.holds("plain-value"));
 
+    fixture.edit(&[edit("a", AccountEdit::Compaction(true))]).unwrap();
     assert_eq!(fixture.by(1).purge("j", Some(1)), Ok(1));
     assert!(!fixture.holds("plain-value"));
     assert_eq!(fixture.value_at("j", 2), Err(StoreError::Compacted { oldest: 3 }));
     assert_eq!(fixture.value_at("j", 3), Ok(Some(current("first"))));
-    fixture.edit(&[edit("a", AccountEdit::Compaction(true))]).unwrap();
     assert_eq!(fixture.purge("j", None), Ok(1));
     assert_eq!(fixture.trail("j"), ["4 b", "3 b", "2 b"]);
 }
@@ -149,7 +150,7 @@ fn r39_the_last_step_names_a_pending_joint_write_and_selects_the_results_with_va
     assert_eq!(selected(&mut fixture), [true, true, true, true, false, false, false]);
     assert!(fixture.store.take_purged_results().is_none());
 
-    fixture.edit(&[seal("j", 1)]).unwrap();
+    fixture.edit(&[seal("j", 1), edit("a", AccountEdit::Compaction(true))]).unwrap();
     assert_eq!(fixture.purge_step(&first_step(KeyRange::prefix("j"), Some(1))).unwrap().joint_write, Some(pending.id));
     assert_eq!(selected(&mut fixture), [false, false, false, false, false, false, true]);
 }
