@@ -151,9 +151,11 @@ fn failure(store: &Store, error: ImportError) -> Failure {
             let remedy = "use pbft recover, which keeps them, or give --without-register. Nothing was copied";
             Failure::new(ExitCode::Refused, "WouldLoseRecords", format!("{error}: {remedy}"))
         }
-        ImportError::UnknownProtection => {
-            Failure::new(ExitCode::Refused, "WouldLoseProtection", format!("{error}: upgrade it, or give --drop-protection"))
-        }
+        ImportError::UnknownProtection => Failure::new(
+            ExitCode::Refused,
+            "WouldLoseProtection",
+            format!("{error}: copy from an upgraded gateway, or give --drop-protection"),
+        ),
         ImportError::SourceChanged => Failure::new(ExitCode::No, "SourceChanged", error),
         ImportError::Protection(error) => copy_failure(error),
         _ => Failure::configuration(error),

@@ -9,7 +9,7 @@ mod writer;
 
 pub use reader::{Location, Reader};
 pub use schema::{
-    AUTH, AUTH_ENABLED, Contents, KEYS, LEASES, META, OWN, PROTECTION, ROLES, Record, SCHEDULED_COMPACTION, USERS, Users,
-    decode_revision, write_database,
+    AUTH, AUTH_ENABLED, CONSISTENT_INDEX, Contents, KEYS, LEASES, META, OWN, PROTECTION, ROLES, Record, SCHEDULED_COMPACTION,
+    USERS, Users, decode_revision, write_database,
 };
 pub use writer::Layout;

@@ -37,6 +37,10 @@ impl Reader {
             return Err(invalid("it is not a regular file"));
         }
         let file = File::open(path)?;
+        // A running etcd reuses pages, and takes writes that the copy would miss. Not every file system has locks.
+        if matches!(file.try_lock_shared(), Err(std::fs::TryLockError::WouldBlock)) {
+            return Err(invalid("etcd is using it: stop that member, or save a snapshot"));
+        }
         let meta_at = |offset: u64| {
             let mut page = [0; PAGE_SIZES.start as usize];
             file.read_exact_at(&mut page, offset).ok()?;

@@ -29,6 +29,8 @@ pub const PROTECTION: &str = "protection1";
 /// Keys in [`META`]. etcd's revision is at least that of its last compaction, even if no record has it.
 pub const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";
 const FINISHED_COMPACTION: &str = "finishedCompactRev";
+/// The key in [`META`] that every database of etcd has, and none that a gateway has written.
+pub const CONSISTENT_INDEX: &str = "consistent_index";
 
 /// The last byte of a deletion's key in the log.
 const DELETION: u8 = b't';

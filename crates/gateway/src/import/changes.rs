@@ -20,7 +20,7 @@ impl KeysByLease {
 
 /// The number of revisions that etcd has made since the import read the `copied` keys. Fails if one of those has changed.
 ///
-/// The end of a lease is no such change. Leases keep expiring after their holders have stopped, and their copies expire too.
+/// The expiry of a lease is no such change. Leases keep expiring after their holders have stopped, and their copies expire too.
 pub async fn later_revisions(server: &mut Server, copied: &KeysByLease) -> Result<u64, ImportError> {
     let (read_at, _) = server.snapshot();
     let current = server.current_revision().await?;
@@ -37,7 +37,7 @@ pub async fn later_revisions(server: &mut Server, copied: &KeysByLease) -> Resul
     }
     // No key is new, so a different count means a deletion.
     for (lease, count) in &copied.0 {
-        if remaining.0.get(lease) != Some(count) && (*lease == 0 || server.granted_ttl(*lease).await?.is_some()) {
+        if remaining.0.get(lease) != Some(count) && (*lease == 0 || !server.has_expired(*lease).await?) {
             return Err(ImportError::SourceChanged);
         }
     }

@@ -8,8 +8,8 @@ use pbft_kv::{Error, Lease, Store};
 use pbft_services::kv::StoreError;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub struct Leases<'a> {
-    store: &'a Store,
+#[derive(Default)]
+pub struct Leases {
     /// The granted time to live of each lease that the source was asked about, or `None` if it had ended.
     ttls: BTreeMap<i64, Option<u64>>,
     alive: BTreeMap<i64, Lease>,
@@ -17,11 +17,7 @@ pub struct Leases<'a> {
     pub created: u64,
 }
 
-impl<'a> Leases<'a> {
-    pub const fn new(store: &'a Store) -> Self {
-        Self { store, ttls: BTreeMap::new(), alive: BTreeMap::new(), created: 0 }
-    }
-
+impl Leases {
     /// Asks the source about those of the leases that are new.
     pub async fn look_up(&mut self, ids: &BTreeSet<i64>, source: &Source) -> Result<(), ImportError> {
         let new: Vec<i64> = ids.iter().copied().filter(|id| *id != 0 && !self.ttls.contains_key(id)).collect();
@@ -32,11 +28,10 @@ impl<'a> Leases<'a> {
     }
 
     /// Creates those of the leases that are new, under their ids and with their granted time to live.
-    pub async fn create(&mut self, ids: &BTreeSet<i64>, source: &Source) -> Result<(), ImportError> {
+    pub async fn create(&mut self, ids: &BTreeSet<i64>, source: &Source, store: &Store) -> Result<(), ImportError> {
         self.look_up(ids, source).await?;
         let missing = ids.iter().filter(|id| !self.alive.contains_key(id));
-        let (new, store): (Vec<(i64, u64)>, _) =
-            (missing.filter_map(|id| Some((*id, (*self.ttls.get(id)?)?))).collect(), self.store);
+        let new: Vec<(i64, u64)> = missing.filter_map(|id| Some((*id, (*self.ttls.get(id)?)?))).collect();
         let create = |(id, ttl): (i64, u64)| async move {
             let is_created = match store.grant(id.cast_unsigned(), ttl).await {
                 // An earlier import has created it.
@@ -58,9 +53,9 @@ impl<'a> Leases<'a> {
     }
 
     /// Gives every lease its whole time to live. It fails if one has expired with its keys, as after a long outage.
-    pub async fn renew(&self) -> Result<(), Error> {
+    pub async fn renew(&self, store: &Store) -> Result<(), Error> {
         let ids: Vec<u64> = self.alive.values().map(Lease::id).collect();
-        let renewals = stream::iter(ids).map(|id| self.store.renew(id)).buffered(MAX_CONCURRENT_LEASE_COMMANDS);
+        let renewals = stream::iter(ids).map(|id| store.renew(id)).buffered(MAX_CONCURRENT_LEASE_COMMANDS);
         renewals.try_for_each(|_| std::future::ready(Ok(()))).await
     }
 }

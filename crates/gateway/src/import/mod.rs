@@ -75,12 +75,12 @@ async fn copy(
     let ImportOptions { prefix, overwrite, .. } = options;
     // The first page fixes the revision.
     let first_page = source.next_page().await?;
-    let store = &authorise(store, prefix).await?;
     // Their holders are stopped, so the leases may expire at the source before their keys are read.
     let all_leases = source.lease_ids().await?.into_iter().collect();
-    let mut leases = Leases::new(store);
+    let mut leases = Leases::default();
     leases.look_up(&all_leases, &source).await?;
 
+    let store = &authorise(store, prefix).await?;
     let listed_users = source.users().await?;
     let protection = match source.protection(listed_users.as_ref()).await {
         Err(ImportError::UnknownProtection) if options.drop_protection => Protection::of_etcd(false),
@@ -100,11 +100,11 @@ async fn copy(
     let mut writer = Writer::begin(store, &check, prefix, *overwrite).await?;
     (writer.summary.source_revision, writer.summary.source_keys) = source.snapshot();
     if prefix.is_empty() {
-        leases.create(&all_leases, &source).await?;
+        leases.create(&all_leases, &source, store).await?;
     }
     let mut next = source.next_page().await?;
     while let Some(mut page) = next {
-        let expired = prepare_leases(&mut page, &mut leases, &source, &check).await?;
+        let expired = prepare_leases(&mut page, &mut leases, &source, store, &check).await?;
         writer.summary.expired_keys = writer.summary.expired_keys.saturating_add(expired);
         let (written, following) = tokio::join!(biased; writer.write_page(page), source.next_page());
         written?;
@@ -123,7 +123,7 @@ async fn copy(
         }
         later => writer.summary.missed_revisions = later?,
     }
-    leases.renew().await?;
+    leases.renew(store).await?;
     let summary = writer.finish().await?;
     check.finish()?;
     Ok(summary)
@@ -153,11 +153,12 @@ async fn survey(source: &mut Source, mut next: Option<Vec<KeyValue>>, check: &mu
 /// Creates the leases of a page, and removes the entries that have expired. Returns their number.
 async fn prepare_leases(
     page: &mut Vec<KeyValue>,
-    leases: &mut Leases<'_>,
+    leases: &mut Leases,
     source: &Source,
+    store: &Store,
     check: &CopyCheck,
 ) -> Result<u64, ImportError> {
-    leases.create(&page.iter().map(|entry| entry.lease).collect(), source).await?;
+    leases.create(&page.iter().map(|entry| entry.lease).collect(), source, store).await?;
     for entry in page.iter_mut() {
         if check.was_guarded(&entry.key) || (leases.has_ended(entry.lease) && source.has_outlived_lease(&entry.key).await?) {
             entry.lease = 0;

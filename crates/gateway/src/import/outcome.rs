@@ -89,8 +89,8 @@ pub enum ImportError {
     /// The store would not take or protect the keys, or its operators must still close a guard.
     #[error(transparent)]
     Protection(#[from] CopyError),
-    /// The source is a gateway that does not report the protection of its keys.
-    #[error("the source is a gateway of an earlier release, which does not report its guards and seals")]
+    /// The source is a gateway, or its snapshot, that does not report the protection of its keys.
+    #[error("the source comes from a gateway of an earlier release, which does not report its passwords, guards and seals")]
     UnknownProtection,
     /// The source has guarded keys, whose authors and approvals cannot be copied.
     #[error("the source has guarded keys, and an import copies neither their authors nor the register")]

@@ -20,10 +20,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_message::codec;
 use pbft_services::kv::Interval;
 use prost::Message;
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Mutex;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Code, Request, Response, Status};
@@ -61,6 +62,8 @@ pub struct Server {
     timeout: Duration,
     user: Option<(String, String)>,
     token: Mutex<Option<AsciiMetadataValue>>,
+    /// The time before which each lease that was looked up cannot expire.
+    expiries: Mutex<BTreeMap<i64, Instant>>,
     /// The request for the first page, without a revision.
     first: RangeRequest,
     /// The request for the next page, or `None` after the last.
@@ -109,7 +112,17 @@ impl Server {
         let first = RangeRequest { key: start.0, range_end, limit: FIRST_PAGE_KEYS, ..RangeRequest::default() };
         let next = Some(first.clone());
         let (channel, timeout, user) = (config.connect().await?, config.timeout, config.user.clone());
-        let server = Self { channel, timeout, user, token: Mutex::new(None), first, next, snapshot: None, reported: None };
+        let server = Self {
+            channel,
+            timeout,
+            user,
+            token: Mutex::new(None),
+            expiries: Mutex::default(),
+            first,
+            next,
+            snapshot: None,
+            reported: None,
+        };
         server.log_in().await.map_err(|status| failure(&status)).map(|()| server)
     }
 
@@ -214,8 +227,17 @@ impl Server {
     /// The seconds for which a lease was granted, or `None` if it has ended.
     pub async fn granted_ttl(&self, id: i64) -> Result<Option<u64>, ImportError> {
         let send = |channel, request| async move { LeaseClient::new(channel).lease_time_to_live(request).await };
+        let asked = Instant::now();
         let lease = self.call(LeaseTimeToLiveRequest { id, keys: false }, send).await.map_err(|status| failure(&status))?;
-        Ok(lease.granted_ttl.try_into().ok().filter(|_| lease.ttl >= 0))
+        let Ok(left) = u64::try_from(lease.ttl) else { return Ok(None) };
+        lock(&self.expiries).extend(asked.checked_add(Duration::from_secs(left)).map(|expiry| (id, expiry)));
+        Ok(lease.granted_ttl.try_into().ok())
+    }
+
+    /// Whether a lease has ended, and cannot be shown to have been revoked before its time.
+    pub async fn has_expired(&self, id: i64) -> Result<bool, ImportError> {
+        let has_ended = self.granted_ttl(id).await?.is_none();
+        Ok(has_ended && lock(&self.expiries).get(&id).is_none_or(|expiry| *expiry <= Instant::now()))
     }
 
     /// The roles and users, or `None` if etcd does not list them for this user.

@@ -4,8 +4,8 @@
 
 use super::outcome::ImportError;
 use crate::database::{
-    AUTH, AUTH_ENABLED, KEYS, LEASES, Location, META, OWN, PROTECTION, ROLES, Reader, SCHEDULED_COMPACTION, USERS, Users,
-    decode_revision,
+    AUTH, AUTH_ENABLED, CONSISTENT_INDEX, KEYS, LEASES, Location, META, OWN, PROTECTION, ROLES, Reader, SCHEDULED_COMPACTION,
+    USERS, Users, decode_revision,
 };
 use crate::protection::Protection;
 use crate::proto::{KeyValue, StoredLease};
@@ -29,7 +29,8 @@ pub struct SnapshotFile {
     /// The granted time to live of each lease.
     pub leases: BTreeMap<i64, u64>,
     pub users: Users,
-    pub protection: Protection,
+    /// `None` if a gateway of an earlier release has written the file.
+    pub protection: Option<Protection>,
 }
 
 impl SnapshotFile {
@@ -88,25 +89,32 @@ impl SnapshotFile {
 }
 
 /// The protection that a gateway has recorded, or else that of etcd's passwords.
-fn read_protection(reader: &Reader) -> io::Result<Protection> {
+fn read_protection(reader: &Reader) -> io::Result<Option<Protection>> {
     let mut needs_login = false;
     reader.for_each(AUTH, |name, value, _| {
         needs_login |= name == AUTH_ENABLED.as_bytes() && value == [1];
         Ok(())
     })?;
-    let mut protection = Protection::of_etcd(false);
+    let mut protection = None;
+    reader.for_each(META, |name, _, _| {
+        if name == CONSISTENT_INDEX.as_bytes() {
+            protection = Some(Protection::of_etcd(false));
+        }
+        Ok(())
+    })?;
     reader.for_each(OWN, |name, value, _| {
         if name != PROTECTION.as_bytes() {
             return Err(io::Error::new(ErrorKind::InvalidData, "a later release has written it: import it with that release"));
         }
-        protection = codec::decode(value).map_err(|_| malformed())?;
+        protection = Some(codec::decode(value).map_err(|_| malformed())?);
         Ok(())
     })?;
+    let Some(mut protection) = protection else { return Ok(None) };
     // An etcd that was restored from a gateway's snapshot keeps the record, and may have enabled authentication since.
     if needs_login && !protection.has_logins() {
         protection = Protection { guards: protection.guards, sealed: protection.sealed, ..Protection::of_etcd(true) };
     }
-    Ok(protection)
+    Ok(Some(protection))
 }
 
 fn decode_all<T: Message + Default>(reader: &Reader, bucket: &str) -> io::Result<Vec<T>> {
@@ -136,5 +144,31 @@ mod tests {
         write_database(&mut file, layout, records(), &contents).unwrap();
         let page = SnapshotFile::open(file.path(), b"").unwrap().next_page().unwrap();
         assert_eq!(page, Some(vec![entry("held", 7), entry("orphan", 0)]));
+
+        // etcd holds this lock while it runs.
+        file.as_file().lock().unwrap();
+        let refusal = SnapshotFile::open(file.path(), b"").err().unwrap();
+        assert!(refusal.to_string().contains("etcd is using it"), "{refusal}");
+    }
+
+    #[test]
+    fn the_protection_of_a_file_is_unknown_unless_etcd_or_a_current_gateway_has_written_it() {
+        let protection_of = |bytes: &[u8]| {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            // A database without a hash, as a member has it.
+            std::fs::write(&file, &bytes[..bytes.len() / 4096 * 4096]).unwrap();
+            SnapshotFile::open(file.path(), b"").unwrap().protection
+        };
+        let protection = Protection::of_etcd(true);
+        let contents = Contents { revision: 1, leases: BTreeMap::new(), users: Users::default(), protection: protection.clone() };
+        let mut bytes = Vec::new();
+        let layout = write_database(&mut io::sink(), Layout::default(), std::iter::empty(), &contents).unwrap();
+        write_database(&mut bytes, layout, std::iter::empty(), &contents).unwrap();
+        assert_eq!(protection_of(&bytes), Some(protection));
+
+        // An earlier release wrote no such bucket.
+        let name = bytes.windows(OWN.len()).position(|window| window == OWN.as_bytes()).unwrap();
+        bytes[name + 3] = b'u';
+        assert_eq!(protection_of(&bytes), None);
     }
 }

@@ -50,7 +50,7 @@ impl Source {
     pub async fn protection(&mut self, users: Option<&Users>) -> Result<Protection, ImportError> {
         match self {
             Self::Server(server) => server.protection(users).await,
-            Self::File(file) => Ok(file.protection.clone()),
+            Self::File(file) => file.protection.clone().ok_or(ImportError::UnknownProtection),
         }
     }
 

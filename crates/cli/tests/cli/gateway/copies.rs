@@ -201,15 +201,16 @@ fn a_snapshot_holds_every_key_or_is_refused_and_its_keys_keep_needing_a_password
 
 /// Imports the prefix `a`, and calls `write` after the import has fixed its revision. Returns the exit code and the document.
 fn import_during(source: &Gateway, target: &mut Network, write: impl FnOnce()) -> (Option<i32>, Value) {
-    let ranges = || source.get("/metrics").1.lines().find(|line| line.contains(r#"{method="Range",code="Ok"}"#)).map(str::to_owned);
-    // The import reads its first page, and then waits for the target.
+    let is_lookup = |line: &&str| line.contains(r#"{method="LeaseTimeToLive",code="Ok"}"#);
+    let lookups = || source.get("/metrics").1.lines().find(is_lookup).map(str::to_owned);
+    // The import reads its first page, looks up the source's only lease, and then waits for the target.
     target.kill_all();
-    let before = ranges();
+    let before = lookups();
     let mut import = command();
     import.args(["import", "--endpoints", &source.url, "--prefix", "a", "--timeout", "60s", "-o", "json", "--home"]);
     let log = tempfile::NamedTempFile::new_in(target.folder()).unwrap().keep().unwrap().1;
     let mut import = Process::spawn(import.arg(target.client()), log).unwrap();
-    eventually("the first page", || (ranges() != before).then_some(()));
+    eventually("the lookup", || (lookups() != before).then_some(()));
     write();
     (0..4).for_each(|replica| target.restart(replica));
     let code = import.wait().unwrap().code();
@@ -232,16 +233,24 @@ fn r30_an_import_fails_if_its_source_changes_the_keys_and_a_repetition_completes
     let (code, failure) = import_during(&old, &mut target, || drop(old.put("a1", "new")));
     assert_eq!((code, &failure["error"]["code"]), (Some(1), &json!("SourceChanged")));
 
-    // Other keys may change, and leases may end. The store then ends above the source's revision.
+    let (code, failure) = import_during(&old, &mut target, || drop(old.call("lease/revoke", json!({ "ID": 7 }))));
+    assert_eq!((code, &failure["error"]["code"]), (Some(1), &json!("SourceChanged")));
+
+    // Other keys may change, and leases may expire. The store then ends above the source's revision.
+    old.call("lease/grant", json!({ "ID": 8, "TTL": 10 }));
+    old.call("kv/put", json!({ "key": base64("a5"), "lease": 8 }));
     let (code, summary) = import_during(&old, &mut target, || {
         old.put("b", "outside");
-        old.call("lease/revoke", json!({ "ID": 7 }));
+        eventually("the expiry", || (source.line("get a5").code == 1).then_some(()));
     });
-    let fields = ["is_resumed", "source_revision", "missed_revisions", "revision"].map(|name| &summary[name]);
-    assert_eq!((code, json!(fields)), (Some(0), json!([true, 6, 2, 9])), "{summary}");
+    let fields = ["is_resumed", "source_revision", "missed_revisions"].map(|name| &summary[name]);
+    assert_eq!((code, json!(fields)), (Some(0), json!([true, 8, 2])), "{summary}");
+    assert!(summary["revision"].as_u64() > Some(10), "{summary}");
+    target.succeed("lease revoke 8");
     assert_eq!(entries(&target), entries(&source));
 
     // A store with other keys cannot resume, and must not keep a key that the source deletes before the repetition.
+    old.call("lease/grant", json!({ "ID": 9, "TTL": 600 }));
     target.succeed("put other 1");
     target.succeed("del a --prefix");
     let (code, failure) = import_during(&old, &mut target, || delete("a2"));
