@@ -18,8 +18,9 @@ pub async fn check_existing_keys(client: &Submitter, workload: &Workload) -> Res
         return Ok(());
     }
     let unreadable = |error| Failure::io(format!("cannot check that the benchmark's keys are unused: {error}; see --overwrite"));
-    let is_foreign =
-        |entry: &&Entry| number_of(&entry.key).is_some_and(|number| number < workload.keys) && !is_own_value(&entry.value);
+    let is_foreign = |entry: &&Entry| {
+        number_of(&entry.key).is_some_and(|number| number < workload.keys) && !is_own_value(&entry.value, workload.payload)
+    };
     let end = if workload.keys < SORTED_KEYS { key(workload.keys) } else { END_OF_ALL.to_vec() };
     let mut start = key(0);
     loop {

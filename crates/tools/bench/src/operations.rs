@@ -125,8 +125,9 @@ pub fn number_of(found: &[u8]) -> Option<u64> {
 }
 
 /// Whether a benchmark wrote this value. One that is shorter than the mark is not recognised.
-pub fn is_own_value(value: &[u8]) -> bool {
-    value.starts_with(MARK)
+pub fn is_own_value(value: &[u8], payload: usize) -> bool {
+    // A payload that is shorter than the mark has only its start.
+    value.starts_with(MARK) || MARK.get(..payload) == Some(value)
 }
 
 #[cfg(test)]

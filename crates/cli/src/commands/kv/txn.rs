@@ -289,9 +289,10 @@ impl StepInput {
         }
         // An unset shell variable, or a forgotten key, must not wipe the store.
         let key = self.key.as_ref().or(self.key_base64.as_ref());
-        if is_deletion && key.map_or(self.prefix, String::is_empty) {
+        let end = self.to.as_ref().or(self.to_base64.as_ref());
+        if is_deletion && (key.map_or(!self.all, String::is_empty) || end.is_some_and(String::is_empty)) {
             return Err(usage(
-                r#"the key of a deletion is empty or missing; to delete every key, write {"op": "delete", "all": true}"#,
+                r#"the key or the end of a deletion is empty or missing; to delete every key, write {"op": "delete", "all": true}"#,
             ));
         }
         // A deletion names its keys as a range does.

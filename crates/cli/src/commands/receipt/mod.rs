@@ -3,7 +3,7 @@
 mod trust;
 mod verify;
 
-pub use trust::TrustOptions;
+pub use trust::{Trust, TrustOptions};
 pub use verify::{decode as decode_receipts, sealed_values_of};
 
 use pbft_node::ExitCode;

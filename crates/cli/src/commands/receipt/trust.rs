@@ -1,7 +1,7 @@
-//! Decides whose signatures on a receipt count, from the genesis and from the hand-offs that a home knows.
+//! Decides whose signatures on a receipt or backup count, from the genesis and from the hand-offs that a home knows.
 
 use pbft_files::parent_directory;
-use pbft_message::{Chain, Epoch, InvalidReceipt, Receipt, Verified};
+use pbft_message::{Chain, Epoch, HandOff, InvalidReceipt, Receipt, Verified};
 use pbft_toolkit::client_home::{find_genesis, local_chain};
 use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
@@ -18,27 +18,52 @@ pub struct TrustOptions {
     min_epoch: Option<u64>,
 }
 
-/// What a verifier knows of the cluster.
+/// A verifier's knowledge of the cluster.
 pub struct Trust {
     known: Chain,
     min_epoch: Option<Epoch>,
 }
 
 impl TrustOptions {
-    /// Reads the genesis, and the hand-offs in `home` and beside the genesis. The home of another cluster adds nothing.
     pub fn read(&self, home: Option<&Path>) -> Result<Trust, Failure> {
-        let mut known = Chain::new(Arc::new(find_genesis(self.genesis.as_deref(), home)?));
-        for directory in home.into_iter().chain(self.genesis.as_deref().map(parent_directory)) {
+        Trust::read(self.genesis.as_deref(), home, self.min_epoch)
+    }
+}
+
+impl Trust {
+    /// Reads the genesis, and the hand-offs in `home` and beside the genesis. The home of another cluster adds nothing.
+    pub fn read(genesis: Option<&Path>, home: Option<&Path>, min_epoch: Option<u64>) -> Result<Self, Failure> {
+        let mut known = Chain::new(Arc::new(find_genesis(genesis, home)?));
+        for directory in home.into_iter().chain(genesis.map(parent_directory)) {
             if find_genesis(None, Some(directory)).is_ok_and(|genesis| genesis.cluster_id() == known.cluster_id()) {
                 let extended = known.extend(local_chain(directory)?.hand_offs());
                 known = extended.map_err(|error| Failure::configuration(format!("{}: {error}", directory.display())))?;
             }
         }
-        Ok(Trust { known, min_epoch: self.min_epoch.map(Epoch) })
+        Ok(Self { known, min_epoch: min_epoch.map(Epoch) })
     }
-}
 
-impl Trust {
+    pub const fn known(&self) -> &Chain {
+        &self.known
+    }
+
+    /// Refuses a backup whose hand-offs end in an epoch that is not trusted, or contradict the known ones.
+    pub fn check_backup(&self, hand_offs: &[HandOff]) -> Result<(), String> {
+        self.known.extend(hand_offs).map_err(|error| error.to_string())?;
+        let (epoch, required) = (hand_offs.len() as u64, self.min_epoch().0);
+        if epoch >= required {
+            return Ok(());
+        }
+        Err(format!(
+            "the backup was certified in epoch {epoch}, but at least epoch {required} is required, because retired keys could have \
+             forged it. Use a newer backup, or give --min-epoch {epoch} if you have had this one since before they were retired"
+        ))
+    }
+
+    fn min_epoch(&self) -> Epoch {
+        self.min_epoch.unwrap_or_else(|| self.known.oldest_trusted_epoch())
+    }
+
     /// Whether the cluster's service is the key-value store.
     pub fn is_store(&self) -> bool {
         self.known.head().genesis().service.name == "kv"
@@ -55,7 +80,7 @@ impl Trust {
     }
 
     fn verify(&self, receipt: Receipt) -> Result<Verified<Receipt>, String> {
-        let min_epoch = self.min_epoch.unwrap_or_else(|| self.known.oldest_trusted_epoch());
+        let min_epoch = self.min_epoch();
         let receipt = receipt.verify(self.known.head().genesis().clone(), min_epoch).map_err(|error| match error {
             InvalidReceipt::OldEpoch { epoch, .. } if self.min_epoch.is_none() => format!(
                 "{error}, because keys that are now retired could have forged it. Get a new receipt, or give --min-epoch {} if you \

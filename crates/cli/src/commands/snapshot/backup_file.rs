@@ -108,3 +108,8 @@ pub fn failure(error: BackupError) -> Failure {
     };
     Failure::new(exit, code, error)
 }
+
+/// The failure for a backup whose signers are not trusted.
+pub fn untrusted(reason: String) -> Failure {
+    Failure::new(ExitCode::No, "Invalid", reason)
+}

@@ -1,15 +1,17 @@
 //! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
-use super::backup_file::{invalid, open};
+use super::backup_file::{invalid, open, untrusted};
 use crate::commands::data::chunk_files;
 use crate::commands::import::copy_failure;
 use crate::commands::kv::{require_data_access, store_failure};
+use crate::commands::receipt::Trust;
 use futures_util::future::try_join_all;
 use pbft_backup::FetchOptions;
 use pbft_gateway::import::{CopyCheck, Protection, login_for_copy};
 use pbft_kv::{Retries, Store, Waves};
 use pbft_message::{Authenticator, Blob, Configuration, Genesis, ServiceParameters};
 use pbft_node::ExitCode;
+use pbft_protocol::execution::saved_hand_offs;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
@@ -17,7 +19,7 @@ use pbft_services::kv::{
     Operation, Put, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
 };
 use pbft_storage::ChunkFiles;
-use pbft_toolkit::client_home::{ClientOptions, Cluster, read_genesis};
+use pbft_toolkit::client_home::{ClientOptions, Cluster};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{print_stderr, print_text};
 use serde::Serialize;
@@ -37,6 +39,10 @@ pub struct Load {
     /// The genesis of the lost cluster.
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
+    /// Refuse a backup that was certified before this epoch. By default, the epochs are refused in which the hand-offs beside the
+    /// genesis show more than f replicas' keys to be retired.
+    #[arg(long, value_name = "N")]
+    min_epoch: Option<u64>,
     /// Load the keys although that loses the register's joint writes, or the authors in an append-only range.
     #[arg(long)]
     without_register: bool,
@@ -81,9 +87,10 @@ impl Load {
     }
 
     fn load(&self) -> Result<Output, Failure> {
-        let lost = Arc::new(read_genesis(&self.genesis)?);
+        let trust = Trust::read(Some(&self.genesis), Some(&self.client.home), self.min_epoch)?;
+        let lost = trust.known().head().genesis();
         let scratch = tempfile::tempdir().map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
-        let store = self.store(&lost, chunk_files(scratch.path())?.as_ref())?;
+        let store = self.store(&trust, chunk_files(scratch.path())?.as_ref())?;
         if store.has_permanent_records() && !self.without_register {
             let message = "the backup has an append-only range or joint writes, and this command copies neither their authors nor the \
                            register. Use pbft recover, which keeps them, or give --without-register. Nothing was loaded";
@@ -140,14 +147,17 @@ impl Load {
     }
 
     /// Verifies the backup, and returns the store as it was after the backup's last batch. Its large chunks go to `files`.
-    fn store(&self, lost: &Arc<Genesis>, files: Option<&ChunkFiles>) -> Result<KeyValueStore, Failure> {
+    fn store(&self, trust: &Trust, files: Option<&ChunkFiles>) -> Result<KeyValueStore, Failure> {
+        let lost = trust.known().head().genesis();
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
         }
         let backup = self.fetch.fetch(&self.file, lost.cluster_id(), &std::env::temp_dir())?;
         // The batches must run under the lost cluster's exact limits, or operations that it refused would succeed.
         let file = open(backup.path())?.unpacking_into(files);
-        let replayed = replay_backup(file, KeyValueStore::new(&lost.service), &Authenticator::new(lost.clone()));
+        trust.check_backup(&saved_hand_offs(file.header())).map_err(untrusted)?;
+        let authenticator = Authenticator::new(lost.clone()).with_chain(trust.known().clone());
+        let replayed = replay_backup(file, KeyValueStore::new(&lost.service), &authenticator);
         let state = replayed.map_err(invalid)?.snapshot();
         let chunks = (0..state.chunk_count()).map(|index| state.handle(index)).collect();
         drop(state);

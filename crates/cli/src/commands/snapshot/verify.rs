@@ -1,17 +1,16 @@
 //! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
-use super::backup_file::{Extent, invalid, open};
+use super::backup_file::{Extent, invalid, open, untrusted};
+use crate::commands::receipt::Trust;
 use pbft_backup::FetchOptions;
 use pbft_crypto::Digest;
 use pbft_message::Authenticator;
 use pbft_node::ExitCode;
 use pbft_replica::verify_backup;
-use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{FormatOption, print_text};
 use serde::Serialize;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 #[derive(clap::Args)]
 pub struct Verify {
@@ -20,6 +19,10 @@ pub struct Verify {
     /// The genesis of the cluster.
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
+    /// Refuse a backup that was certified before this epoch. By default, the epochs are refused in which the hand-offs beside the
+    /// genesis show more than f replicas' keys to be retired.
+    #[arg(long, value_name = "N")]
+    min_epoch: Option<u64>,
     #[command(flatten)]
     fetch: FetchOptions,
     #[command(flatten)]
@@ -48,10 +51,12 @@ impl Verify {
     }
 
     fn verify(&self) -> Result<Output, Failure> {
-        let genesis = Arc::new(read_genesis(&self.genesis)?);
+        let trust = Trust::read(Some(&self.genesis), None, self.min_epoch)?;
+        let genesis = trust.known().head().genesis().clone();
         let cluster_id = genesis.cluster_id();
         let backup = self.fetch.fetch(&self.file, cluster_id, &std::env::temp_dir())?;
         let contents = verify_backup(open(backup.path())?, &Authenticator::new(genesis)).map_err(invalid)?;
+        trust.check_backup(&contents.hand_offs).map_err(untrusted)?;
         let signers =
             contents.certificate().into_iter().flat_map(|stable| &stable.checkpoints).map(|(signer, _)| signer.0).collect();
         Ok(Output { ok: true, cluster_id, extent: Extent::of(&contents), signers })

@@ -234,3 +234,21 @@ fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
     network.refuse(&format!("member replace 3 --with new.toml --force --timeout 5s {AS_OPERATOR}"), "WouldLoseQuorum");
     assert_eq!(network.succeed("member list"), before);
 }
+
+#[test]
+fn r22_a_backup_that_retired_keys_have_certified_is_refused_unless_its_epoch_is_given() {
+    let network = Network::start(None);
+    network.succeed("put a 1");
+    network.succeed("snapshot save net/replica-0 old.backup");
+    for (epoch, replica) in [(1, 2), (2, 3)] {
+        rotate(&network, replica);
+        wait_for_epoch(&network, epoch, 4);
+    }
+    network.succeed("del a");
+    for command in ["verify", "load"] {
+        let line = format!("snapshot {command} old.backup --genesis net/operator/genesis.toml");
+        assert!(network.shell().fail(&line, 1, "Invalid").contains("retired keys could have forged it"));
+        network.succeed(&format!("{line} --min-epoch 0"));
+    }
+    assert_eq!(network.succeed("get a")["value"], "1");
+}
