@@ -230,7 +230,10 @@ impl Server {
         let asked = Instant::now();
         let lease = self.call(LeaseTimeToLiveRequest { id, keys: false }, send).await.map_err(|status| failure(&status))?;
         let Ok(left) = u64::try_from(lease.ttl) else { return Ok(None) };
-        lock(&self.expiries).extend(asked.checked_add(Duration::from_secs(left)).map(|expiry| (id, expiry)));
+        // The source has rounded the seconds.
+        if let Some(expiry) = asked.checked_add(Duration::from_secs(left.saturating_sub(1))) {
+            lock(&self.expiries).insert(id, expiry);
+        }
         Ok(lease.granted_ttl.try_into().ok())
     }
 

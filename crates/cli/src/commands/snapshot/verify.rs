@@ -56,7 +56,7 @@ impl Verify {
         let cluster_id = genesis.cluster_id();
         let backup = self.fetch.fetch(&self.file, cluster_id, &std::env::temp_dir())?;
         let contents = verify_backup(open(backup.path())?, &Authenticator::new(genesis)).map_err(invalid)?;
-        trust.check_backup(&contents.hand_offs).map_err(untrusted)?;
+        trust.check_backup(contents.hand_offs()).map_err(untrusted)?;
         let signers =
             contents.certificate().into_iter().flat_map(|stable| &stable.checkpoints).map(|(signer, _)| signer.0).collect();
         Ok(Output { ok: true, cluster_id, extent: Extent::of(&contents), signers })

@@ -246,7 +246,7 @@ fn r30_an_import_fails_if_its_source_changes_the_keys_and_a_repetition_completes
     let fields = ["is_resumed", "source_revision", "missed_revisions"].map(|name| &summary[name]);
     assert_eq!((code, json!(fields)), (Some(0), json!([true, 8, 2])), "{summary}");
     assert!(summary["revision"].as_u64() > Some(10), "{summary}");
-    target.succeed("lease revoke 8");
+    eventually("the expiry of the copy", || (target.line("get a5").code == 1).then_some(()));
     assert_eq!(entries(&target), entries(&source));
 
     // A store with other keys cannot resume, and must not keep a key that the source deletes before the repetition.
