@@ -3,7 +3,7 @@
 use crate::{Error, Store};
 use pbft_message::{ReplicaId, ReplicaReport, SequenceNumber};
 use pbft_services::kv::{
-    Command, Denial, KeyRange, KeySet, LeaseId, Purge, ResponseBody, SealedRange, SecretId, StoreError, TimedHistory,
+    Command, Denial, Interval, KeyRange, KeySet, LeaseId, Purge, ResponseBody, SealedRange, SecretId, StoreError, TimedHistory,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -36,7 +36,7 @@ pub enum PurgeError {
     /// Some of the keys are guarded, and the client may not compact.
     #[error(
         "the old values of guarded keys are evidence, so only an account that may compact can purge them: have the operators run \
-         `pbft account grant ACCOUNT --compact`, and repeat this"
+         `pbft account grant ACCOUNT --compact --post`, and repeat this"
     )]
     Guarded,
     /// A pending joint write holds a value of one of the keys.
@@ -59,18 +59,21 @@ impl Store {
         self.confirm_purge(versions).await
     }
 
-    /// Purges the values of a sealed range that its current secret has not sealed. If the client may not purge the range's guarded keys,
-    /// it purges the others and then fails.
+    /// Purges the values of a sealed range that its current secret has not sealed. If guarded keys have such values that the
+    /// client may not purge, it purges the others and then fails.
     pub(crate) async fn purge_outdated(&self, range: &SealedRange) -> Result<Purged, Error> {
-        match self.erase(range.keys.clone().into_range(), Some(range.secret)).await {
+        let erase = async |keys: &Interval| self.erase(keys.clone().into_range(), Some(range.secret)).await;
+        match erase(&range.keys).await {
             Err(Error::Purge(PurgeError::Guarded)) => {}
             versions => return self.confirm_purge(versions?).await,
         }
         let guarded: KeySet = self.policy().await?.policy.guards.into_iter().map(|guard| guard.keys).collect();
+        let mut versions = 0_u64;
         for keys in KeySet::from_iter([range.keys.clone()]).without(&guarded).intervals() {
-            self.erase(keys.clone().into_range(), Some(range.secret)).await?;
+            versions = versions.saturating_add(erase(keys).await?);
         }
-        Err(PurgeError::Guarded.into())
+        erase(&range.keys).await?;
+        self.confirm_purge(versions).await
     }
 
     /// Runs all steps of a purge, and returns the number of erased versions. It keeps the values that `spared` has sealed.

@@ -171,4 +171,6 @@ fn r39_one_writer_purges_no_guarded_value_and_a_purge_follows_changed_parameters
     network.succeed(&format!("account grant alpha --compact {AS_OPERATOR}"));
     let purged = network.succeed("secret reseal shared/s/ --timeout 60s")["purged"].clone();
     assert_eq!((&purged["erased_versions"], purged["checkpoint"].as_u64().unwrap() % 100), (&json!(1), 0));
+    network.succeed(&format!("account revoke alpha --compact {AS_OPERATOR}"));
+    assert_eq!(network.succeed("secret reseal shared/s/ --timeout 60s")["purged"]["erased_versions"], 0);
 }

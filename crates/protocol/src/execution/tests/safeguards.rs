@@ -75,6 +75,8 @@ fn r36_a_withdrawn_approval_does_not_count_until_its_operator_reinstates_it() {
     assert!(fixture.executor.check_action(&signed(&quota(&fixture, 4096), &[10, 11])).is_ok());
 
     assert_eq!(set(&mut fixture, 11, &change, false), Some(Ok(vec![])));
+    // The epoch ends at the next checkpoint, and one more request must come before it.
+    fixture.reach_checkpoint();
     assert!(apply(&mut fixture, action));
     assert_eq!(set(&mut fixture, 11, &change, true), Some(Err(WithdrawalError::TooLate)));
 }

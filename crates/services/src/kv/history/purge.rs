@@ -6,9 +6,8 @@ use super::segment::Segment;
 use super::state::History;
 use crate::kv::access::AccountId;
 use crate::kv::command::Stage;
-use crate::kv::refusal::Exceeded;
 use crate::kv::work::{Task, Work};
-use crate::kv::{Cursor, Purge, SEALING_OVERHEAD};
+use crate::kv::{Cursor, Denial, Purge, SEALING_OVERHEAD, StoreError};
 use pbft_chunkmap::ChunkStore;
 use std::sync::Arc;
 
@@ -18,6 +17,8 @@ pub(in crate::kv) struct HistoryPurge<'a> {
     /// The last revision whose replaced values are erased.
     pub through: u64,
     pub account: AccountId,
+    /// If this is false, the purge fails at the first value that it would erase.
+    pub may_erase: bool,
     pub store: &'a dyn ChunkStore,
     pub work: &'a Work,
 }
@@ -32,7 +33,7 @@ struct Place {
 impl History {
     /// Purges the first segment that has records from `from` on, in this queue or a later one. Returns the number of erased values and
     /// the next stage.
-    pub fn purge_segment(&mut self, job: &HistoryPurge<'_>, queue: u32, from: Cursor) -> Result<(u64, Stage), Exceeded> {
+    pub fn purge_segment(&mut self, job: &HistoryPurge<'_>, queue: u32, from: Cursor) -> Result<(u64, Stage), StoreError> {
         let Some((place, segment, last)) = self.segment_from(queue as usize, from, job.through) else {
             return Ok((0, Stage::Map { slot: 0 }));
         };
@@ -41,6 +42,9 @@ impl History {
         let newest = erased.last().map(|(_, record)| record.at.revision);
         let erased: Vec<usize> = erased.into_iter().map(|(index, _)| index).collect();
         if let Some(newest) = newest {
+            if !job.may_erase {
+                return Err(Denial::Guarded.into());
+            }
             job.work.afford(Task::Rewrite(segment.size.copied() as usize));
             // Values that are spared stay readable, if they were replaced after the last erased one.
             let floor = if job.purge.spared.is_some() { newest } else { job.through };

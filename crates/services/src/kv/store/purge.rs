@@ -17,7 +17,7 @@ const CACHED_RESULT_BYTES: usize = 32 << 20;
 
 impl Purge {
     /// Whoever may delete the keys may purge them. The old values of guarded keys are evidence, so the operators must also have
-    /// trusted the account with compactions.
+    /// trusted the account with compactions. Without that, a purge that spares values may still confirm that it has nothing to erase.
     pub(super) fn check_rights(&self, caller: &Caller<'_>, work: &Work) -> Result<(), Denial> {
         let keys = Interval::from(&self.keys);
         let sealed = caller.sealed.around(&keys.start).filter(|range| range.keys.reaches_end_of(&keys));
@@ -26,7 +26,7 @@ impl Purge {
         }
         let unguarded = KeySet::default();
         let mut caller = *caller;
-        if caller.account.may_compact && caller.is_root() {
+        if self.spared.is_some() || (caller.account.may_compact && caller.is_root()) {
             caller.guarded = &unguarded;
         }
         caller.check_action(&Action::Delete { keys: self.keys.clone(), previous: false }, work)
@@ -40,7 +40,10 @@ impl KeyValueStore {
         let first = PurgeCursor { through: u64::MAX, stage: Stage::History { queue: 0, from: Cursor::start_of(0) } };
         let PurgeCursor { through, mut stage } = purge.from.unwrap_or(first);
         let through = through.min(self.state.revision);
-        let job = HistoryPurge { purge, through, account: call.writer.account, store: &*self.storage.chunks, work: call.work };
+        let account = call.writer.account;
+        let is_trusted = call.is_root && self.state.access.may_compact(account);
+        let may_erase = is_trusted || !self.state.has_guard_among(&(&purge.keys).into());
+        let job = HistoryPurge { purge, through, account, may_erase, store: &*self.storage.chunks, work: call.work };
 
         let mut progress = PurgeProgress::default();
         loop {
@@ -69,6 +72,11 @@ impl KeyValueStore {
 }
 
 impl State {
+    fn has_guard_among(&self, keys: &Interval) -> bool {
+        let keys = KeySet::from_iter([keys.clone()]);
+        self.access.policy().guards.iter().any(|guard| keys.overlaps(&guard.keys))
+    }
+
     fn joint_write_with_value(&self, purge: &Purge, work: &Work) -> Option<LeaseId> {
         let found = self.access.proposals().find(|(_, proposal)| {
             work.afford(Task::Load(proposal.transaction.len()));

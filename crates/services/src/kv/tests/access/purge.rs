@@ -117,6 +117,8 @@ fn r39_guarded_keys_are_purged_only_with_the_right_to_compact() {
     fixture.edit(&[edit("a", AccountEdit::Compaction(true))]).unwrap();
     assert_eq!(fixture.by(1).purge("j", Some(1)), Ok(1));
     assert!(!fixture.holds("plain-value"));
+    assert_eq!(fixture.by(2).purge("j", Some(1)), Ok(0), "any writer can confirm that nothing is left");
+    fixture.by(1);
     assert_eq!(fixture.value_at("j", 2), Err(StoreError::Compacted { oldest: 3 }));
     assert_eq!(fixture.value_at("j", 3), Ok(Some(current("first"))));
     assert_eq!(fixture.purge("j", None), Ok(1));
