@@ -10,6 +10,7 @@ mod suspend;
 
 pub use arguments::parse_range;
 pub use propose::{CurrentPolicy, approve_policy, report_if_done, submit_policy};
+pub use secret_reuse::past_seals;
 
 use arguments::{Keys, Rights};
 use pbft_crypto::PublicKey;

@@ -112,7 +112,8 @@ impl Shown {
             ));
         }
         print_text(&format!(
-            "Checked offline: the proposal is stale if the cluster has left epoch {}, or a revision named above.",
+            "Checked offline: the proposal is stale if the cluster has left epoch {}, or a revision named above. Withdrawn \
+             approvals are listed here, but do not count.",
             self.epoch
         ));
     }

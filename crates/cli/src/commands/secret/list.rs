@@ -1,9 +1,10 @@
 //! `pbft secret list`: compares the policy's sealed ranges with the secrets in a home, and with those that their values need.
 
+use crate::commands::account::past_seals;
 use crate::commands::kv::{require_data_access, require_store, sealed_range_json, store_failure};
 use pbft_kv::{Census, Error, Secret, Store};
 use pbft_node::ExitCode;
-use pbft_services::kv::{SealedRange, SealedRanges, SecretId, StoreError};
+use pbft_services::kv::{Interval, KeySet, REGISTER_STORE_VERSION, SealedRange, SealedRanges, SecretId, StoreError};
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::output::{print_table, print_text, print_warning};
 use serde_json::{Value, json};
@@ -21,16 +22,24 @@ pub fn run(options: &ClientOptions) -> ExitCode {
     let fetched = options.run(|cluster| async move {
         require_store(&cluster.genesis)?;
         let store = Store::new(cluster.client);
-        fetch(&store).await.map_err(|error| store_failure(&store, error))
+        let both = async { Ok((fetch(&store).await?, count_unsealed(&store).await?)) };
+        both.await.map_err(|error| store_failure(&store, error))
     });
-    let (ranges, listed) = match fetched {
+    let ((ranges, listed), unsealed) = match fetched {
         Ok(fetched) => fetched,
         Err(failure) => return options.format.fail(&failure),
     };
     let held = held_secrets(&options.home, &ranges);
     let sealed: Vec<Value> = listed.iter().map(Listed::json).collect();
-    let output = json!({ "ok": true, "sealed": sealed, "held": held.iter().map(SecretId::to_string).collect::<Vec<String>>() });
-    options.format.end(Ok((output, ExitCode::Yes)), |_| show(&listed, &held))
+    let held_ids: Vec<String> = held.iter().map(SecretId::to_string).collect();
+    let needs: BTreeMap<String, u64> = unsealed.iter().map(|(id, count)| (id.to_string(), *count)).collect();
+    let output = json!({ "ok": true, "sealed": sealed, "held": held_ids, "unsealed_values": needs });
+    options.format.end(Ok((output, ExitCode::Yes)), |_| {
+        show(&listed, &held);
+        for (id, count) in &unsealed {
+            print_text(&format!("{count} value(s) in ranges that are no longer sealed still need the secret {id}."));
+        }
+    })
 }
 
 async fn fetch(store: &Store) -> Result<(Arc<SealedRanges>, Vec<Listed>), Error> {
@@ -42,6 +51,30 @@ async fn fetch(store: &Store) -> Result<(Arc<SealedRanges>, Vec<Listed>), Error>
         listed.push(Listed { range: range.clone(), census });
     }
     Ok((ranges, listed))
+}
+
+/// The number of readable values that need each secret, among the keys that have been unsealed.
+async fn count_unsealed(store: &Store) -> Result<BTreeMap<SecretId, u64>, Error> {
+    let mut needs = BTreeMap::<SecretId, u64>::new();
+    let has_seals = store.client().chain().head().service_version() >= REGISTER_STORE_VERSION;
+    if !has_seals || require_data_access(store.client()).is_err() {
+        return Ok(needs);
+    }
+    let mut counted: Vec<Interval> = store.sealed_ranges().await?.all().iter().map(|range| range.keys.clone()).collect();
+    for past in past_seals(store).await? {
+        let left = KeySet::from_iter([past.keys.clone()]).without(&counted.iter().cloned().collect());
+        for keys in left.intervals() {
+            counted.push(keys.clone());
+            // No secret is current here, so each counts as an older one.
+            let part = SealedRange { keys: keys.clone(), secret: SecretId([0; 16]), ..past.clone() };
+            let Some(census) = census_if_allowed(store, &part).await? else { continue };
+            for (id, count) in census.older_secrets {
+                let total = needs.entry(id).or_default();
+                *total = total.saturating_add(count);
+            }
+        }
+    }
+    Ok(needs)
 }
 
 async fn census_if_allowed(store: &Store, range: &SealedRange) -> Result<Option<Census>, Error> {
@@ -132,6 +165,8 @@ fn show(listed: &[Listed], held: &BTreeSet<SecretId>) {
         one.show_notes(held);
     }
     for id in held.iter().filter(|id| listed.iter().all(|listed| listed.range.secret != **id)) {
-        print_text(&format!("This home also holds the secret {id}, which seals no new values."));
+        print_text(&format!(
+            "This home also holds the secret {id}, which seals no new values. Older values and backups may need it."
+        ));
     }
 }

@@ -20,6 +20,8 @@ fn r38_no_value_leaves_for_an_unsealed_range_until_the_owner_lifts_the_seal() {
     share_with_beta(&network, &secret);
     network.succeed(&format!("account unseal shared/s/ {AS_OPERATOR}"));
 
+    assert_eq!(network.succeed("secret list")["unsealed_values"], json!({ secret.clone(): 1 }));
+
     shell.write("txn.json", json!({ "failure": [{ "op": "put", "key": "shared/s/b", "value": "hidden-2" }] }).to_string());
     for line in [
         "put shared/s/b hidden-3",
