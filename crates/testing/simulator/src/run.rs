@@ -150,7 +150,7 @@ mod tests {
     use pbft_storage::FetchedChunks;
 
     /// Default seeds that together reach every situation but the rarest. The example `situations` prints a new list.
-    const COVERING_SEEDS: &[u64] = &[1124, 1145, 1150, 1169, 1190, 1192, 1244];
+    const COVERING_SEEDS: &[u64] = &[1124, 1145, 1150, 1169, 1190, 1192, 1244, 4556];
     /// This has a test of its own.
     const RAREST: Situation = Situation::TransferRemovalFails;
 
