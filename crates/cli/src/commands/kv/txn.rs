@@ -382,8 +382,11 @@ mod tests {
             r#""key": "", "all": true"#,
             r#""key": "", "to": "z""#,
             r#""prefix": true"#,
+            r#""to": "z""#,
+            r#""key": "a", "to": """#,
         ] {
-            assert!(deletion(fields).unwrap_err().message.starts_with("success[0]: the key of a deletion is empty"), "{fields}");
+            let message = deletion(fields).unwrap_err().message;
+            assert!(message.starts_with("success[0]: the key or the end of a deletion is empty"), "{fields}");
         }
         for (fields, keys) in [(r#""all": true"#, KeyRange::all()), (r#""key": "a/", "prefix": true"#, KeyRange::prefix("a/"))] {
             assert_eq!(deletion(fields).unwrap().success, [Action::Delete { keys, previous: false }]);

@@ -63,10 +63,6 @@ fn an_empty_key_deletes_nothing(network: &Network) {
     for keys in [" --prefix", " --from-key", " z", "user/ann ", " --prefix --in-parts", " --prefix --key-base64"] {
         network.shell().fail(&format!("del {keys}"), 2, "Usage");
     }
-    for keys in [r#""key": "", "prefix": true"#, r#""prefix": true"#, r#""to": "z""#, r#""key": "a", "to": """#] {
-        network.shell().write("write.json", format!(r#"{{"success": [{{"op": "delete", {keys}}}]}}"#));
-        assert_contains(network.shell().fail("joint propose write.json", 2, "Usage"), "empty or missing");
-    }
     with_store(network, async |store| {
         let wipe = Command::Action(Action::Delete { keys: KeyRange::prefix(""), previous: false });
         assert!(matches!(store.execute(&wipe).await, Err(Error::Store(StoreError::EmptyKey))));
