@@ -297,14 +297,7 @@ async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exi
     exported.insert("pbft_messages_ignored_total".to_owned());
 
     let manual = fs::read_to_string(repository().join("docs/reference/metrics.md")).unwrap();
-    // Each metric has a table row: | `name` | type | ...
-    let rows: BTreeSet<String> = manual
-        .lines()
-        .filter_map(|line| line.strip_prefix("| `")?.split('`').next())
-        .map(|name| name.split('{').next().unwrap_or(name).to_owned())
-        .filter(|name| name.starts_with("pbft_") || name.starts_with("process_"))
-        .collect();
-    assert_eq!(rows, exported, "docs/reference/metrics.md and /metrics name different metrics");
+    assert_eq!(metrics_in(&manual), exported, "docs/reference/metrics.md and /metrics name different metrics");
 
     let alerts = fs::read_to_string(repository().join("deploy/prometheus/alerts.yml")).unwrap();
     // This log filter names a crate, not a metric. The metrics of backups come from `pbft backup run`.
