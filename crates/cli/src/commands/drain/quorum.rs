@@ -14,11 +14,11 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// The time that the peers get to show that they vote. One may just have restarted.
+/// The time that the replica gets to answer, and its peers to show that they vote. One may just have restarted.
 const PATIENCE: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Fails if the cluster has a quorum only with the replica in `home`.
+/// Fails if the cluster has a quorum only with the replica in `home`, or if that replica does not say whether it has.
 pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
     let replica = LocalReplica::load(home, http)?;
     let began = Instant::now();
@@ -26,10 +26,11 @@ pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
         loop {
             let waited = began.elapsed();
             let Ok(reports) = replica.reports().await else {
-                print_warning(
-                    "the replica does not answer over HTTP (see --http), so it is unknown whether the others are a quorum",
-                );
-                return Ok(());
+                if began.elapsed() >= PATIENCE {
+                    return Err(unreachable(&replica));
+                }
+                sleep(POLL_INTERVAL).await;
+                continue;
             };
             let Some(own) = reports.get(&replica.id()).filter(|own| is_voting(own)) else { return Ok(()) };
             let members = replica.chain().head().amended().clone();
@@ -55,6 +56,16 @@ pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
             sleep(POLL_INTERVAL).await;
         }
     })
+}
+
+fn unreachable(replica: &LocalReplica) -> Failure {
+    let message = format!(
+        "replica {} does not answer at http://{}/report, so it is unknown whether the others are a quorum. Give its address with \
+         --http, or check the others with pbft doctor and give --force. Nothing was stopped",
+        replica.id(),
+        replica.config.http_address()
+    );
+    Failure::new(ExitCode::Unknown, "Unreachable", message)
 }
 
 /// The peers that can vote, and have spoken during the wait. One that crashed a moment ago still looks connected.
