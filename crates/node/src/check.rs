@@ -41,14 +41,26 @@ pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
     match home.genesis.service.name.as_str() {
         "kv" => check_with(home, KeyValueStore::new(&home.genesis.service)),
         "null" => check_with(home, NullService),
-        _ => check_with(home, UnknownService::default()),
+        _ => check_home(home, UnknownService::default(), Replay::Ignored),
     }
 }
 
 /// Like [`check`], for a replica of `service`, which must be in its initial state.
 ///
-/// It recovers the replica as a start does, and so takes as much time and memory. All changes to the data stay in memory.
-pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>, RunError> {
+/// It recovers the replica as a start does, and so takes as much time and memory. All changes to the data stay in memory. It also
+/// fails if the batches of an ended epoch give another state than the replicas certified.
+pub fn check_with<S: Service>(home: &Home, service: S) -> Result<Vec<String>, RunError> {
+    check_home(home, service, Replay::Compared)
+}
+
+/// Whether the replayed state must be the certified one. A stand-in for the service cannot reach that state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Replay {
+    Compared,
+    Ignored,
+}
+
+fn check_home<S: Service>(home: &Home, mut service: S, replay: Replay) -> Result<Vec<String>, RunError> {
     home.check_data()?;
     let config = home.path.join("config.toml");
     if let Some(address) = home.config.repeated_address() {
@@ -93,7 +105,7 @@ pub fn check_with<S: Service>(home: &Home, mut service: S) -> Result<Vec<String>
         check_limits(home, &chain)?;
         warnings.push(format!("{} was not examined, because the replica is running: stop it and check again", data.display()));
     } else {
-        warnings.extend(try_recovery(home, (chain, identity), service)?);
+        warnings.extend(try_recovery(home, (chain, identity), service, replay)?);
         warnings.extend(check_ports(home)?);
         warnings.extend(tcp::check(home)?);
     }
@@ -132,13 +144,21 @@ fn check_versions(home: &Home, chain: &Chain, service: &impl Service) -> Result<
 }
 
 /// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote.
-fn try_recovery<S: Service>(home: &Home, (chain, identity): (Chain, Identity), service: S) -> Result<Vec<String>, RunError> {
+fn try_recovery<S: Service>(
+    home: &Home,
+    (chain, identity): (Chain, Identity),
+    service: S,
+    replay: Replay,
+) -> Result<Vec<String>, RunError> {
     let path = home.data();
     let writable = access(&path, Access::WRITE_OK).map_err(|error| LockError::Io { directory: path.clone(), source: error.into() });
     writable.and_then(|()| FileDisk::check_lock_file(&path)).map_err(HomeError::Lock)?;
     let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
     let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
     let recovered = recover_replica((home, &identity, disks), service, chain, Clock::start(), &verification_pool()?)?;
+    if let Some(sequence) = recovered.diverged.filter(|_| replay == Replay::Compared) {
+        return Err(RunError::ReplayDiffers { path, sequence });
+    }
     let damaged =
         recovered.damaged.map(|error| format!("{error}; the replica will recover from an older state, or from its peers"));
     let silent = match recovered.replica.non_voting_reason() {

@@ -3,6 +3,7 @@
 use crate::exit::recovery_exit_code;
 use crate::setup::home_error::HomeError;
 use crate::telemetry::http::HttpError;
+use pbft_message::SequenceNumber;
 use pbft_network::BindError;
 use pbft_process::ExitCode;
 use pbft_replica::{ExecutionError, RecoveryError};
@@ -46,6 +47,18 @@ pub enum RunError {
         path: PathBuf,
         /// The underlying error.
         source: RecoveryError,
+    },
+    /// A check has replayed the journal, and reached another state than the replicas certified at the end of an epoch.
+    #[error(
+        "{path}: the replayed state differs from the one that the replicas certified at sequence number {sequence}, so a start would \
+         halt. Most likely this program executes differently from theirs: use the release that they ran. Otherwise start the \
+         replica, stop it, and run pbftd repair --from-certificate"
+    )]
+    ReplayDiffers {
+        /// The data directory.
+        path: PathBuf,
+        /// The end of that epoch.
+        sequence: SequenceNumber,
     },
     /// A UDP port could not be opened.
     #[error(transparent)]
@@ -106,7 +119,7 @@ impl RunError {
         match self {
             Self::Home(error) => error.exit_code(),
             // A disk failure may be gone at the next start; damaged or foreign data will not be.
-            Self::UnknownService(_) | Self::Journal { .. } => ExitCode::Configuration,
+            Self::UnknownService(_) | Self::Journal { .. } | Self::ReplayDiffers { .. } => ExitCode::Configuration,
             Self::Recovery { source, .. } => recovery_exit_code(source),
             _ => ExitCode::Io,
         }

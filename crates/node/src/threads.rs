@@ -138,8 +138,12 @@ pub fn start<S: Service>(
     (from_replicas, from_clients): (InboundReceiver, InboundReceiver),
     queues: &mut Vec<QueueGauge>,
 ) -> Result<Threads, RunError> {
-    let Recovered { mut journal, mut snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
+    let Recovered { mut journal, mut snapshots, fetched, executor, mut replica, damaged, diverged, .. } = recovered;
     let Resources { authenticator, owner, pool, clock, shared, inspector, sender, bandwidth } = resources;
+    // Otherwise the replica would vote and answer reads until a later checkpoint shows the difference (R9).
+    if let Some(sequence) = diverged {
+        replica.handle_diverged(clock.now(), sequence);
+    }
     replica.set_min_bandwidth(bandwidth);
     if home.primary()?.decline {
         replica.decline_to_lead();

@@ -1,7 +1,7 @@
 //! Divides a journal's records into epochs, and replays the batches of epochs that have ended (R22).
 
 use crate::commit_log::CommitLog;
-use pbft_message::{Authenticator, Chain, ChainError, Epoch, HandOff, codec};
+use pbft_message::{Authenticator, Chain, ChainError, Epoch, HandOff, SequenceNumber, codec};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::BatchExecutor;
 use pbft_protocol::service::Service;
@@ -54,19 +54,32 @@ pub fn records_in(records: &[Record], epoch: Epoch) -> impl Iterator<Item = &Rec
 }
 
 /// Executes the journal's batches up to the start of the authenticator's epoch, or up to the first one that is missing.
-pub fn replay_ended_epochs<S: Service>(executor: &mut BatchExecutor<S>, records: &[Record], authenticator: &Authenticator) {
+///
+/// Returns the end of the first epoch at which the replayed state is not the one that the hand-off certifies (R9).
+pub fn replay_ended_epochs<S: Service>(
+    executor: &mut BatchExecutor<S>,
+    records: &[Record],
+    authenticator: &Authenticator,
+) -> Option<SequenceNumber> {
+    let mut diverged = None;
     for hand_off in authenticator.chain().hand_offs() {
-        let epoch = hand_off.epoch();
-        let Some(authenticator) = authenticator.in_epoch(epoch).filter(|_| executor.executed() < hand_off.end()) else { continue };
+        let (epoch, end) = (hand_off.epoch(), hand_off.end());
+        let Some(authenticator) = authenticator.in_epoch(epoch).filter(|_| executor.executed() < end) else { continue };
         executor.enter_epoch(epoch);
         let mut log = CommitLog::new(records_in(records, epoch), &authenticator);
-        while executor.executed() < hand_off.end() {
+        let mut state = None;
+        while executor.executed() < end {
             let batch = log.take_batch(executor.executed().next(), &authenticator).filter(|_| executor.check_versions().is_ok());
-            if batch.is_none_or(|batch| executor.execute(&batch.ordered()).is_err()) {
-                return;
-            }
+            let Some(batch) = batch else { return diverged };
+            // The executor refuses the next batch only if its own state has ended the epoch too early.
+            let Ok(executed) = executor.execute(&batch.ordered()) else { return diverged.or(Some(end)) };
+            state = executed.checkpoint;
+        }
+        if state != Some(hand_off.certificate.digest) {
+            diverged.get_or_insert(end);
         }
     }
+    diverged
 }
 
 /// Converts a record of an earlier epoch to the form in which it still holds, or returns `None` if it no longer matters.

@@ -4,7 +4,7 @@ use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_
 use crate::legacy::late_records;
 use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_with;
-use pbft_message::{Authenticator, Chain, Epoch, Invalid, Signer, codec};
+use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord, verify_records};
 use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
@@ -95,6 +95,9 @@ pub struct Recovered<D, S> {
     /// The error of a corrupt snapshot that was skipped, or of a missing one that the journal needs. Journal replay or a state
     /// transfer makes up for it.
     pub damaged: Option<SnapshotError>,
+    /// The end of the first epoch whose replay gave another state than its hand-off certifies. Pass it to
+    /// [`Replica::handle_diverged`] before the replica runs (R9).
+    pub diverged: Option<SequenceNumber>,
 }
 
 /// Recovers a replica from its data directory. If the newest snapshot is corrupt, an older one or the initial state is used.
@@ -210,9 +213,8 @@ fn resume<D: Disk, S: Service>(
     append_hand_offs(&mut journal, &records, &chain)?;
     // A diverged state must not advance, or a repair would take it for the certified one.
     let last_alarm = records.iter().rfind(|record| matches!(record, Record::Halted(_) | Record::Repaired));
-    if !matches!(last_alarm, Some(Record::Halted(alarm)) if alarm.is_repairable()) {
-        replay_ended_epochs(&mut executor, &records, &config.authenticator);
-    }
+    let needs_repair = matches!(last_alarm, Some(Record::Halted(alarm)) if alarm.is_repairable());
+    let diverged = if needs_repair { None } else { replay_ended_epochs(&mut executor, &records, &config.authenticator) };
     check_files()?;
     executor.enter_epoch(epoch);
     for position in late_records(&records, &config.authenticator).into_iter().rev() {
@@ -225,7 +227,7 @@ fn resume<D: Disk, S: Service>(
     // Even an empty journal may be a stale copy, so the replica asks its peers about its earlier votes before it votes (R16).
     let mut replica = Replica::recover(config, signer, now, (executor.executed(), executor.windows()), records);
     replica.handle_hand_offs(now, chain.since(epoch));
-    Ok(Recovered { journal, snapshots, fetched, executor, replica, torn, damaged })
+    Ok(Recovered { journal, snapshots, fetched, executor, replica, torn, damaged, diverged })
 }
 
 /// Journals the hand-offs that came from elsewhere, so that the votes of their epoch follow them.

@@ -1,12 +1,17 @@
 //! Replicas that lose their disk, restart from an old copy of it, or diverge from the certified state (R9, R16).
 
 use crate::start::{CONFIGURATION, IO, NO, USAGE, assert_exits, run_pbftd};
-use crate::{assert_healthy_among, replica, report_of, start_under_load, wait_for_event};
+use crate::{OBSERVER, assert_healthy_among, replica, report_of, start_under_load, wait_for_event};
 use pbft_client::Client;
-use pbft_message::{ReplicaId, ReplicaReport, codec};
+use pbft_crypto::{Digest, key_path, read_secret_key};
+use pbft_message::{
+    Amendment, Authenticator, Checkpoint, Commit, CommitCertificate, NULL_DIGEST, ReplicaId, ReplicaReport, SequenceNumber,
+    StableCertificate, View, codec,
+};
 use pbft_node::{Home, run};
-use pbft_protocol::agreement::Record;
+use pbft_protocol::agreement::{Alarm, Record};
 use pbft_protocol::service::Service;
+use pbft_samples::hand_off;
 use pbft_storage::{FileDisk, Identity, Journal};
 use pbft_tests::{HookedStore, Load, Network, Plan, eventually, put_command};
 use std::fs;
@@ -78,6 +83,51 @@ fn diverging_store(network: &Network, is_armed: Arc<AtomicBool>) -> impl Service
             store.execute(context, &put_command("nobody", "asked for this"));
         }
     })
+}
+
+/// The records of an epoch of null requests up to `end`, whose hand-off certifies a state that they do not give. The next epoch
+/// has a stable checkpoint, so the core does not pass the hand-off's certificate to the executor.
+fn epoch_with_another_state(network: &Network, end: SequenceNumber) -> Vec<Record> {
+    let quorum = || (1..4).map(replica).map(|id| (id, network.replica_keys(id).signing.clone()));
+    let old = Authenticator::for_chain(Home::load(&network.home(replica(0))).unwrap().chain().unwrap());
+    let mut records = Vec::new();
+    for sequence in (1..=end.0).map(SequenceNumber) {
+        let (view, digest) = (View(0), NULL_DIGEST);
+        let sign =
+            |(replica, key)| (replica, old.signer(replica, key).sign(Commit { view, sequence, digest, replica }).signature());
+        records.push(Record::Committed(CommitCertificate { view, sequence, digest, commits: quorum().map(sign).collect() }));
+    }
+
+    let operator = read_secret_key(&key_path(&network.operator_home(), "signing.key")).unwrap();
+    let ended = hand_off(old.chain().head(), Amendment::Quota { bytes: 1 << 20 }, end, &operator, quorum());
+    let new = Authenticator::for_chain(old.chain().extend(std::slice::from_ref(&ended)).unwrap());
+    records.push(Record::HandOff(Box::new(ended)));
+
+    let (sequence, digest) = (SequenceNumber(2 * end.0), Digest::ZERO);
+    let sign = |(replica, key)| (replica, new.signer(replica, key).sign(Checkpoint { sequence, digest, replica }).signature());
+    records.push(Record::Stable(StableCertificate { sequence, digest, checkpoints: quorum().map(sign).collect() }));
+    records
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r22_a_replay_that_differs_from_a_hand_off_fails_the_check_and_halts_a_start() {
+    let mut network = Network::new(&Plan::of(4).with_short_log()).await;
+    let (id, home) = (replica(0), network.home(replica(0)));
+    let end = SequenceNumber(network.genesis.parameters.checkpoint_interval);
+    for record in epoch_with_another_state(&network, end) {
+        append(&network, id, &record);
+    }
+    let difference = format!("differs from the one that the replicas certified at sequence number {end}");
+    assert_exits(&home, &["check"], CONFIGURATION, &[&difference]).await;
+
+    network.start(id);
+    let alarm = network.wait_for_report(&network.client(OBSERVER), id, "is halted", |report| report.alarm.clone()).await;
+    assert_eq!(alarm, Alarm::Diverged(end).to_string());
+    assert_eq!(network.stop(id), Some(0));
+    assert_eq!(signed_records(&network, id), []);
+
+    assert_exits(&home, &["repair", "--from-certificate"], 0, &[]).await;
+    assert_exits(&home, &["check"], 0, &["under repair"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,10 +1,14 @@
 //! Tests homes whose keys are systemd credentials, and homes that are unusual but valid.
 
+use crate::epochs::wait_for_epoch;
 use crate::harness::{Network, Outcome, Shell, assert_contains, command, path, pbft, pbft_json};
 use crate::offline::testnet;
 use pbft_crypto::Digest;
 use pbft_localnet::free_ports;
-use pbft_node::{Home, check, initialise_data};
+use pbft_message::SequenceNumber;
+use pbft_node::{Home, RunError, check, check_with, initialise_data};
+use pbft_protocol::service::{Context, Service};
+use pbft_services::kv::{KeyValueStore, Operation};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
@@ -26,6 +30,36 @@ fn drain_takes_the_quorum_away_only_by_force() {
     network.succeed("put a b");
     network.succeed("drain --force --home net/replica-1");
     assert_eq!(network.wait_for_exit(1).0, Some(0));
+}
+
+#[test]
+fn drain_stops_a_replica_that_it_cannot_ask_only_by_force() {
+    let mut network = Network::start(None);
+    // Another replica's endpoint cannot speak for this one.
+    let other = Home::read_config(&network.home(2)).unwrap().http_address();
+    let drain = format!("drain --home net/replica-1 --http {other}");
+    assert_contains(network.shell().fail(&drain, 5, "Unreachable"), "give --force. Nothing was stopped");
+    network.succeed("status --home net/replica-1");
+    network.succeed(&format!("{drain} --force"));
+    assert_eq!(network.wait_for_exit(1).0, Some(0));
+}
+
+#[test]
+fn r22_a_check_compares_the_replay_of_an_ended_epoch_with_its_hand_off() {
+    let mut network = Network::start(None);
+    network.succeed("put a b");
+    network.succeed("change quota 1GiB --home net/operator");
+    wait_for_epoch(&network, 1, 4);
+    network.kill_all();
+    let home = Home::load(&network.home(1)).unwrap();
+    check(&home).unwrap();
+
+    let mut other = KeyValueStore::new(&home.genesis.service);
+    let context =
+        Context { client: home.genesis.clients[0].signing_key, time: 1, sequence: SequenceNumber(1), max_result_bytes: 1024 };
+    other.execute(&context, &Operation::put("stray", "value").encode());
+    let refusal = check_with(&home, other).unwrap_err();
+    assert!(matches!(refusal, RunError::ReplayDiffers { .. }), "{refusal}");
 }
 
 #[test]

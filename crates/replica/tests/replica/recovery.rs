@@ -208,13 +208,17 @@ fn start(disk: &MemoryDisk) -> Result<Replica, RecoveryError> {
 }
 
 fn start_with_key(disk: &MemoryDisk, key: SecretKey) -> Result<Replica, RecoveryError> {
+    Ok(recovered(disk, key, Salted(7))?.replica)
+}
+
+pub fn recovered(disk: &MemoryDisk, key: SecretKey, service: Salted) -> Result<Recovered<MemoryDisk, Salted>, RecoveryError> {
     let authenticator = Authenticator::new(genesis());
     let signer = authenticator.signer(ReplicaId(0), key);
     let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
     let disks = (disk.clone(), disk.clone(), disk.clone());
     let authenticator = config.authenticator.clone();
     let verify = |records| verify_records(&authenticator, records);
-    Ok(recover(disks, &identity(), Salted(7), config, signer, Now::default(), verify)?.replica)
+    recover(disks, &identity(), service, config, signer, Now::default(), verify)
 }
 
 #[test]

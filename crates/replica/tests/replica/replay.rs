@@ -1,12 +1,12 @@
 //! Tests that a replay outside a replica gives the state that the replicas signed, or fails (R9).
 
-use crate::recovery::{Salted, certified, executed, genesis, journal, key};
+use crate::recovery::{Salted, certified, executed, genesis, journal, key, recovered};
 use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, Authenticator, Checkpoint, Commit, CommitCertificate, NULL_DIGEST, ReplicaId, SequenceNumber, StableCertificate,
     View,
 };
-use pbft_protocol::agreement::Record;
+use pbft_protocol::agreement::{Alarm, Record};
 use pbft_replica::{Backup, BackupError, ReplayError, Salvage, replay_backup};
 use pbft_samples::hand_off;
 use pbft_storage::{MemoryDisk, SnapshotReader};
@@ -105,6 +105,18 @@ fn r22_the_last_state_of_an_epoch_is_compared_with_its_hand_off() {
     assert!(differs(salvage(&[journal_with([Record::HandOff(Box::new(end))])], vec![], OTHER)));
     let refusal = replay_backup(back_up(&journal_with([]), THEIRS).unwrap(), Salted(OTHER), &informed).err().unwrap();
     assert!(refusal.to_string().contains("differs from the checkpoint that the replicas signed at sequence number 4"), "{refusal}");
+}
+
+#[test]
+fn r22_a_recovery_reports_the_ended_epoch_whose_replay_differs_from_its_hand_off() {
+    let quorum = (1..4).map(|id: u8| (ReplicaId(id.into()), key(id)));
+    let end = hand_off(authenticator().chain().head(), Amendment::Quota { bytes: 1 << 20 }, CHECKPOINT, &key(210), quorum);
+    let end = Record::HandOff(Box::new(end));
+    let diverged = |disk: MemoryDisk| recovered(&disk, key(0), Salted(OTHER)).unwrap().diverged;
+    assert_eq!(diverged(journal_with([end.clone()])), Some(CHECKPOINT));
+    assert_eq!(diverged(journal(std::slice::from_ref(&end))), None, "a state transfer makes up for missing batches");
+    let repair = [end, Record::Halted(Alarm::Diverged(CHECKPOINT)), Record::Repair];
+    assert_eq!(diverged(journal_with(repair)), None, "a replica under repair replays nothing");
 }
 
 #[test]
