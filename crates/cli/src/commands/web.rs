@@ -24,6 +24,9 @@ pub struct Web {
     /// The IP address and TCP port to listen on. Port 0 picks a free port. [default: 127.0.0.1:7080, or a free port]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<SocketAddr>,
+    /// Let the live view listen on an address other than loopback. It has no TLS, so anyone on the path can read its token.
+    #[arg(long, requires = "listen")]
+    allow_unencrypted: bool,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -40,7 +43,7 @@ impl Web {
 
     async fn serve(&self) -> Result<ExitCode, Failure> {
         let (home, signalled) = (load_client_home(&self.client.home)?, exit_signal()?);
-        let server = Server::bind(self.listen, "--listen")?;
+        let server = Server::bind(self.listen, "--listen", self.allow_unencrypted)?;
         let (client, hub) = (connect(&home, self.client.timeout)?, Hub::new());
         match self.client.format {
             Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": server.url() })),

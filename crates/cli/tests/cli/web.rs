@@ -1,6 +1,6 @@
 //! Tests the live view's server with real processes: its guards, its traces and its controls.
 
-use crate::harness::{Shell, assert_error, command, eventually, path, pbft, pbft_json};
+use crate::harness::{Shell, assert_contains, assert_error, command, eventually, path, pbft, pbft_json};
 use pbft_localnet::{Process, Signal};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -143,6 +143,22 @@ fn devnet() -> (TempDir, Server) {
 fn read_only(folder: &Path) -> Server {
     let home = folder.join("net/client-1");
     Server::start(&["web", "--home", path(&home), "--listen", "127.0.0.1:0"], "url", folder.join("web.log"))
+}
+
+#[test]
+fn the_server_leaves_loopback_only_if_that_is_allowed() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    shell.succeed("testnet --output net");
+    for line in ["web --home net/client-0 --listen", "devnet --home new --base-port 0 --web --web-listen"] {
+        assert_contains(shell.fail(&format!("{line} 0.0.0.0:0"), 2, "Usage"), "SSH tunnel, or give --allow-unencrypted");
+    }
+    assert!(!shell.path("new").exists());
+
+    let home = shell.path("net/client-0");
+    let arguments = ["web", "--home", path(&home), "--listen", "0.0.0.0:0", "--allow-unencrypted"];
+    let server = Server::start(&arguments, "url", shell.path("web.log"));
+    assert!(server.address.starts_with("127.0.0.1:"), "{}", server.address);
 }
 
 #[test]

@@ -86,7 +86,7 @@ impl Devnet {
             let signalled = exit_signal()?;
             let bind = |address| bind_gateway(gateway_config(home, address), "--etcd", "run `pbft gateway` for such an address");
             let gateway = self.etcd.map(bind).transpose()?;
-            let server = if self.web { Some(Server::bind(self.web_listen, "--web-listen")?) } else { None };
+            let server = self.web.then(|| Server::bind(self.web_listen, "--web-listen", self.allow_unencrypted)).transpose()?;
             let mut cluster = existing.map_or_else(|| self.create(home, replicas), Ok)?;
             let socket = self.etcd.and_then(|address| bind_socket(home, address));
             let ended = tokio::select! {

@@ -48,6 +48,9 @@ pub struct Devnet {
     /// The live view's IP address and TCP port. Port 0 picks a free port. [default: 127.0.0.1:7080, or a free port]
     #[arg(long, value_name = "ADDRESS", requires = "web")]
     pub(super) web_listen: Option<SocketAddr>,
+    /// Let the live view listen on an address other than loopback. It has no TLS, so anyone on the path can read its token.
+    #[arg(long, requires = "web_listen")]
+    pub(super) allow_unencrypted: bool,
     #[command(flatten)]
     pub(super) links: LinkOptions,
     #[command(flatten)]

@@ -13,7 +13,6 @@ use guard::Token;
 use pbft_network::listen_tcp;
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_warning;
 use routes::Routes;
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -39,8 +38,17 @@ pub struct Server {
 
 impl Server {
     /// Opens `address`, or by default a loopback port. `option` is the one that sets the address. Needs a tokio runtime.
-    pub fn bind(address: Option<SocketAddr>, option: &str) -> Result<Self, Failure> {
+    ///
+    /// The server has no TLS, so an address other than loopback needs `allow_unencrypted`.
+    pub fn bind(address: Option<SocketAddr>, option: &str, allow_unencrypted: bool) -> Result<Self, Failure> {
         let wanted = address.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, DEFAULT_PORT).into());
+        if !wanted.ip().to_canonical().is_loopback() && !allow_unencrypted {
+            let message = format!(
+                "{option} {wanted}: the live view has no TLS, so anyone on the path could read its token. Listen on loopback and \
+                 use an SSH tunnel, or give --allow-unencrypted"
+            );
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
         let bound = match listen_tcp(wanted, BACKLOG) {
             Err(_) if address.is_none() => listen_tcp((Ipv4Addr::LOCALHOST, 0).into(), BACKLOG),
             bound => bound,
@@ -48,9 +56,6 @@ impl Server {
         let listener = bound.map_err(|error| {
             Failure::new(ExitCode::Io, "Port", format!("cannot listen on {wanted}: {error}; give another address with {option}"))
         })?;
-        if !wanted.ip().is_loopback() {
-            print_warning(&format!("{option} {wanted}: the live view has no TLS, so anyone on the path can read its token"));
-        }
         let address = SocketAddr::new(wanted.ip(), listener.local_addr().map_err(Failure::io)?.port());
         Ok(Self { address, listener, token: Token::generate()? })
     }
