@@ -10,7 +10,7 @@ use pbft_services::kv::{AuthCommand, Login, ROOT, UserCommand};
 use pbft_toolkit::client_home::ClientOptions;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::read_input;
-use pbft_toolkit::output::{print_text, print_warning};
+use pbft_toolkit::output::{escape_path, print_text};
 use serde_json::json;
 use std::path::Path;
 
@@ -26,6 +26,9 @@ pub struct ResetPassword {
     user: String,
     #[command(flatten)]
     secret: SecretOption,
+    /// Create the secret file if it is missing, because the secret is lost. All of the account's gateways then need the new file.
+    #[arg(long)]
+    create_secret: bool,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -33,19 +36,22 @@ pub struct ResetPassword {
 impl ResetPassword {
     pub fn run(self) -> ExitCode {
         let file = self.secret.path(&self.client.home);
-        let had_secret = file.exists();
-        let done = self.reset();
-        let is_new = !had_secret && file.exists();
-        if is_new {
-            print_warning(&format!(
-                "created a new secret in {}: only gateways that have it will accept the password",
+        let is_new = !file.exists();
+        if is_new && !self.create_secret {
+            let message = format!(
+                "{} is missing, and the gateways would not accept a password that was set without their secret. Name their file with \
+                 --secret-file, or give --create-secret if it is lost",
                 file.display()
-            ));
+            );
+            return self.client.format.fail(&Failure::configuration(message));
         }
-        let done = done.map(|()| (json!({ "ok": true, "user": self.user, "created_secret": is_new }), ExitCode::Yes));
-        self.client
-            .format
-            .end(done, |_| print_text(&format!("the user {:?} has a new password, and its logins have ended", self.user)))
+        let done = self.reset().map(|()| (json!({ "ok": true, "user": self.user, "created_secret": is_new }), ExitCode::Yes));
+        self.client.format.end(done, |_| {
+            print_text(&format!("the user {:?} has a new password, and its logins have ended", self.user));
+            if is_new {
+                print_text(&format!("created {}: copy it to the account's other gateways", escape_path(&file)));
+            }
+        })
     }
 
     fn reset(&self) -> Result<(), Failure> {

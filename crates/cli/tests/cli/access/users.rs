@@ -78,9 +78,12 @@ fn r28_a_revocation_takes_effect_at_once_on_all_gateways_of_the_account() {
 
     fs::remove_file(&secret).unwrap();
     assert_eq!(admin.error("auth/authenticate", json!({ "name": "root", "password": "root-password" })), FAILED);
-    for is_new in [true, false] {
+    let reset = ["account", "reset-password", "root"];
+    assert_error(network.json_with_input(&reset, b"recovered\n"), 3, "Configuration");
+    assert!(!secret.exists());
+    for (options, is_new) in [(&["--create-secret"][..], true), (&[], false)] {
         let done = json!({ "ok": true, "user": "root", "created_secret": is_new });
-        assert_eq!(network.json_with_input(&["account", "reset-password", "root"], b"recovered\r\n"), (0, done));
+        assert_eq!(network.json_with_input(&[&reset, options].concat(), b"recovered\r\n"), (0, done));
     }
     admin.log_in("root", "recovered");
     assert_eq!(admin.call("auth/user/list", json!({}))["users"], json!(["app", "root"]));
