@@ -21,7 +21,7 @@ pub struct CopyCheck {
     found: Findings,
 }
 
-/// What the inspected entries have shown. A guard is named by its first key.
+/// The facts that the check has collected from the inspected entries. A guard is named by its first key.
 #[derive(Default)]
 struct Findings {
     loses_login: bool,

@@ -124,7 +124,7 @@ pub fn number_of(found: &[u8]) -> Option<u64> {
     (key(number) == found).then_some(number)
 }
 
-/// Whether a benchmark wrote this value. One that is shorter than the mark is not recognised.
+/// Whether a benchmark wrote this value. One that is shorter than the mark is recognised only by a run with the same payload.
 pub fn is_own_value(value: &[u8], payload: usize) -> bool {
     // A payload that is shorter than the mark has only its start.
     value.starts_with(MARK) || MARK.get(..payload) == Some(value)
@@ -144,6 +144,18 @@ mod tests {
     #[test]
     fn operations_reach_every_key() {
         assert_eq!((0..2000).map(|index| scatter(index, 100)).collect::<BTreeSet<_>>(), (0..100).collect());
+    }
+
+    #[test]
+    fn a_benchmark_recognises_its_own_values_however_short() {
+        for payload in 0..=MARK.len() + 1 {
+            let Access::Put(_, value) = Operations::new(Format::Command, payload, 10, 0).put(0, 7) else { panic!("not a put") };
+            assert!(is_own_value(&value, payload), "{payload}");
+            assert_eq!(is_own_value(&value, 100), payload >= MARK.len(), "{payload}");
+        }
+        for foreign in ["", "pb", "data", "pbft-b"] {
+            assert!(!is_own_value(foreign.as_bytes(), 4), "{foreign}");
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Tests `pbft purge`, and what `pbft secret reseal` does to quotas and to old values (R38, R39).
 
 use super::{AS_BETA, AS_OPERATOR, create_accounts, with_accounts};
+use crate::epochs::{new_replica, wait_for_epoch};
 use crate::harness::{Network, assert_contains};
 use serde_json::{Value, json};
 use std::fs;
@@ -86,6 +87,31 @@ fn r39_no_new_backup_holds_a_purged_value_in_a_small_store_or_a_large_one() {
     assert_contains(purged.text(), "replica 3 has not confirmed it");
     assert_eq!(["hidden-", "alpha/kept/0/"].map(|text| is_backed_up(&network, 1, text)), [false, true]);
     assert_eq!(network.succeed("get alpha/kept/ --prefix --count-only")["count"], 2000);
+}
+
+#[test]
+fn r39_a_purge_counts_the_replicas_of_the_newest_epoch() {
+    let mut network = Network::start(None);
+    network.succeed("put gone/1 hidden-1");
+    let address = new_replica(&network, "fifth");
+    network.succeed(&format!("member add fifth.toml --address {address} {AS_OPERATOR}"));
+    let fifth = network.start_home("fifth");
+    wait_for_epoch(&network, 1, 5);
+    network.succeed("del gone/1");
+    network.kill(fifth);
+
+    // This home knows only the four replicas of the genesis.
+    let purged = network.succeed("purge gone/ --timeout 60s --home net/client-1");
+    assert_eq!([&purged["erased_versions"], &purged["unconfirmed_replicas"]], [&json!(1), &json!([4])]);
+    assert!(!is_backed_up(&network, 0, "hidden-"));
+
+    network.succeed(&format!("member remove 4 --timeout 60s {AS_OPERATOR}"));
+    wait_for_epoch(&network, 2, 4);
+    network.succeed("put gone/2 hidden-2");
+    network.succeed("del gone/2");
+    let purged = network.succeed("purge gone/ --timeout 60s --home net/client-1");
+    assert_eq!([&purged["erased_versions"], &purged["unconfirmed_replicas"]], [&json!(1), &json!([])]);
+    assert!(!is_backed_up(&network, 0, "hidden-"));
 }
 
 #[test]

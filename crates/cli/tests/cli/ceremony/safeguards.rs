@@ -1,7 +1,7 @@
 //! No operator decides alone, and no change weakens the cluster by accident.
 
 use super::approvals::{approve, pending, post, start, start_with};
-use super::{NAMES, signing_key};
+use super::{CARDS, Founders, NAMES, adopt, signing_key};
 use crate::harness::{Network, Shell, assert_contains};
 use serde_json::json;
 
@@ -154,4 +154,21 @@ fn r29_an_approver_withdraws_from_a_joint_write_and_can_approve_again() {
     assert_eq!(state_after("gamma"), "pending");
     assert_eq!(state_after("beta"), "succeeded");
     shell.fail(&format!("joint withdraw {id} --home beta/client"), 4, "NoSuchJointWrite");
+}
+
+#[test]
+fn r38_no_secret_is_shared_with_a_card_that_has_another_organisations_keys() {
+    let (_founders, shell) = Founders::new("replica,operator,client");
+    shell.succeed(&format!("ceremony combine {CARDS}"));
+    shell.succeed(&adopt(&shell, "cluster.toml", "alpha"));
+    let secret = shell.succeed("secret create --home alpha/client")["secret"].as_str().unwrap().to_owned();
+    let share = |card: &str| format!("secret share {secret} --to {card} --unchecked --home alpha/client");
+
+    shell.script("mkdir misnamed && cp -a gamma/client misnamed/");
+    shell.succeed("ceremony card beta --roles client --output misnamed");
+    let refusal = shell.fail(&share("misnamed/beta.card"), 3, "Configuration");
+    assert_contains(refusal, "it is a card of beta, but has the keys of the client of gamma");
+
+    let shared = shell.succeed(&share("beta/beta.card"));
+    assert_eq!(shared["recipient"]["signing_key"], signing_key(&shell, "beta/client"));
 }

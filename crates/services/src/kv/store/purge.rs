@@ -16,8 +16,8 @@ const STEP_WORK: u64 = 1_000_000;
 const CACHED_RESULT_BYTES: usize = 32 << 20;
 
 impl Purge {
-    /// Whoever may delete the keys may purge them. The old values of guarded keys are evidence, so the operators must also have
-    /// trusted the account with compactions. Without that, a purge that spares values may still confirm that it has nothing to erase.
+    /// A purge needs the right to delete its keys. The old values of guarded keys are evidence, so erasing them also needs the right
+    /// to compact. Without that right, a purge that spares values may still confirm that it has nothing to erase.
     pub(super) fn check_rights(&self, caller: &Caller<'_>, work: &Work) -> Result<(), Denial> {
         let keys = Interval::from(&self.keys);
         let sealed = caller.sealed.around(&keys.start).filter(|range| range.keys.reaches_end_of(&keys));
