@@ -1,4 +1,4 @@
-//! The gateway's limits. `docs/use/etcd.md` lists them.
+//! The gateway's limits. `docs/use/etcd.md` lists the main ones.
 
 use std::time::Duration;
 

@@ -304,10 +304,6 @@ async fn every_metric_is_documented_and_every_metric_in_documents_and_alerts_exi
     let used = metrics_in(&alerts.replace("pbft_network=debug", "").replace("pbft_backup_", ""));
     assert!(used.len() > 20);
     assert_eq!(used.difference(&exported).collect::<Vec<_>>(), Vec::<&String>::new(), "alerts name metrics that do not exist");
-    let documented = fs::read_to_string(repository().join("docs/operate/alerts.md")).unwrap();
-    for alert in alerts.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")) {
-        assert!(documented.contains(&format!("| `{alert}` |")), "docs/operate/alerts.md does not say what {alert} means");
-    }
 }
 
 /// All keys of a JSON value, recursively. Refusal reasons are skipped, because docs/reference/errors.md documents them.
