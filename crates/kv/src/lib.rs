@@ -14,6 +14,7 @@
 mod access;
 mod election;
 mod error;
+mod external_sort;
 mod feed;
 mod lease;
 mod legacy;
@@ -35,6 +36,8 @@ mod zones;
 
 pub use election::{Election, Leadership, Observer};
 pub use error::{Error, Loss};
+#[doc(hidden)]
+pub use external_sort::ExternalSort;
 pub use feed::Feed;
 pub use lease::Lease;
 pub use lock::Lock;

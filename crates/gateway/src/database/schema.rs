@@ -6,6 +6,7 @@ use crate::protection::Protection;
 use crate::proto::{StoredLease, StoredRole, StoredUser};
 use pbft_message::codec;
 use prost::Message;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
@@ -38,11 +39,12 @@ const DELETION: u8 = b't';
 const REVISION_BYTES: usize = 17;
 
 /// One change in the log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub revision: u64,
     pub is_deletion: bool,
     /// The entry as protobuf. That of a deletion has only the key.
+    #[serde(with = "serde_bytes")]
     pub entry: Vec<u8>,
 }
 

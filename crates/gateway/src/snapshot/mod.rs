@@ -1,21 +1,20 @@
 //! etcd's Snapshot call, which gives a file that `etcdutl` restores.
 //!
-//! `capture` reads all keys while writes go on, `spool` sorts them by revision in a temporary file, and this module streams
-//! them as etcd's database, followed by its SHA-256. The file also has the account's `users`, and the protection of the keys.
+//! `capture` reads all keys while writes go on. This module sorts them by revision, and streams them as etcd's database, followed
+//! by its SHA-256. The file also has the account's `users`, and the protection of the keys.
 
 mod capture;
-mod spool;
 mod users;
 
 use crate::api::Api;
-use crate::database::{Contents, Layout, write_database};
+use crate::database::{Contents, Layout, Record, write_database};
 use crate::errors::gateway_error;
 use crate::limits::DOWNLOAD_STALL_TIMEOUT;
 use crate::proto::{EmptyRequest, SnapshotResponse};
 use crate::transport::{Inbound, Outbound};
 use capture::{Captured, capture};
+use pbft_kv::ExternalSort;
 use ring::digest::{Context, SHA256};
-use spool::Spool;
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -40,11 +39,11 @@ async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let protection = api.protection().await?;
     let users = read_users(api, protection.has_logins()).await?;
 
-    let (records, mut received) = mpsc::channel(1);
-    let spooling = spawn_blocking(move || Spool::collect(std::iter::from_fn(|| received.blocking_recv()).flatten(), RUN_BYTES));
+    let (records, received) = mpsc::channel(1);
+    let collecting = spawn_blocking(move || collect(received));
     let captured = capture(api, &readable, &protection, records).await;
-    // If the spool has failed, that is why the capture has too.
-    let spool = file_result(spooling.await)?;
+    // If the sort has failed, that is why the capture has too.
+    let records = file_result(collecting.await)?;
     let Captured { revision, leases } = captured?;
 
     // The policy may have changed meanwhile.
@@ -56,7 +55,7 @@ async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let contents = Contents { revision, leases, users, protection };
     let header = api.header(revision);
     let (messages, mut ready) = mpsc::channel(1);
-    let encoding = spawn_blocking(move || encode(&spool, &contents, messages));
+    let encoding = spawn_blocking(move || encode(records, &contents, messages));
     while let Some(message) = ready.recv().await {
         let sent = timeout(DOWNLOAD_STALL_TIMEOUT, outbound.send(&SnapshotResponse { header, ..message })).await;
         sent.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the snapshot"))??;
@@ -71,11 +70,19 @@ fn file_result<T>(result: Result<io::Result<T>, JoinError>) -> Result<T, Status>
     })
 }
 
-fn encode(spool: &Spool, contents: &Contents, messages: mpsc::Sender<SnapshotResponse>) -> io::Result<()> {
-    let layout = write_database(&mut io::sink(), Layout::default(), spool.sorted()?, contents)?;
+fn collect(mut received: mpsc::Receiver<Vec<Record>>) -> io::Result<ExternalSort<u64, Record>> {
+    let mut records = ExternalSort::new(RUN_BYTES);
+    for record in std::iter::from_fn(|| received.blocking_recv()).flatten() {
+        records.push(record.revision, record)?;
+    }
+    Ok(records)
+}
+
+fn encode(mut records: ExternalSort<u64, Record>, contents: &Contents, messages: mpsc::Sender<SnapshotResponse>) -> io::Result<()> {
+    let layout = write_database(&mut io::sink(), Layout::default(), records.sorted()?, contents)?;
     let blobs = Blobs { messages, remaining_bytes: layout.bytes(), hash: Context::new(&SHA256) };
     let mut output = BufWriter::with_capacity(BLOB_BYTES, blobs);
-    write_database(&mut output, layout, spool.sorted()?, contents)?;
+    write_database(&mut output, layout, records.sorted()?, contents)?;
     let mut blobs = output.into_inner()?;
     blobs.write_all(blobs.hash.clone().finish().as_ref())
 }
