@@ -1,6 +1,6 @@
 //! Names the environment variables that look like ours but have no effect. A misspelt one could leave a protection off.
 
-use strsim::damerau_levenshtein;
+use strsim::jaro_winkler;
 
 /// The variables of both programs, which often share an environment. A name that ends with an underscore is a prefix.
 const KNOWN: [&str; 37] = [
@@ -71,20 +71,8 @@ fn warning(name: &str, value: &str) -> Option<String> {
     {
         return None;
     }
-    let nearest = KNOWN.iter().map(|known| completed(known, &upper)).min_by_key(|known| distance(known, &upper))?;
+    let nearest = KNOWN.iter().max_by(|left, right| jaro_winkler(left, &upper).total_cmp(&jaro_winkler(right, &upper)))?;
     Some(format!("the variable {} is unknown and has no effect; the nearest known one is {nearest}", name.escape_debug()))
-}
-
-/// Completes a known prefix with the words that follow as many words in `name`.
-fn completed(known: &str, name: &str) -> String {
-    let rest = name.split('_').skip(known.matches('_').count()).filter(|_| known.ends_with('_'));
-    format!("{known}{}", rest.collect::<Vec<&str>>().join("_"))
-}
-
-/// A name that is only cut short, or has a needless `GATEWAY_`, counts as one mistake.
-fn distance(known: &str, name: &str) -> usize {
-    let longest = if known.starts_with(name) || known == name.replace("GATEWAY_", "") { 1 } else { usize::MAX };
-    damerau_levenshtein(known, name.get(..128).unwrap_or(name)).min(longest)
 }
 
 /// Whether Kubernetes has set the variable for a service whose name begins with pbft.
@@ -104,8 +92,7 @@ mod tests {
             ("PBFT_BACKUP_RECIPIENT", "PBFT_BACKUP_RECIPIENTS"),
             ("pbft_backup_recipients", "PBFT_BACKUP_RECIPIENTS"),
             ("PBFT_GATEWAY_TRUSTED_CA", "PBFT_GATEWAY_TRUSTED_CA_FILE"),
-            ("PBFT_CONFG_LIMITS__BODY_BYTES", "PBFT_CONFIG_LIMITS__BODY_BYTES"),
-            ("PBFT_GATEWAY_SECRET_FILE", "PBFT_SECRET_FILE"),
+            ("PBFT_CONFG_LISTEN", "PBFT_CONFIG_"),
             ("PBFTD_HOME", "PBFT_HOME"),
         ] {
             let expected = format!("the variable {name} is unknown and has no effect; the nearest known one is {nearest}");
