@@ -15,7 +15,7 @@ static NON_BLOCKING: AtomicUsize = AtomicUsize::new(0);
 
 /// Starts the writer thread. If that fails, lines are written directly; a replica could not start its threads either.
 pub fn start() {
-    let queue = Arc::new(LineQueue::default());
+    let queue = Arc::new(LineQueue::new());
     let writer = queue.clone();
     if std::thread::Builder::new().name("log".to_owned()).spawn(move || writer.write_to_stderr()).is_ok() {
         let _ = QUEUE.set(queue);

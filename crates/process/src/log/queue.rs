@@ -1,103 +1,99 @@
-//! A bounded queue between the threads that log and the one that writes, so that a stalled reader blocks only the latter.
+//! A bounded channel between the threads that log and the one that writes, so that a stalled reader blocks only the latter.
+//!
+//! `tracing-appender` does not fit: it flushes only once, and if its queue is full by then, it blocks on standard output.
 
-use std::collections::VecDeque;
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError, bounded};
 use std::io::{self, Write};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
-/// Maximum size of the queued lines. Beyond it the oldest are dropped, because the newest explain an exit.
-const MAX_QUEUED_BYTES: usize = 256 << 10;
+/// Beyond this many lines the oldest are dropped, because the newest explain an exit.
+const MAX_QUEUED_LINES: usize = 1024;
+
+enum Item {
+    Line(Vec<u8>),
+    /// Wakes a thread that waits for the earlier lines.
+    Flush(Sender<()>),
+}
 
 /// Log lines on their way to the output.
-#[derive(Debug, Default)]
 pub struct LineQueue {
-    state: Mutex<State>,
-    changed: Condvar,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    lines: VecDeque<Vec<u8>>,
-    bytes: usize,
-    /// The start of the write in progress.
-    writing_since: Option<Instant>,
-    dropped: u64,
+    sender: Sender<Item>,
+    receiver: Receiver<Item>,
+    /// The number of items that the writer has finished.
+    finished: AtomicU64,
+    /// The value of `finished` before the last flush that timed out.
+    stalled_at: AtomicU64,
+    dropped: AtomicU64,
     /// The part of `dropped` that the log has reported.
-    reported: u64,
-}
-
-impl State {
-    fn pop(&mut self) -> Option<Vec<u8>> {
-        let line = self.lines.pop_front()?;
-        // A panic from `deduct` would deadlock here, because the panic hook logs through this queue.
-        self.bytes = self.bytes.saturating_sub(line.len());
-        Some(line)
-    }
-
-    fn is_drained(&self) -> bool {
-        self.lines.is_empty() && self.writing_since.is_none()
-    }
+    reported: AtomicU64,
 }
 
 impl LineQueue {
-    /// Queues a line without waiting for the output.
-    pub fn push(&self, line: Vec<u8>) {
-        let mut state = self.lock();
-        while state.bytes.saturating_add(line.len()) > MAX_QUEUED_BYTES && state.pop().is_some() {
-            state.dropped = state.dropped.saturating_add(1);
-        }
-        state.bytes = state.bytes.saturating_add(line.len());
-        state.lines.push_back(line);
-        self.changed.notify_all();
+    pub fn new() -> Self {
+        let (sender, receiver) = bounded(MAX_QUEUED_LINES);
+        Self { sender, receiver, finished: 0.into(), stalled_at: u64::MAX.into(), dropped: 0.into(), reported: 0.into() }
     }
 
-    /// Waits for the next line and writes it. A line that cannot be written, for example to a full disk, counts as dropped.
-    pub fn write_next(&self, write: impl FnOnce(&[u8]) -> io::Result<()>) {
-        let mut state =
-            self.changed.wait_while(self.lock(), |state| state.lines.is_empty()).unwrap_or_else(PoisonError::into_inner);
-        let line = state.pop().unwrap_or_default();
-        state.writing_since = Some(Instant::now());
-        drop(state);
-        let has_failed = write(&line).is_err();
-        let mut state = self.lock();
-        state.writing_since = None;
-        state.dropped = state.dropped.saturating_add(has_failed.into());
-        self.changed.notify_all();
+    /// Queues a line without waiting for the output.
+    pub fn push(&self, line: Vec<u8>) {
+        self.send(Item::Line(line));
+    }
+
+    fn send(&self, mut item: Item) {
+        while let Err(TrySendError::Full(refused)) = self.sender.try_send(item) {
+            item = refused;
+            if let Ok(Item::Line(_)) = self.receiver.try_recv() {
+                self.dropped.fetch_add(1, Relaxed);
+            }
+        }
     }
 
     /// Writes the lines to standard error, forever.
     pub fn write_to_stderr(&self) {
-        loop {
-            self.write_next(|line| io::stderr().write_all(line));
+        for item in &self.receiver {
+            self.write(item, &mut io::stderr());
         }
     }
 
-    /// Waits up to `timeout` for all lines to be written. The time that the current write has already taken counts, so that a
-    /// stalled reader costs the timeout only once.
+    fn write(&self, item: Item, output: &mut impl Write) {
+        match item {
+            // A line that cannot be written, for example to a full disk, counts as dropped.
+            Item::Line(line) if output.write_all(&line).is_err() => _ = self.dropped.fetch_add(1, Relaxed),
+            Item::Line(_) => {}
+            Item::Flush(waiting) => _ = waiting.send(()),
+        }
+        self.finished.fetch_add(1, Relaxed);
+    }
+
+    /// Waits up to `timeout` for all lines to be written. After a timeout, no call waits until the writer has advanced.
     pub fn flush(&self, timeout: Duration) {
-        let state = self.lock();
-        let timeout = timeout.saturating_sub(state.writing_since.map_or(Duration::ZERO, |since| since.elapsed()));
-        drop(self.changed.wait_timeout_while(state, timeout, |state| !state.is_drained()));
+        let finished = self.finished.load(Relaxed);
+        if self.stalled_at.load(Relaxed) == finished {
+            return;
+        }
+        let (waiting, flushed) = bounded(1);
+        self.send(Item::Flush(waiting));
+        if flushed.recv_timeout(timeout) == Err(RecvTimeoutError::Timeout) {
+            self.stalled_at.store(finished, Relaxed);
+        }
     }
 
     /// The number of lines dropped so far.
     pub fn dropped(&self) -> u64 {
-        self.lock().dropped
+        self.dropped.load(Relaxed)
     }
 
     /// The number of lines dropped since the last call that returned one. It is withheld while the queue is over half full,
     /// because the report might be dropped too.
     pub fn take_unreported(&self) -> Option<u64> {
-        let mut state = self.lock();
-        let unreported = state.dropped.saturating_sub(state.reported);
-        (unreported > 0 && state.bytes <= MAX_QUEUED_BYTES / 2).then(|| {
-            state.reported = state.dropped;
-            unreported
-        })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        if self.sender.len() > MAX_QUEUED_LINES / 2 {
+            return None;
+        }
+        let dropped = self.dropped();
+        let reported = self.reported.fetch_max(dropped, Relaxed);
+        dropped.checked_sub(reported).filter(|lines| *lines > 0)
     }
 }
 
@@ -105,31 +101,31 @@ impl LineQueue {
 mod tests {
     use super::*;
 
+    fn write_all(queue: &LineQueue, mut output: impl Write) {
+        queue.receiver.try_iter().for_each(|item| queue.write(item, &mut output));
+    }
+
     #[test]
-    fn a_stalled_reader_loses_the_oldest_lines_and_is_told_how_many() {
-        let (queue, line) = (LineQueue::default(), |number: u8| vec![number; MAX_QUEUED_BYTES / 4]);
-        queue.push(line(0));
-        queue.write_next(|_| {
-            (1..=10).for_each(|number| queue.push(line(number)));
-            queue.flush(Duration::from_millis(1));
-            assert_eq!((queue.dropped(), queue.take_unreported()), (6, None));
-            Ok(())
-        });
-        for number in 7..=10 {
-            queue.write_next(|written| {
-                assert!(written == line(number));
-                Ok(())
-            });
+    fn a_stalled_reader_costs_one_timeout_loses_the_oldest_lines_and_is_told_how_many() {
+        let queue = LineQueue::new();
+        queue.flush(Duration::from_millis(1));
+        let lines: Vec<String> = (0..MAX_QUEUED_LINES + 6).map(|number| format!("{number}\n")).collect();
+        for line in &lines {
+            queue.push(line.clone().into_bytes());
+            queue.flush(Duration::from_secs(3600));
         }
-        queue.flush(Duration::from_secs(3600));
+        assert_eq!((queue.dropped(), queue.take_unreported()), (6, None));
+        let mut written = Vec::new();
+        write_all(&queue, &mut written);
+        assert_eq!(written, lines[6..].concat().into_bytes());
         assert_eq!([queue.take_unreported(), queue.take_unreported()], [Some(6), None]);
     }
 
     #[test]
     fn a_line_that_cannot_be_written_is_counted() {
-        let queue = LineQueue::default();
+        let queue = LineQueue::new();
         queue.push(b"line\n".to_vec());
-        queue.write_next(|_| Err(io::ErrorKind::StorageFull.into()));
+        write_all(&queue, &mut [0_u8; 0][..]);
         assert_eq!(queue.dropped(), 1);
     }
 }
