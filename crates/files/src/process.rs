@@ -1,5 +1,7 @@
 //! This process's resource usage, from the operating system's files. A value that is unavailable is `None`.
 
+use procfs_core::FromRead;
+use procfs_core::process::StatM;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use std::time::Duration;
@@ -12,19 +14,11 @@ pub struct Memory {
     pub resident_bytes: u64,
 }
 
-/// The process's memory usage.
-#[cfg(target_os = "linux")]
-pub fn memory() -> Option<Memory> {
-    let pages = std::fs::read_to_string("/proc/self/statm").ok()?;
-    let mut pages = pages.split(' ').map_while(|pages| pages.parse::<u64>().ok());
-    let mut bytes = || Some(pages.next()?.saturating_mul(rustix::param::page_size() as u64));
-    Some(Memory { virtual_bytes: bytes()?, resident_bytes: bytes()? })
-}
-
 /// The process's memory usage, which is known only on Linux.
-#[cfg(not(target_os = "linux"))]
-pub const fn memory() -> Option<Memory> {
-    None
+pub fn memory() -> Option<Memory> {
+    let pages = StatM::from_file("/proc/self/statm").ok()?;
+    let bytes = |pages: u64| pages.saturating_mul(rustix::param::page_size() as u64);
+    Some(Memory { virtual_bytes: bytes(pages.size), resident_bytes: bytes(pages.resident) })
 }
 
 /// Number of open file descriptors, sockets included.

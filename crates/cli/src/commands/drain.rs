@@ -34,7 +34,7 @@ pub struct Drain {
     /// How long to wait for the process to exit.
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_toolkit::client_home::parse_time)]
     timeout: Duration,
-    /// Stop the replica even if the others are no quorum, which stops the cluster.
+    /// Stop the replica even if the others are no quorum, which stops the cluster, or if it does not answer over HTTP.
     #[arg(long)]
     force: bool,
     /// The replica's HTTP address, if it differs from the one in config.toml.
@@ -122,6 +122,8 @@ fn terminate_by_pid(process: Pid, timeout: Duration) -> Result<bool, Errno> {
 #[cfg(target_os = "linux")]
 mod platform {
     use pbft_toolkit::failure::Failure;
+    use procfs_core::FromRead;
+    use procfs_core::process::Stat;
     use rustix::event::{PollFd, PollFlags, poll};
     use rustix::io::Errno;
     use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
@@ -155,8 +157,8 @@ mod platform {
 
     /// Whether all threads of the process have exited, but its parent has not reaped it yet.
     pub fn is_zombie(process: Pid) -> bool {
-        let status = fs::read_to_string(format!("/proc/{}/status", process.as_raw_nonzero()));
-        status.is_ok_and(|status| status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n"))
+        let stat = Stat::from_file(format!("/proc/{}/stat", process.as_raw_nonzero()));
+        stat.is_ok_and(|stat| stat.state == 'Z' && stat.num_threads == 1)
     }
 }
 

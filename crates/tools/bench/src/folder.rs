@@ -4,11 +4,13 @@ use clap::ValueEnum;
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use tempfile::TempDir;
 
 /// The in-memory file system of Linux.
 const MEMORY_DIRECTORY: &str = "/dev/shm";
+/// The types that Linux's `statfs` reports for tmpfs and ramfs.
+const MEMORY_FILE_SYSTEMS: [i128; 2] = [0x0102_1994, 0x8584_58f6];
 
 /// The storage for the replicas' homes. Replicas call fsync in both modes; only its cost differs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize)]
@@ -33,11 +35,10 @@ impl Durability {
         if !cfg!(target_os = "linux") {
             return Ok(folder);
         }
-        let path = folder.path().canonicalize().map_err(io_error)?;
-        let mounts = std::fs::read_to_string("/proc/self/mounts").map_err(io_error)?;
+        let file_system = rustix::fs::statfs(folder.path()).map_err(|error| io_error(error.into()))?;
         let mismatch =
             |problem| Err(Failure::new(ExitCode::Configuration, "Durability", format!("{} {problem}", parent.display())));
-        match (self, is_in_memory(&path, &mounts)) {
+        match (self, MEMORY_FILE_SYSTEMS.contains(&file_system.f_type.into())) {
             (Self::Sync, true) => mismatch("is in memory, where fsync does nothing: set TMPDIR to a directory on a disk"),
             (Self::Memory, false) => mismatch("is not an in-memory file system on this machine"),
             _ => Ok(folder),
@@ -45,30 +46,12 @@ impl Durability {
     }
 }
 
-/// Whether `path` is on an in-memory file system. `mounts` is the content of `/proc/self/mounts`.
-fn is_in_memory(path: &Path, mounts: &str) -> bool {
-    let mount = |line: &str| {
-        let mut fields = line.split(' ').skip(1);
-        Some((PathBuf::from(fields.next()?), fields.next()?.to_owned()))
-    };
-    let holding = mounts.lines().filter_map(mount).filter(|(mount_point, _)| path.starts_with(mount_point));
-    // If two mounts share a mount point, the later one hides the earlier.
-    let nearest = holding.max_by_key(|(mount_point, _)| mount_point.components().count());
-    nearest.is_some_and(|(_, kind)| kind == "tmpfs" || kind == "ramfs")
-}
-
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_nearest_mount_decides() {
-        let mounts =
-            "/dev/vda / ext4 rw 0 0\ntmpfs /dev/shm tmpfs rw 0 0\ntmpfs /tmp tmpfs rw 0 0\n/dev/vdb /tmp/disk xfs rw 0 0\n";
-        for (path, in_memory) in
-            [("/home/x", false), ("/dev/shm/x", true), ("/tmp/x", true), ("/tmp/disk/x", false), ("/tmpx", false)]
-        {
-            assert_eq!(is_in_memory(Path::new(path), mounts), in_memory, "{path}");
-        }
+    fn shared_memory_is_recognised() {
+        assert!(Durability::Memory.folder().unwrap().path().starts_with(MEMORY_DIRECTORY));
     }
 }

@@ -1,11 +1,13 @@
 //! Reads a process's CPU, memory and I/O usage from Linux's `/proc`. On other systems these figures are absent.
 
+use procfs_core::FromRead;
+use procfs_core::process::{Io, Stat, Status};
 use std::collections::BTreeMap;
 use std::fs;
 use std::time::Duration;
 
 /// The unit of the times in `/proc`. `USER_HZ` is 100 on every supported architecture.
-const TICK: Duration = Duration::from_millis(10);
+const TICK_MILLISECONDS: u64 = 10;
 
 /// The resources that a process has used since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,19 +26,17 @@ impl ResourceUsage {
     /// Reads the usage of a process. Returns `None` if the process or `/proc` does not exist.
     pub fn of(process: u32) -> Option<Self> {
         let folder = format!("/proc/{process}");
-        let (_, cpu) = parse_stat(&fs::read_to_string(format!("{folder}/stat")).ok()?)?;
-        let status = fs::read_to_string(format!("{folder}/status")).ok()?;
-        let io = fs::read_to_string(format!("{folder}/io")).unwrap_or_default();
+        let cpu = cpu_time(&Stat::from_file(format!("{folder}/stat")).ok()?);
+        let peak_kibibytes = Status::from_file(format!("{folder}/status")).ok()?.vmhwm.unwrap_or(0);
+        let written_bytes = Io::from_file(format!("{folder}/io")).map_or(0, |io| io.wchar);
         let mut threads = BTreeMap::<String, Duration>::new();
         for entry in fs::read_dir(format!("{folder}/task")).ok()?.flatten() {
             // The thread may have exited since it was listed.
-            let Ok(stat) = fs::read_to_string(entry.path().join("stat")) else { continue };
-            let Some((name, cpu)) = parse_stat(&stat) else { continue };
-            let sum = threads.entry(strip_index(name).to_owned()).or_default();
-            *sum = sum.saturating_add(cpu);
+            let Ok(stat) = Stat::from_file(entry.path().join("stat")) else { continue };
+            let sum = threads.entry(strip_index(&stat.comm).to_owned()).or_default();
+            *sum = sum.saturating_add(cpu_time(&stat));
         }
-        let resident_bytes = number_after(&status, "VmHWM:").unwrap_or(0).saturating_mul(1024);
-        Some(Self { cpu, threads, resident_bytes, written_bytes: number_after(&io, "wchar:").unwrap_or(0) })
+        Some(Self { cpu, threads, resident_bytes: peak_kibibytes.saturating_mul(1024), written_bytes })
     }
 
     /// The usage without the CPU time of the threads with this name.
@@ -57,23 +57,12 @@ impl ResourceUsage {
     }
 }
 
-/// Extracts the name and CPU time from a `stat` file. The name is in parentheses and may contain any character.
-fn parse_stat(stat: &str) -> Option<(&str, Duration)> {
-    let (start, end) = (stat.find('(')?, stat.rfind(')')?);
-    let name = stat.get(start.checked_add(1)?..end)?;
-    let fields: Vec<&str> = stat.get(end.checked_add(1)?..)?.split_whitespace().collect();
-    // utime and stime are fields 14 and 15 of the file; `fields` starts at field 3.
-    let ticks = |index: usize| fields.get(index)?.parse::<u32>().ok();
-    Some((name, TICK.saturating_mul(ticks(11)?.saturating_add(ticks(12)?))))
+fn cpu_time(stat: &Stat) -> Duration {
+    Duration::from_millis(stat.utime.saturating_add(stat.stime).saturating_mul(TICK_MILLISECONDS))
 }
 
 fn strip_index(name: &str) -> &str {
     name.trim_end_matches(|character: char| character.is_ascii_digit()).trim_end_matches(['-', '#'])
-}
-
-fn number_after(text: &str, label: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(label))?;
-    line.split_whitespace().next()?.parse().ok()
 }
 
 #[cfg(test)]
@@ -81,17 +70,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_may_contain_parentheses() {
-        let stat = "7 (a) (b) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0";
-        assert_eq!(parse_stat(stat), Some(("a) (b", Duration::from_secs(2))));
-        assert_eq!(parse_stat("7 (a) S 1 2"), None);
-    }
-
-    #[test]
     fn threads_of_a_pool_count_together() {
         assert_eq!(strip_index("pbft-verify-12"), "pbft-verify");
         assert_eq!(strip_index("core"), "core");
-        assert_eq!(number_after("VmPeak:  9 kB\nVmRSS:\t  5 kB\n", "VmRSS:"), Some(5));
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use crate::failure::Failure;
 use pbft_node::ExitCode;
+use procfs_core::FromRead;
+use procfs_core::process::Status;
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -33,8 +35,7 @@ pub fn exit_signal() -> Result<impl Future<Output = ExitCode>, Failure> {
 
 /// Whether SIGHUP may be ignored, as under `nohup`. A handler would undo that.
 pub fn may_ignore_hangup() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let ignored = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    let status = Status::from_file("/proc/self/status");
     // SIGHUP is the lowest bit. Without /proc, the mask needs unsafe code, but `nohup` never leaves the output on a terminal.
-    ignored.map_or_else(|| !std::io::stdout().is_terminal(), |mask| mask & 1 != 0)
+    status.map_or_else(|_| !std::io::stdout().is_terminal(), |status| status.sigign & 1 != 0)
 }

@@ -9,8 +9,8 @@ use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{copy_file, path_failure, rename, temporary_directory};
 use pbft_toolkit::output::{escape_path, print_stderr};
 use pbft_toolkit::testnet::make_folder;
+use procfs_core::{FromRead, MountEntry};
 use std::ffi::OsStr;
-use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -29,8 +29,8 @@ fn is_mount_point(path: &Path) -> bool {
         return true;
     }
     // A bind mount can have the device of its parent.
-    let mounts = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
-    mounts.lines().filter_map(|line| line.split(' ').nth(1)).any(|mount| Path::new(mount) == path)
+    let mounts = Vec::<MountEntry>::from_file("/proc/self/mounts").unwrap_or_default();
+    mounts.iter().any(|mount| Path::new(&mount.fs_file) == path)
 }
 
 /// Whether an entry belongs to the file system or to a run of this command, and not to the replica.
