@@ -112,8 +112,8 @@ fn document() -> String {
         of_genesis("ReplicaEntry", "replicas[]", none()),
         of_genesis("ClientEntry", "clients[]", none()),
         "## Environment\n\nThese variables set command-line options, as shown by `--help`: `PBFT_HOME`, `PBFT_LISTEN`, \
-         `PBFT_LISTEN_CLIENTS`, `PBFT_HTTP`,\n`PBFT_LOG_FORMAT` and `PBFT_TIMEOUT`. `PBFT_LOG` filters the log with the syntax of \
-         `RUST_LOG`, for example\n`PBFT_LOG=info,pbft_network=debug`. `NO_COLOR` turns colours off. \
+         `PBFT_LISTEN_CLIENTS`, `PBFT_HTTP`,\n`PBFT_LOG_FORMAT` and `PBFT_TIMEOUT`. `PBFT_LOG` filters the log with a list of \
+         `LEVEL` or `MODULE=LEVEL`, for example\n`PBFT_LOG=info,pbft_network=debug`. `NO_COLOR` turns colours off. \
          The gateway has [variables of its own](../use/etcd.md#options).\n\n\
          A variable can also [override a setting](../../deploy/README.md#settings-from-the-environment) of `config.toml`.\n"
             .to_owned(),
