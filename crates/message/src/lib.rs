@@ -16,7 +16,6 @@ mod certificate;
 mod client;
 mod client_question;
 pub mod codec;
-mod compat;
 mod envelope;
 mod epoch;
 mod evidence;
@@ -55,7 +54,6 @@ pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
 pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, PeerAddresses, ReplicaMessage, Reply, RequestState};
 pub use client_question::ClientQuestion;
-pub use compat::*;
 pub use envelope::Envelope;
 pub use epoch::{
     Address, Amendment, Approval, Chain, ChainError, Change, ChangeError, ClusterAction, ClusterOperation, Configuration,

@@ -130,13 +130,8 @@ impl CommitCertificate {
         if is_fast {
             Statement::Prepare(Signed::from_parts(Prepare { view, sequence, digest, replica }, signature))
         } else {
-            Statement::Commit(self.commit(replica, signature))
+            Statement::Commit(Signed::from_parts(Commit { view, sequence, digest, replica }, signature))
         }
-    }
-
-    pub(crate) fn commit(&self, replica: ReplicaId, signature: pbft_crypto::Signature) -> Signed<Commit> {
-        let (view, sequence, digest) = (self.view, self.sequence, self.digest);
-        Signed::from_parts(Commit { view, sequence, digest, replica }, signature)
     }
 }
 

@@ -19,7 +19,6 @@
 
 mod accept;
 mod budget;
-mod compat;
 mod config;
 mod congestion;
 mod connection;
@@ -50,8 +49,6 @@ mod tunnel;
 mod usage;
 mod window;
 
-#[allow(deprecated)]
-pub use compat::*;
 pub use config::{NetworkConfig, TcpConfig};
 pub use contest::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
 pub use dial::{Dial, Turn};

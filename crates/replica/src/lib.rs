@@ -18,7 +18,6 @@ mod audit;
 mod backup;
 mod commit_log;
 mod committed_batch;
-mod compat;
 mod epoch_log;
 mod execution;
 mod fetches;
@@ -48,7 +47,6 @@ pub use backup::{
     BACKUP_FILE, Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,
     read_service_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
 };
-pub use compat::*;
 pub use epoch_log::{EpochCursor, read_hand_offs};
 pub use execution::{
     EpochNotice, ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, executor_command,

@@ -8,7 +8,6 @@
 //! cause a panic or an allocation larger than the file, apart from a read buffer of at most 16 KiB.
 
 mod chunk_files;
-mod compat;
 mod damage;
 mod disk;
 mod fail_point;
@@ -19,7 +18,6 @@ mod journal;
 mod snapshots;
 
 pub use chunk_files::{ChunkCounts, ChunkFiles, DEFAULT_CACHE_BYTES, is_chunk_file};
-pub use compat::*;
 pub use damage::Damage;
 pub use disk::{CHUNK_DIRECTORY, Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
 pub use fail_point::fail_point;

@@ -37,7 +37,6 @@
 mod alarm;
 mod bodies;
 mod checkpoint;
-mod compat;
 mod config;
 mod context;
 mod effects;
@@ -63,7 +62,6 @@ mod view_change;
 mod voting;
 
 pub use alarm::Alarm;
-pub use compat::*;
 pub use config::{Config, Limits, Timing};
 pub use effects::{Action, Durable, Effects, Event, JournalPosition, Persist, Unpersisted};
 pub use epoch::state::Retirement;

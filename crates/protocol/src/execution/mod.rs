@@ -14,7 +14,6 @@ mod client_chunk;
 mod client_entry;
 mod client_table;
 mod cluster_state;
-mod compat;
 mod executor;
 mod file_repair;
 mod frozen;
@@ -35,8 +34,6 @@ mod window;
 pub use client_chunk::ClientTableError;
 pub use client_entry::{CLIENT_CHUNKS, Remembered};
 pub use client_table::{ClientTable, Decision};
-#[allow(deprecated)]
-pub use compat::*;
 pub use executor::{BatchExecutor, Executed, InstallError, Ordered, OutOfOrder};
 pub use file_repair::FileRepair;
 pub use frozen::FrozenState;

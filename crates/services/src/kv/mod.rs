@@ -25,7 +25,6 @@ mod bounds;
 mod changes;
 mod command;
 mod commit;
-mod compat;
 mod entries;
 mod evaluate;
 mod feed;
@@ -69,9 +68,6 @@ pub use command::{
     TimedHistory, Transaction, UserCommand,
 };
 pub use command::{Purge, PurgeCursor, PurgeProgress, Reseal};
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use compat::PageQuestion;
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
 pub use fetch::{EventsQuestion, FetchQuestion, Outline, RangeEvents, Rank};

@@ -52,7 +52,6 @@
 
 mod adversary;
 mod check;
-mod compat;
 pub mod epoch;
 mod model;
 mod node;
@@ -63,8 +62,6 @@ mod table;
 mod world;
 
 pub use check::Outcome;
-#[allow(deprecated)]
-pub use compat::*;
 pub use model::{PbftModel, Step};
 pub use node::Event;
 pub use scenario::{Driver, Lies, Scenario};
