@@ -53,6 +53,20 @@ pub fn records_in(records: &[Record], epoch: Epoch) -> impl Iterator<Item = &Rec
     records.iter().filter(move |record| cursor.advance(record) == epoch)
 }
 
+/// The positions of the records that follow the last hand-off, but belong to the epoch that the replica had left.
+///
+/// Stored journals can hold them, because release 0.1.1 went on journaling for a moment after a rotation of its keys. They are no
+/// promises of the `current` epoch.
+pub fn late_records(records: &[Record], current: &Authenticator) -> Vec<usize> {
+    let start = records.iter().rposition(|record| hand_off_in(record).is_some()).map_or(0, |last| last.saturating_add(1));
+    // A replica that skips epochs journals their hand-offs in a row.
+    let first_hand_off = records.iter().take(start).rev().map_while(hand_off_in).last();
+    let Some(ended) = first_hand_off.and_then(|hand_off| current.in_epoch(hand_off.epoch())) else { return Vec::new() };
+    let is_valid = |record: &Record, authenticator: &Authenticator| record.clone().verify(0, authenticator).is_ok();
+    let candidates = records.iter().enumerate().skip(start).take_while(|(_, record)| is_valid(record, &ended));
+    candidates.filter(|(_, record)| !is_valid(record, current)).map(|(position, _)| position).collect()
+}
+
 /// Executes the journal's batches up to the start of the authenticator's epoch, or up to the first one that is missing.
 ///
 /// Returns the end of the first epoch at which the replayed state is not the one that the hand-off certifies (R9).

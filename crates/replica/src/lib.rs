@@ -23,7 +23,6 @@ mod execution;
 mod fetches;
 mod forensics;
 mod journal;
-mod legacy;
 mod needed_snapshot;
 mod operator;
 mod rate_limiter;

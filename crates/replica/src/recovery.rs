@@ -1,7 +1,6 @@
 //! Startup: rebuilds a replica from its journal and its newest snapshot.
 
-use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, replay_ended_epochs};
-use crate::legacy::late_records;
+use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, late_records, replay_ended_epochs};
 use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_with;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
