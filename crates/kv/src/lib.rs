@@ -17,7 +17,6 @@ mod error;
 mod external_sort;
 mod feed;
 mod lease;
-mod legacy;
 mod lock;
 mod moment;
 mod pages;

@@ -24,7 +24,7 @@ pub struct Scan {
 impl Store {
     /// Scans `keys` at `revision`. With 0, each entry is as it was at some time during the scan, and no compaction can interfere.
     pub fn scan(&self, keys: Interval, revision: u64) -> Scan {
-        // Replicas of earlier releases order the pages, so a long scan exceeds the client's rate of work.
+        // Pages that the replicas decline are ordered, so a long scan can exceed the client's rate of work.
         let store = self.patient().as_stored();
         let opened = (!self.is_as_stored).then(|| keys.clone().into_range());
         Scan { store, opened, rest: Some(keys), revision, pages: None, limit: 0 }

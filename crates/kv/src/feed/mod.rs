@@ -3,23 +3,17 @@
 mod backlog;
 mod poll;
 
-use crate::legacy::FeedOfAllKeys;
-use crate::retry::{current_rights, execute_until_answered};
+use crate::retry::current_rights;
 use crate::{Error, Store, Update};
 use backlog::Backlog;
 use pbft_services::kv::{
-    Agreement, Command, Interval, KeyRange, PageAssembler, Revision, RightsVersion, Selection, StoreError, Wait, WatchAnswer,
-    WatchPage, WatchQuestion,
+    Interval, KeyRange, PageAssembler, Revision, RightsVersion, Selection, StoreError, Wait, WatchAnswer, WatchPage, WatchQuestion,
 };
 use poll::{Patience, poll};
 use std::mem;
-use std::time::Duration;
-use tokio::time::Instant;
 
 /// The first revision that has events. An empty store is at revision 1.
 const FIRST_CHANGE: u64 = 2;
-/// The time after which a feed checks whether replicas that could not select keys have been upgraded.
-const LEGACY_TIME: Duration = Duration::from_secs(10);
 
 /// All events that the client may read, in order and without gaps. It fetches only when asked, and at most eight pages ahead, so a
 /// slow reader costs little until its events are compacted.
@@ -34,7 +28,6 @@ pub struct Feed {
     backlog: Backlog,
     patience: Patience,
     has_lost_all: bool,
-    legacy_until: Option<Instant>,
 }
 
 impl Store {
@@ -61,7 +54,6 @@ impl Store {
             backlog: Backlog::default(),
             patience: Patience::default(),
             has_lost_all: false,
-            legacy_until: None,
         }
     }
 }
@@ -150,38 +142,34 @@ impl Feed {
     pub async fn step(&mut self, wait: Wait) -> Result<Update, Error> {
         let start = self.position();
         loop {
-            if self.legacy_until.is_some_and(|until| Instant::now() < until) {
-                return Box::pin(self.step_on_older_replicas(wait)).await;
-            }
             match self.next_answer(wait).await? {
-                Agreement::Answer(WatchAnswer::Page(page)) => {
+                WatchAnswer::Page(page) => {
                     let revisions = self.accept(page);
                     if self.position() > start || !self.is_behind() {
                         return Ok(Update::Revisions(revisions));
                     }
                 }
-                Agreement::Answer(WatchAnswer::Compacted { oldest, is_total }) => {
+                WatchAnswer::Compacted { oldest, is_total } => {
                     self.has_lost_all = is_total;
                     return Err(StoreError::Compacted { oldest }.into());
                 }
-                Agreement::Answer(WatchAnswer::RightsChanged) => {
+                WatchAnswer::RightsChanged => {
                     let rights = current_rights(&self.store).await?;
                     self.rights = rights.version;
                     self.restart_revision();
                     return Ok(Update::Rights(rights));
                 }
-                Agreement::Unsupported => self.legacy_until = Instant::now().checked_add(LEGACY_TIME),
             }
         }
     }
 
-    async fn next_answer(&mut self, wait: Wait) -> Result<Agreement, Error> {
+    async fn next_answer(&mut self, wait: Wait) -> Result<WatchAnswer, Error> {
         // A first question is not left waiting, because a compaction would make its repetition fail.
         let wait = if self.is_behind() || (self.is_new && wait == Wait::ForEvent) { Wait::ForRevision } else { wait };
         let from = self.assembler.cursor();
         let question = WatchQuestion { selection: self.selection.clone(), from, rights: self.rights, wait, is_first: self.is_new };
         if let Some(page) = Box::pin(self.backlog.fetch(self.store.client(), &question)).await {
-            return Ok(Agreement::Answer(WatchAnswer::Page(page)));
+            return Ok(WatchAnswer::Page(page));
         }
         // After a declined fetch, this gives the events or the reason.
         poll(self.store.client(), question, &mut self.patience).await
@@ -197,23 +185,5 @@ impl Feed {
     fn restart_revision(&mut self) {
         self.assembler = PageAssembler::new(self.position());
         self.backlog.restart();
-    }
-
-    async fn step_on_older_replicas(&mut self, wait: Wait) -> Result<Update, Error> {
-        if wait == Wait::No && execute_until_answered(&self.store, &Command::Status).await?.revision < self.position() {
-            return Ok(Update::Revisions(Vec::new()));
-        }
-        let ranges: Vec<KeyRange> = self.selection.keys.intervals().iter().cloned().map(Interval::into_range).collect();
-        let mut all = FeedOfAllKeys::new(self.store.clone(), self.position(), self.rights);
-        let mut update = all.advance_within(&ranges).await?;
-        self.assembler = PageAssembler::new(all.position());
-        match &mut update {
-            Update::Rights(rights) => self.rights = rights.version,
-            Update::Revisions(revisions) => revisions.retain_mut(|revision| {
-                revision.retain(|event| self.selection.keys.contains(&event.key));
-                !revision.events.is_empty()
-            }),
-        }
-        Ok(update)
     }
 }

@@ -4,7 +4,7 @@ use crate::Error;
 use crate::retry::{FIRST_REPEAT, LONGEST_REPEAT, STRAGGLER_WAIT};
 use pbft_client::{Client, ClientError, ServiceAnswers};
 use pbft_message::RequestRefusal;
-use pbft_services::kv::{Agreement, Wait, WatchAnswer, WatchQuestion, WatchTally};
+use pbft_services::kv::{Agreement, StoreError, Wait, WatchAnswer, WatchQuestion, WatchTally};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -47,11 +47,13 @@ impl Patience {
 
 /// Waits, through outages too, for f + 1 replicas to agree. If no event comes for a while, any later revision ends the wait, so that
 /// the position of a quiet watch stays recent.
-pub(super) async fn poll(client: &Client, mut question: WatchQuestion, patience: &mut Patience) -> Result<Agreement, Error> {
+pub(super) async fn poll(client: &Client, mut question: WatchQuestion, patience: &mut Patience) -> Result<WatchAnswer, Error> {
     let mut repeat = FIRST_REPEAT;
     loop {
-        if let Some(agreement) = ask(client, &question, &mut repeat, patience).await? {
-            return Ok(agreement);
+        match ask(client, &question, &mut repeat, patience).await? {
+            Some(Agreement::Answer(answer)) => return Ok(answer),
+            Some(Agreement::Unsupported) => return Err(StoreError::Unsupported.into()),
+            None => {}
         }
         match question.wait {
             Wait::ForEvent => question.wait = Wait::ForRevision,
@@ -74,6 +76,8 @@ async fn ask(
         return Err(ClientError::Refused(RequestRefusal::UnknownClient).into());
     }
     let members = configuration.amended();
+    // Store version 1 has no events. Just after the switch from it, a lagging replica and a liar may still say so.
+    let is_credible = |agreement: &Agreement| *agreement != Agreement::Unsupported || configuration.service_version() < 2;
     let mut open = OpenQuestion { answers: client.query_service(question.encode()).await?, is_answered: false };
     let mut tally = WatchTally::new(question.from, members.weak_quorum(), members.quorum());
     let mut agreement = None;
@@ -86,7 +90,7 @@ async fn ask(
             Ok(Some((_, answer))) if client.chain().epoch() == configuration.epoch() => {
                 answered = answered.saturating_add(1);
                 tally.add(&answer);
-                agreement = tally.agreement();
+                agreement = tally.agreement().filter(is_credible);
                 is_settled = agreement.as_ref().is_some_and(|agreement| tally.is_settled(agreement));
             }
             Err(_) if agreement.is_some() => {

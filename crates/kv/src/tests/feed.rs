@@ -9,13 +9,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Returns the key of the first event. `page` gives each replica's answer to a question, and its delay in milliseconds. Released
-/// replicas cannot select keys.
-async fn first_key(are_released: bool, page: impl Fn(u8, &[u8]) -> Option<(u64, Vec<u8>)> + Send + Sync + 'static) -> Vec<u8> {
+/// Returns the key of the first event. `page` gives each replica's answer to a question, and its delay in milliseconds.
+async fn first_key(page: impl Fn(u8, &[u8]) -> Option<(u64, Vec<u8>)> + Send + Sync + 'static) -> Vec<u8> {
     let store = start(LONG, move |replica, _, message| {
         let ClientMessage::ServiceQuery { query, question } = message else { return None };
-        let is_unknown = question.is_empty() || are_released == WatchQuestion::decode(&question).is_some();
-        let (delay, page) = if is_unknown { (0, Vec::new()) } else { page(replica, &question)? };
+        let (delay, page) = if question.is_empty() { (0, Vec::new()) } else { page(replica, &question)? };
         Some((Duration::from_millis(delay), ReplicaMessage::ServiceAnswer { query, answer: page.into() }))
     });
     let revisions = timeout(LONG, store.await.feed(2).next()).await.expect("the feed starves").unwrap();
@@ -24,13 +22,13 @@ async fn first_key(are_released: bool, page: impl Fn(u8, &[u8]) -> Option<(u64, 
 
 #[tokio::test]
 async fn r26_a_feed_waits_for_a_slow_replica_after_a_quorum_of_answers_without_agreement() {
-    for (are_released, is_garbage) in [(false, false), (false, true), (true, false), (true, true)] {
-        let key = first_key(are_released, move |replica, question| match replica {
-            0 if is_garbage => Some((0, b"no page".to_vec())),
-            0 => Some((0, deletion(2, "false", question))),
+    // With the empty lie, f + 1 replicas claim that the store has no events.
+    for lie in [deletion(2, "false"), b"no page".to_vec(), Vec::new()] {
+        let key = first_key(move |replica, _| match replica {
+            0 => Some((0, lie.clone())),
             1 => Some((0, Vec::new())),
-            2 => Some((0, deletion(2, "true", question))),
-            _ => Some((200, deletion(2, "true", question))),
+            2 => Some((0, deletion(2, "true"))),
+            _ => Some((200, deletion(2, "true"))),
         });
         assert_eq!(key.await, b"true");
     }
@@ -38,27 +36,25 @@ async fn r26_a_feed_waits_for_a_slow_replica_after_a_quorum_of_answers_without_a
 
 #[tokio::test]
 async fn r26_a_feed_asks_a_lagging_replica_again_if_the_last_one_stays_silent() {
-    for are_released in [false, true] {
-        let has_caught_up = AtomicBool::new(false);
-        let key = first_key(are_released, move |replica, question| match replica {
-            0 => Some((0, deletion(2, "false", question))),
-            1 if !has_caught_up.swap(true, Ordering::Relaxed) => Some((0, Vec::new())),
-            1 | 2 => Some((0, deletion(2, "true", question))),
-            _ => None,
-        });
-        assert_eq!(key.await, b"true");
-    }
+    let has_caught_up = AtomicBool::new(false);
+    let key = first_key(move |replica, _| match replica {
+        0 => Some((0, deletion(2, "false"))),
+        1 if !has_caught_up.swap(true, Ordering::Relaxed) => Some((0, Vec::new())),
+        1 | 2 => Some((0, deletion(2, "true"))),
+        _ => None,
+    });
+    assert_eq!(key.await, b"true");
 }
 
 #[tokio::test]
 async fn r26_a_liar_that_answers_first_with_tiny_steps_does_not_stop_a_feed() {
-    let key = first_key(false, |replica, question| {
+    let key = first_key(|replica, question| {
         let from = WatchQuestion::decode(question)?.from;
         let step = WatchPage { events: Vec::new(), next: Cursor { index: from.index + 1, ..from }, more_through: None };
         match replica {
             0 => Some((0, codec::encode(&WatchAnswer::Page(step)))),
-            1 => Some((0, deletion(3, "true", question))),
-            _ => Some((200, deletion(3, "true", question))),
+            1 => Some((0, deletion(3, "true"))),
+            _ => Some((200, deletion(3, "true"))),
         }
     });
     assert_eq!(key.await, b"true");

@@ -30,11 +30,8 @@ async fn acquire(deleted: &'static str, react: impl Fn(usize) -> Reaction + Send
     let store = start(REQUEST_TIMEOUT, move |_, domain, message| {
         let request = match message {
             ClientMessage::Request(request) => request,
-            ClientMessage::ServiceQuery { query, question } => {
-                return Some((
-                    Duration::ZERO,
-                    ReplicaMessage::ServiceAnswer { query, answer: deletion(6, deleted, &question).into() },
-                ));
+            ClientMessage::ServiceQuery { query, .. } => {
+                return Some((Duration::ZERO, ReplicaMessage::ServiceAnswer { query, answer: deletion(6, deleted).into() }));
             }
             _ => return None,
         };

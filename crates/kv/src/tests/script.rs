@@ -10,7 +10,7 @@ use pbft_message::{
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use pbft_samples::hand_off;
-use pbft_services::kv::{Cursor, Event, EventPage, PlacedEvent, WatchAnswer, WatchPage, WatchQuestion};
+use pbft_services::kv::{Cursor, Event, PlacedEvent, WatchAnswer, WatchPage};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -125,12 +125,9 @@ fn relay(replica: SocketAddr, distance: Duration) -> SocketAddr {
     address
 }
 
-/// The encoded page of a revision that deletes `key`, in the form that `question` asks for.
-pub fn deletion(revision: u64, key: &str, question: &[u8]) -> Vec<u8> {
+/// The encoded page of a revision that deletes `key`.
+pub fn deletion(revision: u64, key: &str) -> Vec<u8> {
     let event = Event { revision, key: key.as_bytes().into(), entry: None, previous: None, ends_revision: true };
-    if WatchQuestion::decode(question).is_none() {
-        return codec::encode(&EventPage::Events(vec![event]));
-    }
     let events = vec![PlacedEvent { index: 0, event }];
     codec::encode(&WatchAnswer::Page(WatchPage { events, next: Cursor::start_of(revision + 1), more_through: None }))
 }

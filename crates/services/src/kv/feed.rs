@@ -1,4 +1,4 @@
-//! Whole revisions, and the client's side of the feed of all keys, which replicas before wire version 8 serve (R26).
+//! Whole revisions, and the client's side of the feed of all keys, which the simulator's gateways poll (R26).
 
 use super::{Cursor, Event, EventPage};
 

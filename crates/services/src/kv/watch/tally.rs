@@ -11,7 +11,7 @@ use pbft_message::codec;
 pub enum Agreement {
     /// An answer that holds.
     Answer(WatchAnswer),
-    /// They do not know the question, because their build or their store's version is too old.
+    /// They do not know the question, because their store has version 1.
     Unsupported,
 }
 
