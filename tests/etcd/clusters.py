@@ -66,7 +66,7 @@ class Cluster:
             options.append(f"--host={ADDRESS}")
             if space.round_trip >= WIDE_AREA:
                 profile = "wan"
-        output_of(programs / "pbft", "testnet", *options, f"--profile={profile}", *([f"--quota-bytes={quota}"] if quota else []))
+        output_of(programs / "pbft", "testnet", *options, f"--profile={profile}", *([f"--quota={quota}"] if quota else []))
         self.replicas = [self._start_replica(replica) for replica in range(REPLICAS)]
         for replica in range(REPLICAS):
             self.wait_until_ready(replica)

@@ -15,7 +15,7 @@ async fn r31_a_change_turns_the_fast_path_on_and_the_doctor_names_who_prevents_i
     load.wait_for_answers(20).await;
     assert_eq!(fast_path().await, Value::Null);
 
-    let change = ["change", "version", "--protocol", "2", "--timeout", "90s"];
+    let change = ["change", "version", "--protocol-version", "2", "--timeout", "90s"];
     let changed = pbft().args(change).env("PBFT_HOME", network.operator_home()).output().unwrap();
     assert!(changed.status.success(), "{changed:?}");
     eventually("a batch takes the fast path", async || fast_path().await["percent"].as_u64().filter(|percent| *percent > 0)).await;

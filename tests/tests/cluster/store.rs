@@ -32,7 +32,7 @@ async fn operations_on_store_version_1_and_commands_after_its_upgrade_form_one_h
     assert_all_refused(&Store::new(observer.clone()), "key", &StoreError::Unsupported).await;
 
     let mut change = pbft();
-    change.args(["change", "version", "--timeout", "90s", "--service", &NEWEST_STORE_VERSION.to_string()]);
+    change.args(["change", "version", "--timeout", "90s", "--service-version", &NEWEST_STORE_VERSION.to_string()]);
     let output = change.env("PBFT_HOME", network.operator_home()).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     load.wait_for_answers(100).await;

@@ -36,7 +36,7 @@ pub struct AuditCommand {
     #[arg(long, value_name = "FILE")]
     genesis: PathBuf,
     /// Write each proof to a file in this directory, for `pbft evidence verify`.
-    #[arg(long = "output", alias = "export", value_name = "DIR")]
+    #[arg(long = "output", value_name = "DIR")]
     export: Option<PathBuf>,
     #[command(flatten)]
     output: FormatOption,

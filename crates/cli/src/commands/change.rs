@@ -31,10 +31,10 @@ enum ChangeSubcommand {
     #[command(after_help = "Example:\n  pbft change version --service-version 6 --post --home net/operator")]
     Version {
         /// The new protocol version.
-        #[arg(long = "protocol-version", alias = "protocol", value_name = "NUMBER", required_unless_present = "service")]
+        #[arg(long = "protocol-version", value_name = "NUMBER", required_unless_present = "service")]
         protocol: Option<u16>,
         /// The new service version.
-        #[arg(long = "service-version", alias = "service", value_name = "NUMBER")]
+        #[arg(long = "service-version", value_name = "NUMBER")]
         service: Option<u32>,
         #[command(flatten)]
         options: ProposeOptions,

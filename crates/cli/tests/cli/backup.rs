@@ -119,7 +119,7 @@ fn a_backup_is_loaded_into_a_new_cluster_without_overwriting_keys() {
     assert_eq!((code, loaded), (0, json!({"ok": true, "loaded": 2, "already_there": 1})));
     let (code, again) = load(&lost.genesis());
     assert_eq!((code, again), (0, json!({"ok": true, "loaded": 0, "already_there": 3})));
-    let (_, found) = new.json(&["range", "--all"]);
+    let (_, found) = new.json(&["range", "--from-key"]);
     let values = found["kvs"].as_array().unwrap().iter().map(|entry| [entry["key"].clone(), entry["value"].clone()]);
     assert_eq!(values.collect::<Vec<_>>(), [["a", "1"], ["b", "newer"], ["c", "3"]].map(|pair| pair.map(Value::from)));
 }
@@ -140,7 +140,7 @@ fn r17_an_audit_of_honest_journals_accuses_only_the_liar() {
     network.kill_all();
     let proofs = network.folder().join("proofs");
     let all: Vec<&Path> = homes.iter().map(PathBuf::as_path).collect();
-    let (code, found) = audit(&all, &["--export", path(&proofs)]);
+    let (code, found) = audit(&all, &["--output", path(&proofs)]);
     assert_eq!((code, &found["ok"]), (1, &json!(false)), "{found}");
     assert_eq!(found["diverged"], json!([]));
     assert_eq!(found["journals"].as_array().unwrap().len(), 3);

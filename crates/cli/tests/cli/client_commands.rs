@@ -99,8 +99,8 @@ fn range_and_transaction(network: &Network) {
 
     let (c, d) = (entry("c", "3", 5, 7, 3), entry("d", "4", 8, 8, 1));
     let range = |kvs: Value, more: bool| json!({ "ok": true, "kvs": kvs, "more": more, "revision": 8 });
-    check(network, &["range", "--all"], 0, range(json!([c, d]), false));
-    check(network, &["range", "--all", "--limit", "1"], 0, range(json!([c]), true));
+    check(network, &["range", "--from-key"], 0, range(json!([c, d]), false));
+    check(network, &["range", "--from-key", "--limit", "1"], 0, range(json!([c]), true));
     check(network, &["range", "d", "--prefix"], 0, range(json!([d]), false));
     check(network, &["range", "a", "--to", "d"], 0, range(json!([c]), false));
     check(network, &["range", "nothing"], 0, range(json!([]), false));
@@ -167,7 +167,7 @@ fn a_large_range_is_read_in_pages(network: &Network) {
     with_second_client(network, async |client| {
         client.request(keys.iter().map(|key| Operation::put(key, "\u{202e}").encode()).collect()).await.unwrap();
     });
-    let outcome = network.pbft(&["-o", "json", "range", "page/", "--all"]);
+    let outcome = network.pbft(&["-o", "json", "range", "page/", "--from-key"]);
     let found = outcome.json();
     let read: Vec<&str> = found["kvs"].as_array().unwrap().iter().map(|entry| entry["key"].as_str().unwrap()).collect();
     assert_eq!((outcome.code, &found["more"], outcome.stderr.as_str()), (0, &json!(false), ""));

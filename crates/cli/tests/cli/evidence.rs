@@ -59,7 +59,7 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     assert_error(network.json(&["evidence", "export", id, path(&network.client().join("keys/signing.key"))]), 6, "Exists");
     assert_error(network.json(&["evidence", "export", "no-such-id", path(&exported)]), 1, "NoSuchEvidence");
 
-    let table = network.pbft(&["evidence", "list", "--output-dir", path(network.folder())]);
+    let table = network.pbft(&["evidence", "list", "--output", path(network.folder())]);
     let is_narrow = |line: &str| line.chars().count() <= 100 || line == path(network.folder());
     assert!(table.text().contains("two_pre_prepares") && table.text().lines().all(is_narrow), "{}", table.text());
     for advice in ["pbft member replace 0 --with CARD --post", "pbft member restore 0 --home"] {

@@ -89,7 +89,7 @@ fn the_gateway_serves_keys_watches_and_leases_while_a_replica_lies() {
 
 #[test]
 fn refusals_have_etcds_codes_and_texts() {
-    let mut network = Network::start_with(None, &["--quota-bytes", "4096"]);
+    let mut network = Network::start_with(None, &["--quota", "4096"]);
     let gateway = Gateway::start(&network, "net/client-1", &[]);
     let put = |key: &str, bytes: usize| json!({ "key": base64(key), "value": base64(vec![0; bytes]) });
     assert_eq!(gateway.error("kv/put", "{}"), "400 3 etcdserver: key is not provided");

@@ -27,6 +27,25 @@ pub fn error(arguments: &[&str]) -> (i32, String, String) {
 }
 
 #[test]
+fn the_old_names_of_flags_are_refused() {
+    for (command, flag) in [
+        ("testnet", "--quota-bytes"),
+        ("change version", "--service"),
+        ("change version", "--protocol"),
+        ("evidence list", "--output-dir"),
+        ("audit", "--export"),
+        ("account guard", "--approvals"),
+        ("sim", "--time"),
+        ("range", "--all"),
+    ] {
+        let arguments: Vec<&str> = command.split(' ').chain([flag]).collect();
+        let (exit_code, _, message) = error(&arguments);
+        assert_eq!(exit_code, 2, "{command} {flag}");
+        assert!(message.contains(&format!("unexpected argument '{flag}'")), "{command} {flag}: {message}");
+    }
+}
+
+#[test]
 fn testnet_writes_a_genesis_and_all_homes() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join("net");

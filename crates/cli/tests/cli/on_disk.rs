@@ -258,7 +258,7 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
     let watch = Background::start(&network, "watch w/ --prefix --rev 1 -o json");
 
     // Each batch moves about a megabyte, so the crashes come before the end.
-    network.succeed("change version --service 4 --home net/operator");
+    network.succeed("change version --service-version 4 --home net/operator");
     for round in 0..4 {
         network.restart(round);
         revisions.push(network.succeed(&format!("put w/{round} 1"))["revision"].clone());

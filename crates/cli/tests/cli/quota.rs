@@ -30,7 +30,7 @@ fn testnet_sets_the_version_and_the_quota() {
     for (options, expected) in [
         ("", json!([6, 2_u64 << 30])),
         ("--service-version 2", json!([2, 2_u64 << 30])),
-        ("--quota-bytes 64MiB", json!([6, 64 << 20])),
+        ("--quota 64MiB", json!([6, 64 << 20])),
         ("--service-version 1", json!([1, null])),
         ("--service null", json!([1, null])),
     ] {
@@ -44,12 +44,12 @@ fn testnet_sets_the_version_and_the_quota() {
     }
     for options in [
         "--protocol-version 4",
-        "--quota-bytes 1023",
-        "--quota-bytes 2TiB",
-        "--quota-bytes 5M",
+        "--quota 1023",
+        "--quota 2TiB",
+        "--quota 5M",
         "--service-version 7",
-        "--service-version 1 --quota-bytes 1MiB",
-        "--service null --quota-bytes 1MiB",
+        "--service-version 1 --quota 1MiB",
+        "--service null --quota 1MiB",
     ] {
         assert_eq!(testnet(options), Err(2), "{options}");
     }
@@ -69,7 +69,7 @@ fn the_ceremony_makes_the_newest_version_and_a_finalised_genesis_keeps_its_id() 
         pbft(&[&["genesis", "finalise", &file(from), &file(to), "--open", "-o", "json"], options].concat())
     };
     assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([6, 2_u64 << 30]));
-    let small = finalise("draft", "small", &["--quota-bytes", "1MiB"]).json();
+    let small = finalise("draft", "small", &["--quota", "1MiB"]).json();
     assert_eq!((settings(&small), &small["name"]), (json!([6, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
@@ -83,13 +83,13 @@ fn the_ceremony_makes_the_newest_version_and_a_finalised_genesis_keeps_its_id() 
 
     fs::write(file("custom"), draft.replace("\"kv\"", "\"counter\"")).unwrap();
     assert_eq!(settings(&finalise("custom", "counter", &[]).json()), json!([1, null]));
-    let refused = finalise("custom", "refused", &["--quota-bytes", "1MiB"]);
+    let refused = finalise("custom", "refused", &["--quota", "1MiB"]);
     assert_error((refused.code, refused.json()), 2, "Usage");
 }
 
 #[test]
 fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
-    let network = Network::start_with(None, &["--quota-bytes", "4KiB"]);
+    let network = Network::start_with(None, &["--quota", "4KiB"]);
     // With a key of one byte, an entry takes 1,000 bytes of the quota.
     let put = |key: &str| format!("put {key} {}", "x".repeat(870));
     for key in ["a", "b", "c", "d"] {
@@ -129,7 +129,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
 fn backups_and_a_successor_keep_the_version_and_the_quota() {
     let mut network = Network::start_with(None, &["--service-version", "1"]);
     network.succeed("put a 1");
-    let raised = network.succeed(&format!("change version --service 2 {AS_OPERATOR}"));
+    let raised = network.succeed(&format!("change version --service-version 2 {AS_OPERATOR}"));
     assert!(raised["warnings"].to_string().contains("a release that lacks these versions"), "{raised}");
     network.succeed(&format!("change quota 2KiB {AS_OPERATOR}"));
     network.succeed("put a 2");

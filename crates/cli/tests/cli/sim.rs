@@ -49,10 +49,10 @@ fn the_seed_determines_the_trace() {
 #[test]
 #[ignore = "a long scenario"]
 fn a_time_limit_ends_the_run() {
-    let found = document(&["--time", "1ms", "--threads", "1"]);
+    let found = document(&["--duration", "1ms", "--threads", "1"]);
     assert_eq!(found["seeds"], 1, "at least one seed runs to completion");
-    assert_eq!(document(&["--time", "1ms", "--threads", "1", "--seeds", "1000"])["seeds"], 1);
-    assert_eq!(document(&["--time", "1h", "--seeds", "2"])["seeds"], 2);
+    assert_eq!(document(&["--duration", "1ms", "--threads", "1", "--seeds", "1000"])["seeds"], 1);
+    assert_eq!(document(&["--duration", "1h", "--seeds", "2"])["seeds"], 2);
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn invalid_arguments_are_rejected_with_the_valid_choices() {
         (&["--byzantine", "mute,"], &["is not a strategy"]),
         (&["--faults", "rain"], &["rain is not a known fault", "loss", "slow-disk"]),
         (&["--seed", "1", "--seeds", "2"], &["cannot be used with"]),
-        (&["--time", "0s"], &["longer than 0"]),
+        (&["--duration", "0s"], &["longer than 0"]),
         (&["--seeds", "0"], &["0 is not in 1.."]),
         (&["--twins", "0"], &["0 is not in 1.."]),
         (&["--threads", "0"], &["zero"]),

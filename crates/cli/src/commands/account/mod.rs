@@ -126,7 +126,7 @@ struct AddGuard {
     #[arg(value_parser = parse_range)]
     range: Interval,
     /// The number of accounts that must approve.
-    #[arg(long = "threshold", alias = "approvals", value_name = "K")]
+    #[arg(long = "threshold", value_name = "K")]
     approvals: u32,
     /// The accounts that may approve, separated by commas.
     #[arg(long, value_name = "ACCOUNTS", value_delimiter = ',', required = true)]

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 #[derive(clap::Args)]
 pub struct List {
     /// Directory for the evidence files. Defaults to `evidence` in the client's home.
-    #[arg(long = "output", alias = "output-dir", value_name = "DIR")]
+    #[arg(long = "output", value_name = "DIR")]
     output_dir: Option<PathBuf>,
     #[command(flatten)]
     options: ClientOptions,

@@ -28,14 +28,14 @@ pub struct Range {
     /// The first key or the prefix; defaults to the lowest key. Without --prefix, --to or --from-key, only this key is read.
     start: Option<String>,
     /// Read all keys that begin with START.
-    #[arg(long, conflicts_with_all = ["to", "all"])]
+    #[arg(long, conflicts_with_all = ["to", "from_key"])]
     prefix: bool,
     /// Read from START up to, but not including, this key.
-    #[arg(long, value_name = "END", conflicts_with = "all")]
+    #[arg(long, value_name = "END", conflicts_with = "from_key")]
     to: Option<String>,
     /// Read from START to the last key.
-    #[arg(long = "from-key", alias = "all")]
-    all: bool,
+    #[arg(long)]
+    from_key: bool,
     /// Maximum number of entries; 0 reads all.
     #[arg(long, value_name = "N", default_value_t = 0)]
     limit: u64,
@@ -65,7 +65,7 @@ impl Range {
     }
 
     fn read(&self) -> Result<Output, Failure> {
-        if self.start.is_none() && self.to.is_none() && !self.prefix && !self.all {
+        if self.start.is_none() && self.to.is_none() && !self.prefix && !self.from_key {
             return Err(usage("no keys selected: give START, --prefix, --to, or --from-key for every key"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
@@ -92,7 +92,7 @@ impl Range {
         if let Some(end) = &self.to {
             return Ok(RangeEnd::before(bytes("END", end, self.key_base64)?));
         }
-        Ok(match (self.prefix, self.all) {
+        Ok(match (self.prefix, self.from_key) {
             (true, _) => RangeEnd::Prefix,
             (_, true) => RangeEnd::Last,
             _ => RangeEnd::Start,

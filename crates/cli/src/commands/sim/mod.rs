@@ -56,7 +56,7 @@ pub struct Sim {
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=u64::MAX / 2))]
     seed_start: u64,
     /// Run seeds for this long, for example 10m. At least one is run; an option that sets the count still limits it.
-    #[arg(long = "duration", alias = "time", value_name = "TIME", value_parser = parse_time)]
+    #[arg(long = "duration", value_name = "TIME", value_parser = parse_time)]
     time: Option<Duration>,
     /// Run this many Twins scenarios instead of seeds, starting at --seed-start. One or two replicas each run as two honest
     /// processes that share a key, under enumerated network partitions.

@@ -83,7 +83,7 @@ fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
 #[ignore = "a long scenario"]
 fn r28_a_successor_from_a_backup_keeps_the_policy_and_the_audit_trail() {
     let mut network = with_accounts(None);
-    network.succeed(&format!("account guard shared/ --append --approvals 2 --of alpha,beta {AS_OPERATOR}"));
+    network.succeed(&format!("account guard shared/ --append --threshold 2 --of alpha,beta {AS_OPERATOR}"));
     network.succeed(&format!("put shared/key 1 {AS_BETA}"));
     let (policy, history) = (network.succeed("account list"), network.succeed("history shared/key"));
     let version = network.line("history shared/key").text().lines().find(|line| line.contains(", at 20")).unwrap().to_owned();
@@ -189,7 +189,7 @@ fn r28_a_signer_works_out_the_warnings_although_the_drafter_has_removed_them() {
     let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/operator");
     shell.succeed("testnet --replicas 4 --output net --service-version 3");
     let accounts = ["create a --read ..", "create b --read .. --compact"];
-    for edit in accounts.into_iter().chain(["guard j --approvals 1 --of a", "revoke a --all", "revoke default --read-write .."]) {
+    for edit in accounts.into_iter().chain(["guard j --threshold 1 --of a", "revoke a --all", "revoke default --read-write .."]) {
         shell.succeed(&format!("account {edit} --offline"));
     }
     shell.script("sed -i '/^#/d' policy-1.toml");

@@ -55,7 +55,7 @@ fn r35_watchers_cross_the_revisions_that_only_a_neighbour_has_lost() {
 #[test]
 fn r29_a_receipt_proves_the_writer_and_the_time_of_an_appended_key_after_a_compaction() {
     let network = with_accounts(None);
-    let guard = format!("account guard shared/log/ --approvals 2 --of alpha,beta {AS_OPERATOR}");
+    let guard = format!("account guard shared/log/ --threshold 2 --of alpha,beta {AS_OPERATOR}");
     network.succeed(&guard);
     network.refuse("put shared/log/1 paid", "PermissionDenied");
     assert_contains(network.succeed(&format!("{guard} --append"))["warnings"].to_string(), "weakens the guard");

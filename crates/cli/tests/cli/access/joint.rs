@@ -9,7 +9,7 @@ fn r29_a_joint_write_needs_its_second_account_and_a_receipt_proves_its_authors()
     let network = with_accounts(None);
     network.succeed(&format!("put shared/key 1 {AS_BETA}"));
     network.succeed("del shared/key");
-    network.succeed(&format!("account guard shared/ --approvals 2 --of alpha,beta {AS_OPERATOR}"));
+    network.succeed(&format!("account guard shared/ --threshold 2 --of alpha,beta {AS_OPERATOR}"));
     network.refuse("put shared/key 2", "PermissionDenied");
 
     let is_absent = json!({ "key": "shared/key", "target": "version", "op": "=", "value": 0 });

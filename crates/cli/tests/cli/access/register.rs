@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 fn with_log() -> Network {
     let network = with_accounts(Some("wrong-replier"));
-    network.succeed(&format!("account guard shared/log/ --approvals 2 --of alpha,beta --append {AS_OPERATOR}"));
+    network.succeed(&format!("account guard shared/log/ --threshold 2 --of alpha,beta --append {AS_OPERATOR}"));
     network
 }
 
@@ -87,7 +87,7 @@ fn r37_a_suspended_key_loses_its_joint_writes_and_its_gateway_says_why_it_fails(
 fn r37_an_upgrade_ends_the_joint_writes_of_keys_that_were_suspended_before_it() {
     let network = Network::start_with(None, &["--service-version", "4"]);
     super::create_accounts(&network);
-    let guard = network.succeed(&format!("account guard shared/log/ --approvals 2 --of alpha,beta --append {AS_OPERATOR}"));
+    let guard = network.succeed(&format!("account guard shared/log/ --threshold 2 --of alpha,beta --append {AS_OPERATOR}"));
     assert_contains(guard["warnings"].to_string(), "version 5");
     assert_contains(network.line("register").stderr, "this store has no register");
     let approval = propose(&network, &json!({ "op": "put", "key": "shared/log/1", "value": "forged" }));

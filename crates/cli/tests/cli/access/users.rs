@@ -157,7 +157,7 @@ fn r28_a_gateway_that_gets_an_account_keeps_asking_for_passwords() {
     network.redirect("key show", "shop.toml");
     let create = format!("account create shop --key shop.toml --read-write shop/ {AS_OPERATOR}");
     assert_contains(network.shell().fail(&create, 4, "InvalidChange"), "shop asks for no password");
-    network.succeed(&format!("change version --service 4 {AS_OPERATOR}"));
+    network.succeed(&format!("change version --service-version 4 {AS_OPERATOR}"));
     assert_contains(network.line(&create).stderr, "shop gets a copy of the users");
 
     gateway.token = None;

@@ -78,8 +78,8 @@ fn r22_only_one_of_two_simultaneous_changes_is_made() {
 #[test]
 fn r22_a_version_that_no_replica_has_is_refused() {
     let network = Network::start(None);
-    network.refuse(&format!("change version --service 99 {AS_OPERATOR}"), "Unsupported");
-    network.refuse(&format!("change version --protocol 99 {AS_OPERATOR}"), "Unsupported");
+    network.refuse(&format!("change version --service-version 99 {AS_OPERATOR}"), "Unsupported");
+    network.refuse(&format!("change version --protocol-version 99 {AS_OPERATOR}"), "Unsupported");
     assert_eq!(network.succeed("member list")["epoch"], 0);
 }
 

@@ -172,7 +172,7 @@ fn a_snapshot_holds_every_key_or_is_refused_and_its_keys_keep_needing_a_password
     for copy in [&import, &live, &load] {
         assert_contains(target.shell().fail(copy, 4, "WouldLoseProtection"), "`etcdctl auth enable`");
     }
-    assert_eq!(target.succeed("range --all")["revision"], 1);
+    assert_eq!(target.succeed("range --from-key")["revision"], 1);
 
     let mut new = Gateway::start(&target, "net/client-1", &[]);
     ["root", "till"].into_iter().for_each(|name| add_user(&new, name));

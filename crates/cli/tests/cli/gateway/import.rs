@@ -75,7 +75,7 @@ fn interrupt_import(source: &Network, target: &Network) -> Gateway {
 
 #[test]
 fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
-    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota-bytes", "40000"]));
+    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota", "40000"]));
     let old = interrupt_import(&source, &target);
     let import = ["import", "--endpoints", &old.url];
 
@@ -124,7 +124,7 @@ fn r38_small_values_that_grow_by_sealing_are_loaded_and_imported_in_requests_tha
 
 #[test]
 fn r38_a_resumed_import_recognises_the_values_that_it_has_sealed() {
-    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota-bytes", "40000"]));
+    let (source, target) = (Network::start(None), Network::start_with(None, &["--quota", "40000"]));
     seal_prefix_a(&target);
     let old = interrupt_import(&source, &target);
     let import = ["import", "--endpoints", &old.url];

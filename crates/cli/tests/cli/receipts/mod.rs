@@ -48,7 +48,7 @@ fn r27_every_key_value_command_gives_a_true_receipt_despite_a_liar() {
         ("put a 2 --prev-kv", 0, r#"put "a" = "2" -> written at revision 3"#),
         ("get a", 0, r#"get "a" -> "a" = "2" at revision 3"#),
         ("cas b 3 --expect-absent", 0, r#"put "b" = "3" if it does not exist -> written at revision 4"#),
-        ("range --all", 0, r#"get all keys -> ["a" = "2"; "b" = "3"]; the store was at revision 4"#),
+        ("range --from-key", 0, r#"get all keys -> ["a" = "2"; "b" = "3"]; the store was at revision 4"#),
         ("get b --prefix", 0, r#"get the keys that begin with "b" -> ["b" = "3"]; the store was at revision 4"#),
         (
             "txn txn.json",
