@@ -17,11 +17,12 @@
 //! In version 4, logins, guards and leases follow a change of that policy, and the `history` is kept by zone.
 //! Version 5 keeps a permanent `register` of what was approved, and has [`SealedRange`]s.
 //!
-//! `version` names the rules in which the versions differ. The `legacy` modules hold the code that only versions 1 and 2 use, and
-//! the evaluation of operations.
+//! `version` names the rules in which the versions differ. Versions 1 and 2 keep their entries in `buckets`, and
+//! `operation_draft` evaluates an operation in every version.
 
 mod access;
 mod bounds;
+mod buckets;
 mod changes;
 mod command;
 mod commit;
@@ -34,11 +35,11 @@ mod history;
 mod invariants;
 mod lease_size;
 mod leases;
-mod legacy;
 mod limits;
 mod lock;
 mod model;
 mod operation;
+mod operation_draft;
 mod quotas;
 mod refusal;
 mod register;

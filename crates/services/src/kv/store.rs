@@ -8,7 +8,6 @@ mod commands;
 mod fetches;
 mod import;
 mod joint;
-mod legacy;
 mod metering;
 mod operations;
 mod prefetch;
@@ -18,6 +17,7 @@ mod purged_results;
 mod queries;
 mod reads;
 mod reseal;
+mod version_1;
 mod watches;
 
 use super::changes::Change;

@@ -3,7 +3,7 @@
 use super::KeyValueStore;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::evaluate::{Evaluation, Outcome};
-use crate::kv::legacy::draft::Draft;
+use crate::kv::operation_draft::Draft;
 use crate::kv::work::{Task, Work};
 use crate::kv::{Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
 use pbft_message::{Blobs, ClientId, codec};

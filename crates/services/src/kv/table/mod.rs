@@ -1,13 +1,13 @@
 //! The store's entries, with an index of each lease's keys.
 //!
-//! Versions 1 and 2 keep the entries in memory, in `legacy` buckets. Version 3 writes them to a `map_table`, whose chunks can be on
+//! Versions 1 and 2 keep the entries in memory, in `buckets`. Version 3 writes them to a `map_table`, whose chunks can be on
 //! disk. After the switch, the entries move out of the buckets a few at a time. Until then each key is in exactly one of the two.
 
 mod entry_ref;
 mod map_table;
 
+pub(super) use super::buckets::{Bucket, BucketTable, CowBuckets, MAX_FILL_BYTES, framed_size};
 pub(super) use super::lease_size::LeaseSize;
-pub(super) use super::legacy::buckets::{Bucket, BucketTable, CowBuckets, MAX_FILL_BYTES, framed_size};
 pub(super) use entry_ref::{EntryRef, merge_by_key};
 pub(super) use map_table::{MapTable, Storage};
 

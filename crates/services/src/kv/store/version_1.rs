@@ -1,9 +1,9 @@
 //! The rules by which the store refuses a write in version 1.
 
 use super::KeyValueStore;
+use crate::kv::buckets::placement::max_bucket_bytes;
 use crate::kv::changes::Change;
 use crate::kv::entries::StoredEntry;
-use crate::kv::legacy::buckets::placement::max_bucket_bytes;
 use crate::kv::refusal::{Exceeded, Refusal};
 use crate::kv::table::framed_size;
 
