@@ -1,11 +1,13 @@
 //! The [`Service`] trait, which applications implement to be replicated.
 
+mod clients;
 mod wrapper;
 
+pub use clients::{Clients, PreauthorisedClients};
 pub use wrapper::Wrapper;
 
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError};
-use pbft_message::{Blobs, ClientId, Epoch, MembershipError, MembershipOperation, PolicyRefusal, SequenceNumber};
+use pbft_message::{AccessEvent, Blobs, ClientId, Epoch, PolicyRefusal, SequenceNumber};
 use serde::{Deserialize, Serialize};
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -136,24 +138,13 @@ pub trait Service: Send + 'static {
     /// Passes on a reading of a replica's clock. All replicas make the same calls in the same order, so they may change the state.
     fn observe_clock(&mut self, _reading: ClockReading) {}
 
-    /// Answers an authorised client's question from the current state, without ordering (R26). Keep answers small and cheap.
-    /// With `None` the question waits, and is asked again after later batches. The default answers with no bytes.
-    fn query(&self, _question: &[u8]) -> Option<Vec<u8>> {
-        Some(Vec::new())
-    }
-
-    /// Like [`query`](Self::query), for a service whose answer depends on who asks.
+    /// Answers a question from the current state, without ordering (R26). Keep answers small and cheap. `client` is the authorised
+    /// client that asks, or `None` if the replica itself does. The default answers with no bytes.
     ///
-    /// The executor also asks the key-value store here whether a client may be suspended (R28). A service that wraps the store must
-    /// therefore pass every question on unchanged.
-    fn query_as(&self, _client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
-        self.query(question)
-    }
-
-    /// Like [`query_as`](Self::query_as), for a service that saves work on a waiting question. `bookmark` is 0 at first, and keeps
-    /// its value until the question is asked again.
-    fn resume_query(&self, client: ClientId, question: &[u8], _bookmark: &mut u64) -> Option<Vec<u8>> {
-        self.query_as(client, question)
+    /// With the answer `None`, the question waits and is asked again after later batches. `bookmark` can save work then: it is 0 at
+    /// first, and keeps its value from one call to the next.
+    fn query(&self, _client: Option<ClientId>, _question: &[u8], _bookmark: &mut u64) -> Option<Vec<u8>> {
+        Some(Vec::new())
     }
 
     /// Does a short step of the work on a page, which must depend only on the question (R34). Batches may run between two steps.
@@ -181,20 +172,15 @@ pub trait Service: Send + 'static {
     /// Evaluates read-only operations against the current state, so that they need not be ordered (R21).
     ///
     /// Return the results of as many of the first operations as are read-only, cheap, and within `max_result_bytes` together.
-    /// Clients order the rest, which by default is all. A result must depend only on the state and the operation.
-    fn read(&self, _operations: &Blobs, _max_result_bytes: usize) -> Readout {
+    /// Clients order the rest, which by default is all. A result must depend only on the state, the client and the operation.
+    fn read(&self, _client: ClientId, _operations: &Blobs, _max_result_bytes: usize) -> Readout {
         Readout::default()
-    }
-
-    /// Like [`read`](Self::read), for a service whose results depend on who asks.
-    fn read_as(&self, _client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
-        self.read(operations, max_result_bytes)
     }
 
     /// The access policy, if this version of the service has one (R28). It should be cheap.
     ///
-    /// Such a service also implements [`close_policy`](Self::close_policy), [`change_policy`](Self::change_policy),
-    /// [`read_as`](Self::read_as) and [`query_as`](Self::query_as).
+    /// Such a service also implements [`close_policy`](Self::close_policy) and [`change_policy`](Self::change_policy), and
+    /// checks the client's rights in [`read`](Self::read) and [`query`](Self::query).
     fn policy(&self) -> Option<PolicySummary> {
         None
     }
@@ -203,9 +189,25 @@ pub trait Service: Send + 'static {
     fn close_policy(&mut self) {}
 
     /// Applies edits that enough operators have signed, and raises the policy's revision. The service passes the clients that the edits
-    /// add or revoke to `update`, as the last step that can fail. After an error, the policy must be unchanged.
-    fn change_policy(&mut self, _context: &Context, _edits: &[u8], _update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+    /// add or revoke to [`Clients::update`], as the last step that can fail. After an error, the policy must be unchanged.
+    fn change_policy(&mut self, _context: &Context, _edits: &[u8], _clients: &mut dyn Clients) -> Result<(), PolicyRefusal> {
         Err(PolicyRefusal::Edits)
+    }
+
+    /// Applies and records a change of access rights (R37). Only the key-value store gets this call, from version 5 on. A change of
+    /// its policy then comes here instead of to [`change_policy`](Self::change_policy).
+    fn handle_access_event(
+        &mut self,
+        _context: &Context,
+        _event: AccessEvent,
+        _clients: &mut dyn Clients,
+    ) -> Result<(), PolicyRefusal> {
+        Err(PolicyRefusal::Edits)
+    }
+
+    /// Whether the policy lets `signer` suspend `client` (R28). Only the key-value store is asked, from version 4 on.
+    fn may_suspend(&self, _signer: ClientId, _client: ClientId) -> bool {
+        false
     }
 
     /// Selects the earlier results that hold data which the last request has erased. The replica keeps results for retries as part of
@@ -287,16 +289,6 @@ pub struct PolicySummary {
     pub revision: u64,
     /// The number of each client's account. Clients that are not listed share account 0.
     pub accounts: Arc<BTreeMap<ClientId, u8>>,
-}
-
-/// Adds and revokes clients, all or none. Adding a known client replaces its transport key and role.
-pub type UpdateClients<'a> = &'a mut dyn FnMut(Vec<MembershipOperation>) -> Result<(), MembershipError>;
-
-/// Whether the cluster has, or has had, a client with this key. The question goes through `update` and changes nothing: a new
-/// method of [`Service`] would not pass through the wrappers that were written for earlier releases.
-#[doc(hidden)]
-pub fn is_known_client(update: UpdateClients<'_>, client: ClientId) -> bool {
-    update(vec![MembershipOperation::List { after: Some(client) }]) != Err(MembershipError::Unknown(client))
 }
 
 /// Selects results of operations by their bytes.

@@ -188,7 +188,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.policy_revision()
     }
 
-    /// The service's answer to a question, or `None` if it has none yet (R26).
+    /// The service's answer to a question of the replica itself, or `None` if it has none yet (R26).
     pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
         self.executor.query(question)
     }
@@ -199,14 +199,8 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     }
 
     /// Like [`query`](Self::query), for the holder of the transport key `peer` (R28).
-    pub fn query_from(&self, peer: PublicKey, question: &[u8]) -> Option<Vec<u8>> {
-        self.executor.query_from(peer, question)
-    }
-
-    /// Like [`query_from`](Self::query_from), with the bookmark of a waiting question.
-    #[doc(hidden)]
-    pub fn resume_query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
-        self.executor.resume_query_from(peer, question, bookmark)
+    pub fn query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.executor.query_from(peer, question, bookmark)
     }
 
     /// Does one step of a fetch for the holder of the transport key `peer` (R34).

@@ -36,7 +36,7 @@ impl QueryServer {
             }
         }
         let ask = |(_, peer): (ConnectionId, PublicKey), question: &[u8], bookmark: &mut u64| {
-            execution.resume_query_from(peer, question, bookmark)
+            execution.query_from(peer, question, bookmark)
         };
         for ((connection, _), answer) in self.waiting.resume_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
             sender.answer(connection, &answer);

@@ -3,6 +3,7 @@
 mod access;
 mod clock;
 mod epochs;
+mod policy_clients;
 mod reads;
 
 use super::checkpoints::Checkpoints;
@@ -264,7 +265,7 @@ impl<S: Service> BatchExecutor<S> {
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
             let mut result = if is_operator && self.needs_more_operators(operation) {
-                // Programs match on this released type, so it cannot gain a variant.
+                // The result is stored, so this refusal must keep its variant.
                 MembershipResult::Refused(MembershipError::Malformed).encode()
             } else if is_operator && !self.is_for_service(operation) {
                 self.manage_clients(request.client, operation, budget).encode()
@@ -387,9 +388,9 @@ impl<S: Service> BatchExecutor<S> {
         self.clients.entries().map(|(client, entry)| (*client, entry.status))
     }
 
-    /// The service's answer to a question, or `None` if it has none yet (R26).
+    /// The service's answer to a question of the replica itself, or `None` if it has none yet (R26).
     pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        self.service.query(question).filter(|_| self.storage_failure().is_none())
+        self.service.query(None, question, &mut 0).filter(|_| self.storage_failure().is_none())
     }
 
     /// The service's [failure](Service::storage_failure) to read its state. Check it after each [`execute`](Self::execute): if there

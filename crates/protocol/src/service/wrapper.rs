@@ -1,11 +1,11 @@
 //! A service that adds to another one, and passes on every call that it does not change.
 
 use super::{
-    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service, Snapshot,
-    UpdateClients, Usage,
+    Clients, ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service,
+    Snapshot, Usage,
 };
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
-use pbft_message::{Blobs, ClientId, PolicyRefusal};
+use pbft_message::{AccessEvent, Blobs, ClientId, PolicyRefusal};
 use std::sync::Arc;
 
 /// Defines [`Wrapper`], and its implementation of [`Service`], from the list of methods.
@@ -61,8 +61,8 @@ wrapper! {
     /// A [`Service`] that is built on another one, for example to count or check its operations.
     ///
     /// Implement this trait instead of `Service`, and override only the methods that differ. All others go to the wrapped service,
-    /// including those that later releases add. Each method is passed on separately: a wrapper that changes `query` usually must also
-    /// change `query_as` and `resume_query`, and likewise `read` and `read_as`, and `restore` and `restore_stored`.
+    /// including those that later releases add. Each method is passed on separately: a wrapper that changes `restore` usually must
+    /// also change `restore_stored`, and likewise `change_policy` and `handle_access_event`.
     ///
     /// ```
     /// use pbft_protocol::service::{Context, Service, Wrapper};
@@ -100,16 +100,14 @@ wrapper! {
         fn uses_clock() -> bool;
         fn next_deadline() -> Option<u64>;
         fn corrects_clock() -> bool;
-        fn query(question: &[u8]) -> Option<Vec<u8>>;
-        fn query_as(client: ClientId, question: &[u8]) -> Option<Vec<u8>>;
-        fn resume_query(client: ClientId, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>>;
+        fn query(client: Option<ClientId>, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>>;
         fn fetch(client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep;
         fn extra_replay_bytes() -> u64;
         fn is_status_query(question: &[u8]) -> bool;
         fn prefetch(client: ClientId, operations: &Blobs) -> ();
-        fn read(operations: &Blobs, max_result_bytes: usize) -> Readout;
-        fn read_as(client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout;
+        fn read(client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout;
         fn policy() -> Option<PolicySummary>;
+        fn may_suspend(signer: ClientId, client: ClientId) -> bool;
         fn is_open_to_operators(question: &[u8]) -> bool;
         fn storage_failure() -> Option<StorageError>;
     }
@@ -121,7 +119,8 @@ wrapper! {
         fn advance_clock(clock: u64, time: u64);
         fn observe_clock(reading: ClockReading);
         fn close_policy();
-        fn change_policy(context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal>;
+        fn change_policy(context: &Context, edits: &[u8], clients: &mut dyn Clients) -> Result<(), PolicyRefusal>;
+        fn handle_access_event(context: &Context, event: AccessEvent, clients: &mut dyn Clients) -> Result<(), PolicyRefusal>;
         fn take_purged_results() -> Option<ResultFilter>;
         fn restore(chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
         fn attach_storage(store: Arc<dyn ChunkStore>) -> bool;

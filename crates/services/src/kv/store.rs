@@ -34,8 +34,8 @@ use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunk
 use pbft_invariant::Checked;
 use pbft_message::{AccessEvent, Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
 use pbft_protocol::service::{
-    ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service, Snapshot,
-    UpdateClients, Usage,
+    Clients, ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service,
+    Snapshot, Usage,
 };
 use std::sync::Arc;
 
@@ -230,16 +230,8 @@ impl Service for KeyValueStore {
         self.state.observe_clock(reading);
     }
 
-    fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        self.answer(None, question, &mut 0)
-    }
-
-    fn query_as(&self, client: ClientId, question: &[u8]) -> Option<Vec<u8>> {
-        self.answer(Some(client), question, &mut 0)
-    }
-
-    fn resume_query(&self, client: ClientId, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
-        self.answer(Some(client), question, bookmark)
+    fn query(&self, client: Option<ClientId>, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+        self.answer(client, question, bookmark)
     }
 
     fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
@@ -260,13 +252,9 @@ impl Service for KeyValueStore {
         self.is_status_query(question) || question == Query::Accounts.encode()
     }
 
-    fn read(&self, operations: &Blobs, max_result_bytes: usize) -> Readout {
-        if self.state.access.is_open() { self.read_all(None, operations, max_result_bytes) } else { Readout::default() }
-    }
-
-    fn read_as(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
+    fn read(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
         self.prefetch_values(client, operations, max_result_bytes);
-        self.read_all(Some(client), operations, max_result_bytes)
+        self.read_all(client, operations, max_result_bytes)
     }
 
     fn policy(&self) -> Option<PolicySummary> {
@@ -277,11 +265,24 @@ impl Service for KeyValueStore {
         self.state.access.set_policy(Policy::closed());
     }
 
-    fn change_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
-        match AccessEvent::decode(edits).filter(|_| self.state.rules().has_register) {
-            Some(event) => self.handle_access_event(context, event, update),
-            None => self.edit_policy(context, edits, update),
+    fn change_policy(&mut self, context: &Context, edits: &[u8], clients: &mut dyn Clients) -> Result<(), PolicyRefusal> {
+        self.edit_policy(context, edits, clients)
+    }
+
+    fn handle_access_event(
+        &mut self,
+        context: &Context,
+        event: AccessEvent,
+        clients: &mut dyn Clients,
+    ) -> Result<(), PolicyRefusal> {
+        if !self.state.rules().has_register {
+            return Err(PolicyRefusal::Edits);
         }
+        self.apply_access_event(context, event, clients)
+    }
+
+    fn may_suspend(&self, signer: ClientId, client: ClientId) -> bool {
+        self.state.access.may_suspend(signer, client)
     }
 
     fn take_purged_results(&mut self) -> Option<ResultFilter> {

@@ -1,8 +1,9 @@
 //! The executor's part in access control: it checks the signatures on a policy, and keeps clients apart (R28).
 
 use super::BatchExecutor;
+use super::policy_clients::PolicyClients;
 use crate::execution::membership::{self, Revocation, Roles};
-use crate::service::{Context, FetchProgress, FetchStep, Service};
+use crate::service::{Context, FetchProgress, FetchStep, PreauthorisedClients, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{
     AccessEvent, Approval, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, Founders, Genesis,
@@ -23,7 +24,7 @@ pub(super) fn set_first_policy(service: &mut impl Service, genesis: &Genesis) {
     let Some(operator) = genesis.operators.first() else { return };
     let context = Context { client: operator.signing_key, time: 0, sequence: SequenceNumber::GENESIS, max_result_bytes: 0 };
     // The genesis has authorised the clients already. If the service refuses, the policy stays closed.
-    let _ = service.change_policy(&context, &founders.encode(), &mut |_| Ok(()));
+    let _ = service.change_policy(&context, &founders.encode(), &mut PreauthorisedClients);
 }
 
 impl<S: Service> BatchExecutor<S> {
@@ -44,19 +45,14 @@ impl<S: Service> BatchExecutor<S> {
     }
 
     /// The service's answer to the holder of the transport key `peer`, or `None` if it has none yet (R26).
-    pub fn query_from(&self, peer: PublicKey, question: &[u8]) -> Option<Vec<u8>> {
-        self.resume_query_from(peer, question, &mut 0)
-    }
-
-    /// Like [`query_from`](Self::query_from), with the bookmark of [`Service::resume_query`].
-    #[doc(hidden)]
-    pub fn resume_query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
+    /// `bookmark` is that of [`Service::query`].
+    pub fn query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
         // The client may have been revoked while its question waited.
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
         if let Some(question) = ClientQuestion::decode(question) {
             return (self.executed >= question.after).then(|| codec::encode(&self.clients.status(question.client)));
         }
-        let answer = self.service.resume_query(client, question, bookmark);
+        let answer = self.service.query(Some(client), question, bookmark);
         if self.storage_failure().is_some() {
             *bookmark = 0;
             return None;
@@ -116,10 +112,10 @@ impl<S: Service> BatchExecutor<S> {
     }
 
     /// Tells the store of an event that it cannot refuse, and that `client` has caused.
-    pub(super) fn report(&mut self, client: ClientId, event: &AccessEvent) {
+    pub(super) fn report(&mut self, client: ClientId, event: AccessEvent) {
         if self.has_register() {
             let context = Context { client, time: self.time, sequence: self.executed.next(), max_result_bytes: 0 };
-            let _ = self.service.change_policy(&context, &event.encode(), &mut |_| Ok(()));
+            let _ = self.service.handle_access_event(&context, event, &mut PreauthorisedClients);
         }
     }
 
@@ -129,7 +125,7 @@ impl<S: Service> BatchExecutor<S> {
         let is_shut_out = |client: &ClientId| !matches!(self.clients.status(*client), Some(ClientStatus::Client { .. }));
         let clients: Vec<ClientId> = listed.keys().copied().filter(is_shut_out).collect();
         if let Some(first) = clients.first() {
-            self.report(*first, &AccessEvent::Revocation(clients));
+            self.report(*first, AccessEvent::Revocation(clients));
         }
     }
 
@@ -149,7 +145,7 @@ impl<S: Service> BatchExecutor<S> {
         }
         self.clients_changed = true;
         if let Ok(MembershipOperation::Revoke { client }) = MembershipOperation::decode(operation) {
-            self.report(operator, &AccessEvent::Revocation(vec![client]));
+            self.report(operator, AccessEvent::Revocation(vec![client]));
         }
         result
     }
@@ -172,32 +168,16 @@ impl<S: Service> BatchExecutor<S> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
         let approvals = &self.cluster.standing(change.digest(), approvals)?;
-        let edits = if self.has_register() {
-            AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) }.encode()
-        } else if AccessEvent::decode(&change.edits).is_some() {
-            // Only the executor may send an `AccessEvent`. A wrapped store of version 5 would trust these edits, so they are
-            // replaced by invalid bytes of the same length.
-            vec![u8::MAX; change.edits.len()]
-        } else {
-            change.edits.clone()
-        };
-        let has_strict_policy = self.has_strict_policy();
+        let has_register = self.has_register();
         let roles = if self.has_safeguards() { Roles::Kept } else { Roles::Replaced };
-        let listed = self.service.policy().filter(|_| has_strict_policy).map(|policy| policy.accounts).unwrap_or_default();
-        let mut update = |mut operations: Vec<MembershipOperation>| match *operations {
-            // The question of `is_known_client`.
-            [MembershipOperation::List { after: Some(client) }] if has_strict_policy => {
-                self.clients.status(client).map(drop).ok_or(MembershipError::Unknown(client))
-            }
-            _ => {
-                // A successor's policy still lists the suspended clients, which its genesis lacks.
-                let is_gone = |client: ClientId| listed.contains_key(&client) && self.clients.status(client).is_none();
-                let gone = |operation: &MembershipOperation| matches!(operation, MembershipOperation::Revoke { client } if is_gone(*client));
-                operations.retain(|operation| !gone(operation));
-                membership::updated(&self.clients, &self.cluster, operations, roles).map(|updated| self.clients = updated)
-            }
-        };
-        self.service.change_policy(context, &edits, &mut update)?;
+        let strict_policy = self.service.policy().filter(|_| self.has_strict_policy());
+        let mut clients = PolicyClients { table: &mut self.clients, cluster: &self.cluster, roles, strict_policy };
+        if has_register {
+            let event = AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) };
+            self.service.handle_access_event(context, event, &mut clients)?;
+        } else {
+            self.service.change_policy(context, &change.edits, &mut clients)?;
+        }
         let revision = self.policy_revision();
         self.cluster.update_safeguards(|safeguards| safeguards.reach_policy_revision(revision));
         self.clients.follow_policy(self.service.policy());
@@ -213,15 +193,13 @@ impl<S: Service> BatchExecutor<S> {
         if !self.has_strict_policy() || !is_client(client) || !is_client(signed.operator) {
             return false;
         }
-        // A new method of `Service` would not pass through the wrappers that were written for earlier releases.
-        let verdict = self.service.query_as(signed.operator, &ClusterOperation::Suspend { client, signed }.encode());
         let digest = ClusterOperation::suspension_digest(self.domain.cluster, self.policy_revision(), client);
-        if verdict.as_deref() != Some(ClusterOperation::DONE) || !signed.is_for(&digest) {
+        if !self.service.may_suspend(signed.operator, client) || !signed.is_for(&digest) {
             return false;
         }
         self.remember_role(client);
         self.clients.suspend(client);
-        self.report(signed.operator, &AccessEvent::Revocation(vec![client]));
+        self.report(signed.operator, AccessEvent::Revocation(vec![client]));
         self.clients_changed = true;
         true
     }

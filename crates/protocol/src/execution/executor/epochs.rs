@@ -117,7 +117,7 @@ impl<S: Service> BatchExecutor<S> {
             (Some(next), ClusterAction::Change(mut signed)) => {
                 signed.approvals = self.cluster.standing(signed.change.digest(), &signed.approvals)?;
                 let approvers = AccessEvent::approvers(&signed.approvals);
-                self.report(submitter, &AccessEvent::ConfigurationChange { change: signed.change.clone(), approvers });
+                self.report(submitter, AccessEvent::ConfigurationChange { change: signed.change.clone(), approvers });
                 self.cluster.begin_change(*signed, &next, ready, sequence);
             }
             (_, ClusterAction::NameClient { client, name }) => self.cluster.set_name(client, name),

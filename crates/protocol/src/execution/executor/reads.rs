@@ -26,7 +26,7 @@ impl<S: Service> BatchExecutor<S> {
             matches!(self.clients.status(read.client), Some(ClientStatus::Client { transport_key, .. }) if transport_key == peer);
         let limit = self.genesis.service.max_result_bytes.min(MAX_ANSWER_BYTES);
         let Readout { revision, mut results } =
-            if is_client { self.service.read_as(read.client, &read.operations, limit) } else { Readout::default() };
+            if is_client { self.service.read(read.client, &read.operations, limit) } else { Readout::default() };
         if results.iter().map(Vec::len).sum::<usize>() > limit || self.storage_failure().is_some() {
             results.clear();
         }

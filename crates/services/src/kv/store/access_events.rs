@@ -3,25 +3,25 @@
 use super::KeyValueStore;
 use crate::kv::{ApprovedAction, ConfigurationRecord, PolicyEdit, PolicyRecord};
 use pbft_message::{AccessEvent, ClientId, PolicyChange, PolicyRefusal, codec};
-use pbft_protocol::service::{Context, UpdateClients};
+use pbft_protocol::service::{Clients, Context};
 
 impl KeyValueStore {
-    pub(super) fn handle_access_event(
+    pub(super) fn apply_access_event(
         &mut self,
         context: &Context,
         event: AccessEvent,
-        update: UpdateClients<'_>,
+        clients: &mut dyn Clients,
     ) -> Result<(), PolicyRefusal> {
         match event {
             AccessEvent::PolicyChange { change, approvers } => {
-                let record = self.apply_policy_change(context, &change, approvers, update)?;
+                let record = self.apply_policy_change(context, &change, approvers, clients)?;
                 self.state.register_cluster_change(ApprovedAction::Policy(record), context.time);
             }
             AccessEvent::ConfigurationChange { change, approvers } => {
                 let record = ConfigurationRecord { change, submitter: context.client, approvers };
                 self.state.register_cluster_change(ApprovedAction::Configuration(record), context.time);
             }
-            AccessEvent::Revocation(clients) => self.state.cancel_joint_writes_of(&clients.into_iter().collect()),
+            AccessEvent::Revocation(revoked) => self.state.cancel_joint_writes_of(&revoked.into_iter().collect()),
         }
         Ok(())
     }
@@ -31,10 +31,10 @@ impl KeyValueStore {
         context: &Context,
         change: &PolicyChange,
         approvers: Vec<ClientId>,
-        update: UpdateClients<'_>,
+        clients: &mut dyn Clients,
     ) -> Result<PolicyRecord, PolicyRefusal> {
         let before = self.state.access.chunks().clone();
-        self.edit_policy(context, &change.edits, update)?;
+        self.edit_policy(context, &change.edits, clients)?;
         // The entry must fit into a page. Its digest covers the edits in any case.
         let fits = change.edits.len() <= self.limits.result_bytes / 2;
         let edits: Vec<PolicyEdit> = if fits { codec::decode(&change.edits).unwrap_or_default() } else { Vec::new() };

@@ -9,7 +9,7 @@ use crate::kv::{
     AccountEdit, AccountStatus, AuthCommand, AuthResult, Denial, Entry, Login, Policy, PolicyEdit, PolicyReport, Rights, StoreError,
 };
 use pbft_message::{ClientId, Founders, PolicyRefusal, codec};
-use pbft_protocol::service::{Context, UpdateClients, is_known_client};
+use pbft_protocol::service::{Clients, Context};
 
 impl KeyValueStore {
     /// The policy, and whether each of its accounts has enabled authentication.
@@ -25,19 +25,19 @@ impl KeyValueStore {
     }
 
     /// Anyone who holds a signed change that does not apply can send it again and again, so a refusal leaves a debt.
-    pub(super) fn edit_policy(&mut self, context: &Context, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+    pub(super) fn edit_policy(&mut self, context: &Context, edits: &[u8], clients: &mut dyn Clients) -> Result<(), PolicyRefusal> {
         let debtor = self.policy_debtor(context.client);
         if self.is_in_debt(context, debtor) {
             return Err(PolicyRefusal::Busy);
         }
-        self.try_edit_policy(edits, update).inspect_err(|_| {
+        self.try_edit_policy(edits, clients).inspect_err(|_| {
             let work = Work::new(MAX_WORK);
             work.afford(Task::CheckPolicy);
             self.charge(context.client, debtor, &work);
         })
     }
 
-    fn try_edit_policy(&mut self, edits: &[u8], update: UpdateClients<'_>) -> Result<(), PolicyRefusal> {
+    fn try_edit_policy(&mut self, edits: &[u8], clients: &mut dyn Clients) -> Result<(), PolicyRefusal> {
         let edits: Vec<PolicyEdit> = match Founders::decode(edits).filter(|_| self.state.rules().has_founders) {
             Some(founders) => founding_edits(&founders, self.state.quota).or(Err(PolicyRefusal::Edits))?,
             None => codec::decode(edits).or(Err(PolicyRefusal::Edits))?,
@@ -51,11 +51,11 @@ impl KeyValueStore {
         let mut narrowed = Vec::new();
         if self.state.rules().has_strict_policy {
             let transition = Transition { before, after: &next, edits: &edits };
-            moves = self.state.moves_that_need_users(&transition, update)?;
+            moves = self.state.moves_that_need_users(&transition, clients)?;
             narrowed.extend(transition.narrowed_writers());
             next.guards = transition.guards_without_expelled();
         }
-        update(edits.iter().filter_map(PolicyEdit::membership_operation).collect())?;
+        clients.update(edits.iter().filter_map(PolicyEdit::membership_operation).collect())?;
         self.state.set_policy(next);
         moves.into_iter().for_each(|moved| self.state.access.copy_users(moved));
         narrowed.into_iter().for_each(|account| self.state.leases.require_check(account));
@@ -73,12 +73,12 @@ impl KeyValueStore {
 impl State {
     /// The moves after which a gateway would no longer ask for passwords, one for each new account. Fails if such an account is in
     /// use: it must neither lose its own users, nor have its clients locked out. Nor can it take the users of two accounts.
-    fn moves_that_need_users(&self, transition: &Transition<'_>, update: UpdateClients<'_>) -> Result<Vec<Move>, PolicyRefusal> {
+    fn moves_that_need_users(&self, transition: &Transition<'_>, clients: &dyn Clients) -> Result<Vec<Move>, PolicyRefusal> {
         let needs_login = |id: AccountId| self.access.data(id).is_some_and(|data| data.users.is_enabled);
         let is_unused =
             |id: AccountId| transition.was_vacant(id) && self.access.data(id).is_none_or(|data| data.users.revision == 0);
         let mut moves = transition.moves();
-        moves.retain(|moved| needs_login(moved.from) && !needs_login(moved.to) && is_known_client(update, moved.client));
+        moves.retain(|moved| needs_login(moved.from) && !needs_login(moved.to) && clients.is_known(moved.client));
         moves.dedup_by_key(|moved| (moved.from, moved.to));
         let have_one_source = moves.is_sorted_by(|one, next| one.to < next.to);
         if have_one_source && moves.iter().all(|moved| is_unused(moved.to)) { Ok(moves) } else { Err(PolicyRefusal::Edits) }

@@ -5,7 +5,7 @@ use super::watches::feed_reader;
 use crate::kv::access::{Caller, Right};
 use crate::kv::work::Work;
 use crate::kv::{Cursor, Query, WatchQuestion};
-use pbft_message::{ClientId, ClusterOperation, codec};
+use pbft_message::{ClientId, codec};
 use pbft_protocol::service::Service;
 use std::cmp::Ordering;
 
@@ -19,11 +19,6 @@ impl KeyValueStore {
             return self.answer_watch(client, question, bookmark);
         }
         let access = &self.state.access;
-        // The executor asks this before it suspends a client, so the answer is part of execution.
-        if let Some(ClusterOperation::Suspend { client: suspended, .. }) = ClusterOperation::decode(question) {
-            let is_allowed = client.is_some_and(|signer| access.may_suspend(signer, suspended));
-            return Some(if is_allowed { ClusterOperation::DONE.to_vec() } else { Vec::new() });
-        }
         let member = client.and_then(|client| access.member(client).ok());
         let has_events = self.state.rules().has_commands && (member.is_some() || access.is_open());
         match codec::decode(question) {

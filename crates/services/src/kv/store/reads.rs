@@ -14,17 +14,17 @@ const MAX_READ_WORK: u64 = 100_000;
 
 impl KeyValueStore {
     /// A read that the `client` may not do gets no result, so the client orders it and learns the reason.
-    pub(super) fn read_all(&self, client: Option<ClientId>, operations: &Blobs, max_result_bytes: usize) -> Readout {
+    pub(super) fn read_all(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
         let (work, mut remaining) = (Work::new(MAX_READ_WORK), max_result_bytes);
         let read = |operation: &[u8]| {
             let result = match self.command(operation) {
                 Some((login, command)) => {
-                    client.map(|client| self.state.authorise((client, login.as_ref()), &command, &work)).transpose().ok()?;
+                    self.state.authorise((client, login.as_ref()), &command, &work).ok()?;
                     self.read_command(&command, &work, remaining)?
                 }
                 None => {
                     let operation = Operation::decode(operation).ok()?;
-                    client.map(|client| self.authorise_operation(client, &operation, &work)).transpose().ok()?;
+                    self.authorise_operation(client, &operation, &work).ok()?;
                     self.read_operation(&operation, &work, remaining)?
                 }
             };

@@ -13,8 +13,8 @@ use super::import::{entry, page};
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
-use pbft_message::{Blobs, ClientEntry, ClientId, MembershipError, PolicyRefusal, codec};
-use pbft_protocol::service::Service;
+use pbft_message::{Blobs, ClientEntry, ClientId, MembershipError, MembershipOperation, PolicyRefusal, codec};
+use pbft_protocol::service::{Clients, PreauthorisedClients, Service};
 
 fn client(number: u8) -> ClientId {
     ClientId(SecretKey::from_seed(&[number; 32]).public())
@@ -63,7 +63,7 @@ impl Fixture {
     }
 
     fn edit(&mut self, edits: &[PolicyEdit]) -> Result<(), PolicyRefusal> {
-        self.store.change_policy(&self.context, &codec::encode(&edits), &mut |_| Ok(()))
+        self.store.change_policy(&self.context, &codec::encode(&edits), &mut PreauthorisedClients)
     }
 
     fn by(&mut self, number: u8) -> &mut Self {
@@ -115,11 +115,23 @@ fn r28_invalid_edits_are_refused_with_their_reason() {
     assert!(policy.edited(&[edit("a", AccountEdit::RevokeAll)], 1024, 1 << 20).is_ok(), "a lowered quota prevents no revocation");
 }
 
+/// A cluster that refuses every change of its clients.
+struct RefusingClients;
+
+impl Clients for RefusingClients {
+    fn is_known(&self, _client: ClientId) -> bool {
+        true
+    }
+
+    fn update(&mut self, _operations: Vec<MembershipOperation>) -> Result<(), MembershipError> {
+        Err(MembershipError::Malformed)
+    }
+}
+
 #[test]
 fn r28_a_refused_change_has_no_effect_and_delays_only_the_account_that_sent_it() {
     let (mut fixture, edits) = (Fixture::with_accounts(), [edit("b", AccountEdit::RevokeAll)]);
-    let refused =
-        fixture.store.change_policy(&fixture.context, &codec::encode(&edits.to_vec()), &mut |_| Err(MembershipError::Malformed));
+    let refused = fixture.store.change_policy(&fixture.context, &codec::encode(&edits.to_vec()), &mut RefusingClients);
     assert_eq!((refused, fixture.store.policy().unwrap().revision), (Err(MembershipError::Malformed.into()), 1));
     assert_eq!([fixture.by(3).edit(&edits), fixture.by(2).edit(&edits)], [Err(PolicyRefusal::Busy), Ok(())]);
 }
@@ -206,14 +218,10 @@ fn r28_version_2_treats_the_new_commands_as_its_release_does() {
 }
 
 #[test]
-fn r28_a_wrapper_that_does_not_name_the_client_reveals_nothing() {
-    let (mut fixture, reads) = (Fixture::with_accounts(), Blobs::new(&[Operation::get("a").encode()]));
+fn r28_a_question_without_a_client_reveals_no_events() {
+    let mut fixture = Fixture::with_accounts();
     fixture.put("a", "secret");
-    assert_eq!(
-        [fixture.store.read(&reads, 1000), fixture.store.read_as(client(1), &reads, 1000)].map(|read| read.results.len()),
-        [0, 1]
-    );
-    assert_eq!(fixture.store.query(&Query::Events(Cursor { revision: 2, index: 0 }).encode()), Some(Vec::new()));
+    assert_eq!(fixture.store.query(None, &Query::Events(Cursor { revision: 2, index: 0 }).encode(), &mut 0), Some(Vec::new()));
 }
 
 #[test]
@@ -351,5 +359,5 @@ fn r28_a_watch_learns_nothing_of_the_selected_keys_that_it_may_not_read() {
     fixture.put("a", "");
     let under = |policy| WatchQuestion { rights: RightsVersion { policy, users: 0 }, ..question("", 2) };
     assert_eq!([0, 1, 2].map(|policy| answer(&fixture, &under(policy))), ["Some(RightsChanged)", "a@3 to 4", "None"]);
-    assert_eq!(fixture.store.query(&under(1).encode()), Some(Vec::new()));
+    assert_eq!(fixture.store.query(None, &under(1).encode(), &mut 0), Some(Vec::new()));
 }

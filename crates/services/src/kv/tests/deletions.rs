@@ -3,7 +3,7 @@
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_message::codec;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{PreauthorisedClients, Service};
 
 fn fill(fixture: &mut Fixture, lease: LeaseId, keys: u32) {
     for start in (0..keys).step_by(5000) {
@@ -25,7 +25,7 @@ fn grant(fixture: &mut Fixture, id: LeaseId, ttl: u64) {
 /// Gives or takes the right to compact.
 pub fn set_trust(fixture: &mut Fixture, is_trusted: bool) {
     let edits = vec![PolicyEdit::Account(DEFAULT_ACCOUNT.to_owned(), AccountEdit::Compaction(is_trusted))];
-    fixture.store.change_policy(&fixture.context, &codec::encode(&edits), &mut |_| Ok(())).unwrap();
+    fixture.store.change_policy(&fixture.context, &codec::encode(&edits), &mut PreauthorisedClients).unwrap();
 }
 
 fn report(fixture: &mut Fixture, milliseconds: u64) {

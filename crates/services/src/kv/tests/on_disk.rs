@@ -200,7 +200,7 @@ fn a_history_in_stored_chunks_gives_the_results_of_one_in_memory() {
         for revision in compacted..=91 {
             let events = pbft_message::codec::encode(&Query::Events(Cursor { revision, index: 0 }));
             let [expected, found @ ..] = [&mut old, &mut new, &mut copy]
-                .map(|fixture| (fixture.run(range_at(revision)).unwrap(), fixture.store.query(&events)));
+                .map(|fixture| (fixture.run(range_at(revision)).unwrap(), fixture.store.query(None, &events, &mut 0)));
             assert!(found.iter().all(|found| *found == expected), "revision {revision}, compacted at {compacted}");
         }
     }
@@ -297,7 +297,7 @@ fn the_values_of_gets_and_puts_are_prefetched_from_a_slow_disk_up_to_a_limit() {
         let mixed = take();
         fixture.store.prefetch(client, &Blobs::new(&[&get; 20]));
         let ordered = take();
-        fixture.store.read_as(client, &Blobs::new(&[&get; 20]), 3 * VALUE_BYTES);
+        fixture.store.read(client, &Blobs::new(&[&get; 20]), 3 * VALUE_BYTES);
         let unordered = take();
         fixture.store.close_policy();
         fixture.store.prefetch(client, &Blobs::new(&[&get; 20]));

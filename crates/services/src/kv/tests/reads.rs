@@ -9,9 +9,12 @@ use pbft_protocol::service::{Context, Service};
 
 const LIMIT: usize = 1 << 20;
 
+fn client() -> ClientId {
+    ClientId(SecretKey::from_seed(&[1; 32]).public())
+}
+
 fn execute(store: &mut KeyValueStore, operation: &[u8]) -> Vec<u8> {
-    let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
-    store.execute(&Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: LIMIT }, operation)
+    store.execute(&Context { client: client(), time: 0, sequence: SequenceNumber(1), max_result_bytes: LIMIT }, operation)
 }
 
 fn store() -> KeyValueStore {
@@ -32,9 +35,9 @@ fn r21_a_read_equals_the_ordered_result_and_ignores_writes_to_other_keys() {
     let commands = [range().into(), Range { revision: 2, ..range() }.into(), Command::Transaction(vec![transaction])];
     let operations: Vec<_> = commands.iter().map(Command::encode).chain([Operation::get("a1").encode()]).collect();
     let mut store = store();
-    let before = store.read(&Blobs::new(&operations), LIMIT);
+    let before = store.read(client(), &Blobs::new(&operations), LIMIT);
     execute(&mut store, &Operation::put("b", "1").encode());
-    let after = store.read(&Blobs::new(&operations), LIMIT);
+    let after = store.read(client(), &Blobs::new(&operations), LIMIT);
     assert_eq!((before.revision, after.revision, after.results.len(), &before.results), (3, 4, 4, &after.results));
     for (command, result) in commands.iter().zip(&after.results) {
         assert_eq!(
@@ -49,7 +52,7 @@ fn r21_a_read_equals_the_ordered_result_and_ignores_writes_to_other_keys() {
 #[test]
 fn r21_a_read_stops_at_the_first_operation_that_must_be_ordered() {
     let (store, get) = (store(), Operation::get("a1").encode());
-    let answered = |second: Vec<u8>, limit| store.read(&Blobs::new(&[&get, &second, &get]), limit).results.len();
+    let answered = |second: Vec<u8>, limit| store.read(client(), &Blobs::new(&[&get, &second, &get]), limit).results.len();
     assert_eq!(answered(get.clone(), LIMIT), 3);
     let future = Range { revision: 9, ..range() };
     for declined in [Put::new("a", "b").into(), Command::Status, Command::Leases, future.into()] {
@@ -63,6 +66,6 @@ fn r21_a_read_stops_at_the_first_operation_that_must_be_ordered() {
 #[test]
 fn r21_a_page_that_the_limit_on_results_would_shorten_is_ordered() {
     for page in [Command::from(range()).encode(), Operation::range("a", RangeEnd::Prefix, 10).encode()] {
-        assert_eq!([1000, 2000].map(|limit| store().read(&Blobs::new(&[&page]), limit).results.len()), [0, 1]);
+        assert_eq!([1000, 2000].map(|limit| store().read(client(), &Blobs::new(&[&page]), limit).results.len()), [0, 1]);
     }
 }

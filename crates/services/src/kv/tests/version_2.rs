@@ -69,7 +69,7 @@ impl Fixture {
     }
 
     pub fn page(&self, cursor: Cursor) -> Option<EventPage> {
-        self.store.query(&Query::Events(cursor).encode()).map(|answer| codec::decode(&answer).unwrap())
+        self.store.query(None, &Query::Events(cursor).encode(), &mut 0).map(|answer| codec::decode(&answer).unwrap())
     }
 
     /// All revisions from `revision` on, or the oldest available one.

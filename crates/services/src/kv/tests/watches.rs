@@ -13,7 +13,7 @@ pub fn question(prefix: &str, revision: u64) -> WatchQuestion {
 }
 
 fn ask(fixture: &Fixture, question: &WatchQuestion, bookmark: &mut u64) -> Option<WatchAnswer> {
-    let answer = fixture.store.resume_query(fixture.context.client, &question.encode(), bookmark)?;
+    let answer = fixture.store.query(Some(fixture.context.client), &question.encode(), bookmark)?;
     Some(codec::decode(&answer).unwrap())
 }
 

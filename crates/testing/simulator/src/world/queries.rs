@@ -69,7 +69,7 @@ impl World {
         {
             let execution = &running.execution;
             let ask = |asker: u32, question: &[u8], bookmark: &mut u64| {
-                execution.resume_query_from(client_entry(asker).transport_key, question, bookmark)
+                execution.query_from(client_entry(asker).transport_key, question, bookmark)
             };
             for (asker, answer) in running.queries.resume_while(now, execution.executed(), ask, || true) {
                 self.answer(process, asker, answer);

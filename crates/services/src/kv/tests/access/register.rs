@@ -5,7 +5,7 @@ use crate::kv::tests::version_2::{Fixture, delete};
 use crate::kv::*;
 use pbft_crypto::Digest;
 use pbft_message::{AccessEvent, ClientId, Epoch, PolicyChange, codec};
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{PreauthorisedClients, Service};
 
 const OPERATOR: u8 = 9;
 
@@ -37,8 +37,8 @@ impl Fixture {
         fixture
     }
 
-    fn notify(&mut self, event: &AccessEvent) {
-        self.store.change_policy(&self.context, &event.encode(), &mut |_| Ok(())).unwrap();
+    fn notify(mut self, event: AccessEvent) {
+        self.store.handle_access_event(&self.context, event, &mut PreauthorisedClients).unwrap();
     }
 
     /// Account a proposes the actions, and account b approves.
@@ -169,7 +169,7 @@ fn r37_a_change_of_the_policy_is_recorded_even_in_a_full_store() {
         edits: codec::encode(&edits),
     };
     let approvers: Vec<ClientId> = vec![client(7), client(8)];
-    fixture.by(OPERATOR).notify(&AccessEvent::PolicyChange { change: change.clone(), approvers: approvers.clone() });
+    fixture.by(OPERATOR).notify(AccessEvent::PolicyChange { change: change.clone(), approvers: approvers.clone() });
 
     let entries = fixture.restored().by(2).register(RegisterScope::Cluster);
     let [RegisterEntry { action: ApprovedAction::Policy(record), .. }] = &entries[..] else { panic!("{entries:?}") };
@@ -191,7 +191,7 @@ fn r37_a_revoked_key_loses_its_proposals_and_its_approvals() {
     fixture.by(2).joint(approval(&approved)).unwrap();
     let proposed = fixture.by(2).joint(proposal(b"proposed with a stolen key")).unwrap();
 
-    fixture.notify(&AccessEvent::Revocation(vec![client(2)]));
+    fixture.notify(AccessEvent::Revocation(vec![client(2)]));
     let mut fixture = fixture.restored();
     assert_eq!(fixture.by(4).joint(approval(&proposed)), Err(JointError::NotFound.into()));
     let pending = fixture.joint(approval(&approved)).unwrap();

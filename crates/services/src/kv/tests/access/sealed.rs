@@ -126,7 +126,7 @@ fn r38_every_client_reads_the_ranges_in_order_and_without_ordering() {
     let ordered = fixture.by(9).run(Command::SealedRanges).unwrap().body;
     let ResponseBody::SealedRanges(ranges) = &ordered else { panic!("not the ranges") };
     assert_eq!(ranges.all(), [range("a", 2), range("b", 3), range("c", 4)]);
-    let readout = fixture.store.read_as(client(9), &Blobs::new(&[Command::SealedRanges.encode()]), 1 << 20);
+    let readout = fixture.store.read(client(9), &Blobs::new(&[Command::SealedRanges.encode()]), 1 << 20);
     assert_eq!(Response::decode(&readout.results[0]).unwrap().body, ordered);
 }
 

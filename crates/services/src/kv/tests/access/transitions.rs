@@ -1,7 +1,19 @@
 //! Tests that logins, guards and leases follow a change of the policy (R28).
 
 use super::*;
-use pbft_message::{MembershipError, MembershipOperation};
+
+/// A cluster that has had only this client.
+struct OneClient(ClientId);
+
+impl Clients for OneClient {
+    fn is_known(&self, client: ClientId) -> bool {
+        client == self.0
+    }
+
+    fn update(&mut self, _operations: Vec<MembershipOperation>) -> Result<(), MembershipError> {
+        Ok(())
+    }
+}
 
 fn enable_logins(fixture: &mut Fixture) {
     let root = |command| AuthCommand::User(ROOT.to_owned(), command);
@@ -22,11 +34,7 @@ fn renew(fixture: &mut Fixture, id: LeaseId) -> Result<(), StoreError> {
 fn r28_a_gateway_takes_its_passwords_into_a_new_account_and_a_new_client_gets_none() {
     let mut fixture = Fixture::new();
     enable_logins(&mut fixture);
-    let mut update = |operations: Vec<MembershipOperation>| match *operations {
-        [MembershipOperation::List { after: Some(asked) }] if asked != client(1) => Err(MembershipError::Unknown(asked)),
-        _ => Ok(()),
-    };
-    fixture.store.change_policy(&fixture.context, &codec::encode(&edits()), &mut update).unwrap();
+    fixture.store.change_policy(&fixture.context, &codec::encode(&edits()), &mut OneClient(client(1))).unwrap();
     let mut fixture = fixture.restored();
     assert_eq!(fixture.by(1).run(Put::new("a", "")), Err(Denial::NoLogin.into()));
     let with_generation = |generation| ResponseBody::Auth(AuthResult::Credentials { hash: b"hash"[..].into(), generation });

@@ -42,7 +42,7 @@ impl Fixture {
     }
 
     fn statuses(&self) -> Vec<AccountStatus> {
-        codec::decode(&self.store.query(&Query::Accounts.encode()).unwrap()).unwrap()
+        codec::decode(&self.store.query(None, &Query::Accounts.encode(), &mut 0).unwrap()).unwrap()
     }
 }
 

@@ -5,7 +5,6 @@
 
 mod accounts;
 mod data;
-mod forged_events;
 mod limits;
 mod recorder;
 mod recording;

@@ -112,7 +112,7 @@ impl Recorder {
 
     /// Records the answer to an unordered query. Clients compare these between replicas too.
     pub fn query(&mut self, client: u8, query: Query) {
-        let answer = self.executor.query_from(entry(client).transport_key, &query.encode());
+        let answer = self.executor.query_from(entry(client).transport_key, &query.encode(), &mut 0);
         self.record(&codec::encode(&answer));
     }
 

@@ -46,7 +46,7 @@ fn version_2_gives_the_results_and_states_of_its_release() {
         }
         store.advance_clock(time, time);
         if batch % 15 == 0 {
-            let events = store.query(&Query::Events(Cursor { revision: store.revision() - 5, index: 0 }).encode());
+            let events = store.query(None, &Query::Events(Cursor { revision: store.revision() - 5, index: 0 }).encode(), &mut 0);
             digest = Digest::of("state", &[digest.as_bytes(), &chunks(&*store.snapshot()).concat(), &events.unwrap()]);
         }
     }

@@ -62,7 +62,7 @@ impl World {
     fn probe_events(&self, rng: &mut Rng, (running, access): (&Running, &Access), client: &ClientEntry) {
         let (model, (account, bound)) = (&self.history.reference.store.model, access.member(client.signing_key));
         let cursor = Cursor { revision: model.revision().saturating_sub(rng.below(20)).max(2), index: 0 };
-        let ask = |query: Query| running.execution.query_from(client.transport_key, &query.encode());
+        let ask = |query: Query| running.execution.query_from(client.transport_key, &query.encode(), &mut 0);
         let page = |query: Query| ask(query).and_then(|answer| codec::decode::<EventPage>(&answer).ok());
         let version = RightsVersion { policy: access.revision, users: access.accounts[account].changes };
         for other in
@@ -76,7 +76,7 @@ impl World {
         let of_feed = if bound.is_some() { without_login } else { access.accounts[account].keys.read };
         let selection = Selection::of([(Interval::prefix(""), true)]);
         let question = WatchQuestion { selection, from: cursor, rights: version, wait: Wait::No, is_first: false };
-        let answer = running.execution.query_from(client.transport_key, &question.encode()).unwrap_or_default();
+        let answer = running.execution.query_from(client.transport_key, &question.encode(), &mut 0).unwrap_or_default();
         if let Ok(WatchAnswer::Page(page)) = codec::decode(&answer) {
             let hidden = page.events.iter().find(|placed| key_bit(&placed.event.key) & of_feed == 0);
             self.verdict.expect(hidden.is_none(), Invariant::RightsHold, || format!("a watch without the right gets {hidden:?}"));

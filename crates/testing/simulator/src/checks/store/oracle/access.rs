@@ -6,7 +6,7 @@ use crate::checks::situation::Situation;
 use crate::checks::store::model::access::{Access, Keys, Sender};
 use pbft_crypto::Digest;
 use pbft_message::{AccessEvent, ClientId, Founders, Genesis, PolicyChange, PolicyRefusal, codec};
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Context, PreauthorisedClients, Service};
 use pbft_services::kv::{
     AccountEdit, AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, RegisterScope, Response,
     ResponseBody, StoreError,
@@ -18,7 +18,7 @@ impl Oracle {
         let Some(founders) = Founders::of(genesis) else { return };
         let context = self.observer_context(0);
         self.stores.call(|store| store.close_policy());
-        let result = self.stores.call(|store| store.change_policy(&context, &founders.encode(), &mut |_| Ok(())));
+        let result = self.stores.call(|store| store.change_policy(&context, &founders.encode(), &mut PreauthorisedClients));
         self.verdict.expect(result.is_ok(), Invariant::RightsHold, || format!("the store answers {result:?} to {founders:?}"));
         self.model.access = Rc::new(Access::of_founders(&genesis.clients, genesis.service_settings().quota_bytes));
     }
@@ -32,8 +32,13 @@ impl Oracle {
     ) -> Result<(), PolicyRefusal> {
         let has_register = self.model.version() >= 5;
         let event = AccessEvent::PolicyChange { change: change.clone(), approvers: approvers.clone() };
-        let given = if has_register { event.encode() } else { change.edits.clone() };
-        let result = self.stores.call(|store| store.change_policy(context, &given, &mut |_| Ok(())));
+        let result = self.stores.call(|store| {
+            if has_register {
+                store.handle_access_event(context, event.clone(), &mut PreauthorisedClients)
+            } else {
+                store.change_policy(context, &change.edits, &mut PreauthorisedClients)
+            }
+        });
         if self.may_be_busy && result == Err(PolicyRefusal::Busy) {
             return result;
         }

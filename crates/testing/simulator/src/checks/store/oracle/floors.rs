@@ -26,7 +26,7 @@ impl Oracle {
         let range = Range { revision: self.model.floor_of(&keys).compacted, ..Range::new(keys) };
         let read = Blobs::new(&[Command::from(range.clone()).encode()]);
         // A large range has no such answer.
-        let Some(result) = self.stores.call(|store| store.read_as(self.observer, &read, 1 << 20).results.pop()) else { return };
+        let Some(result) = self.stores.call(|store| store.read(self.observer, &read, 1 << 20).results.pop()) else { return };
         let found = Response::decode(&result);
         let expected = self.model.entries(&range.keys, range.revision);
         let is_right = |results: &[ActionResult]| matches!(results, [ActionResult::Range(page)] if page.entries == expected);

@@ -85,7 +85,7 @@ impl Oracle {
                 revision: self.model.revision().saturating_sub(20).max(self.model.floor().oldest_event),
                 index: 0,
             });
-            self.stores.call(|store| store.query_as(self.observer, &events.encode()));
+            self.stores.call(|store| store.query(Some(self.observer), &events.encode(), &mut 0));
         }
         self.stores.call(|store| store.observe_clock(ClockReading::Proposal { sequence, clock: proposed, agreed }));
         self.clock = clock;

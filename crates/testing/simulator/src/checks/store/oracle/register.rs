@@ -5,7 +5,7 @@ use crate::checks::invariant::Invariant;
 use crate::checks::situation::Situation;
 use crate::checks::store::model::Registered;
 use pbft_message::{AccessEvent, Change, ClientId};
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Context, PreauthorisedClients, Service};
 use pbft_services::kv::{RegisterQuery, Response, ResponseBody, StoreError};
 
 impl Oracle {
@@ -34,7 +34,7 @@ impl Oracle {
     }
 
     fn report(&mut self, context: &Context, event: &AccessEvent) {
-        let result = self.stores.call(|store| store.change_policy(context, &event.encode(), &mut |_| Ok(())));
+        let result = self.stores.call(|store| store.handle_access_event(context, event.clone(), &mut PreauthorisedClients));
         self.verdict.expect(result.is_ok(), Invariant::RegisterIsExact, || format!("the store answers {result:?} to {event:?}"));
     }
 
