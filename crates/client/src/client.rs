@@ -5,6 +5,7 @@ mod membership;
 mod query;
 mod read;
 mod receipt;
+mod reports;
 mod service_query;
 
 pub use receipt::ReceiptError;
@@ -21,8 +22,8 @@ use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, Executed, ExternalSigner};
 use fetch::Fetcher;
 use pbft_message::{
-    Authenticator, Blob, CHECKPOINT_QUERY, Chain, ClientId, ClientMessage, Evidence, FastPathReport, LinkReport, ReplicaId,
-    ReplicaMessage, ReplicaReport, Request, RequestRefusal, RequestState, Signed, TimeoutReport, Timestamp,
+    Authenticator, Blob, Chain, ClientId, ClientMessage, ReplicaId, ReplicaMessage, Request, RequestRefusal, RequestState, Signed,
+    Timestamp,
 };
 use pbft_network::{Channels, DialProblem, Directory, Endpoint, NetworkConfig, Routes};
 use pbft_protocol::Bandwidth;
@@ -79,23 +80,7 @@ impl Client {
     /// Returns immediately; requests submitted in the meantime are sent as soon as the connections are up.
     /// Must be called within a tokio runtime.
     pub fn connect(config: ClientConfig) -> Result<Self, ClientError> {
-        Self::connect_with(config, NetworkConfig::default())
-    }
-
-    /// Like [`connect`](Self::connect), for links that differ from the defaults, such as those to distant sites.
-    pub fn connect_with(config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::connect_via(config, network, Routes::default())
-    }
-
-    /// Like [`connect_with`](Self::connect_with), with other ways to some replicas, such as TCP through a proxy.
-    pub fn connect_via(config: ClientConfig, network: NetworkConfig, routes: Routes) -> Result<Self, ClientError> {
-        Self::start(config, None, network, routes, Clock::new(None), None)
-    }
-
-    /// Like [`connect_with`](Self::connect_with), starting in the newest epoch of `chain` instead of the genesis. The chain must
-    /// be that of `config.genesis`. The keys of earlier replicas are then never trusted (R22).
-    pub fn connect_in(chain: Chain, config: ClientConfig, network: NetworkConfig) -> Result<Self, ClientError> {
-        Self::start(config, None, network, Routes::default(), Clock::new(None), Some((chain, None)))
+        Self::start(config, None, NetworkConfig::default(), Routes::default(), Clock::new(None), None)
     }
 
     /// `stored` is a known chain, and the file in which to keep longer ones.
@@ -331,75 +316,6 @@ impl Client {
             }
         }
         None
-    }
-
-    /// Each replica's unverified status report, or `None` if it did not answer in time.
-    pub async fn reports(&self, time: Duration) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
-        self.gather_reports(QueryWait::Fixed(time)).await
-    }
-
-    /// Like [`reports`](Self::reports), but a silent replica does not cost all of `time`. Once a quorum has answered, the call ends
-    /// after three times as long as that took, or after a second if that is longer.
-    pub async fn prompt_reports(&self, time: Duration) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
-        self.gather_reports(QueryWait::Scaled { max: time, quorum: self.members().quorum() }).await
-    }
-
-    async fn gather_reports(&self, wait: QueryWait) -> Vec<(ReplicaId, Option<ReplicaReport>)> {
-        let extract = |message| match message {
-            ReplicaMessage::Report { report, .. } => Some(*report),
-            _ => None,
-        };
-        let mut reports = self.gather(|query| ClientMessage::Report { query }, extract, wait).await;
-        // Take the replica ID from the connection, because a Byzantine replica could claim another's.
-        let mut named = |replica| reports.remove(&replica).map(|report| ReplicaReport { replica, ..report });
-        self.members().replica_ids().map(|replica| (replica, named(replica))).collect()
-    }
-
-    /// Asks for a stable checkpoint of everything executed, as soon as the cluster has been idle for `timing.idle_checkpoint`.
-    /// Otherwise a light load can postpone it by up to 16 times that. Watch for it with [`reports`](Self::reports).
-    pub async fn request_checkpoint(&self) {
-        self.query_all(|_| ClientMessage::Report { query: CHECKPOINT_QUERY }).await;
-    }
-
-    /// The unverified link report of each replica that answered in time. Replicas of wire version 1 do not answer.
-    pub async fn link_reports(&self, time: Duration) -> BTreeMap<ReplicaId, LinkReport> {
-        let extract = |message| match message {
-            ReplicaMessage::Links { report, .. } => Some(report),
-            _ => None,
-        };
-        self.gather(|query| ClientMessage::Links { query }, extract, QueryWait::Fixed(time)).await
-    }
-
-    /// Each replica's unverified report on how its most recent batches were committed. It needs wire version 6.
-    pub async fn fast_path_reports(&self, time: Duration) -> BTreeMap<ReplicaId, FastPathReport> {
-        let extract = |message| match message {
-            ReplicaMessage::FastPath { report, .. } => Some(report),
-            _ => None,
-        };
-        self.gather(|query| ClientMessage::FastPath { query }, extract, QueryWait::Fixed(time)).await
-    }
-
-    /// Each replica's unverified report on its timeout. It waits like [`prompt_reports`](Self::prompt_reports), and omits replicas
-    /// that are starting or predate wire version 7.
-    pub async fn timeout_reports(&self, time: Duration) -> BTreeMap<ReplicaId, TimeoutReport> {
-        let extract = |message| match message {
-            ReplicaMessage::Timeout { report, .. } => Some(report),
-            _ => None,
-        };
-        let wait = QueryWait::Scaled { max: time, quorum: self.members().quorum() };
-        let mut reports = self.gather(|query| ClientMessage::Timeout { query }, extract, wait).await;
-        reports.retain(|_, report| *report != TimeoutReport::default());
-        reports
-    }
-
-    /// The evidence held by each replica that answered in time. It is unverified: check it with
-    /// [`Authenticator::verify_evidence`].
-    pub async fn evidence(&self, time: Duration) -> Vec<(ReplicaId, Vec<Evidence>)> {
-        let extract = |message| match message {
-            ReplicaMessage::Evidence { evidence, .. } => Some(evidence),
-            _ => None,
-        };
-        self.gather(|query| ClientMessage::Evidence { query }, extract, QueryWait::Fixed(time)).await.into_iter().collect()
     }
 
     /// Closes the connections gracefully. Pending calls on every clone fail.
