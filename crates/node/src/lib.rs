@@ -54,8 +54,6 @@ pub use setup::signer::{read_signing_key, try_signer};
 pub use setup::warnings::genesis_warnings;
 pub use telemetry::healthcheck::{fetch_status, healthcheck};
 pub use telemetry::http::HttpError;
-pub use telemetry::local_report::{
-    LocalReport, PeerStatus, local_fast_path_report, local_past_liars, local_pending_proposals, local_report, local_timeout_report,
-};
+pub use telemetry::local_report::{LocalReport, PeerStatus, local_report};
 pub use telemetry::status_page::StatusPage;
 pub use version::VERSION;

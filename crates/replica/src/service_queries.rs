@@ -50,12 +50,8 @@ impl<A> Default for ServiceQueries<A> {
 
 impl<A: Copy + PartialEq> ServiceQueries<A> {
     /// Adds a question at monotonic time `now`. A repetition replaces the original.
-    pub fn push(&mut self, now: Duration, query: ServiceQuery<A>) {
-        self.push_for(now, None, query);
-    }
-
-    /// Like [`push`](Self::push). All askers of an `account` share one turn, and cannot displace those of a smaller one (R28).
-    pub fn push_for(&mut self, now: Duration, account: Option<u8>, query: ServiceQuery<A>) {
+    /// All askers of an `account` share one turn, and cannot displace those of a smaller one (R28).
+    pub fn push(&mut self, now: Duration, account: Option<u8>, query: ServiceQuery<A>) {
         let party = Party::of(query.asker, account);
         self.waiting.retain(now, |asker, waiting| asker != query.asker || waiting.query.query != query.query);
         self.waiting.push(now, query.asker, account, Waiting { query, party, asked_at: None, bookmark: 0 });
@@ -67,30 +63,11 @@ impl<A: Copy + PartialEq> ServiceQueries<A> {
     }
 
     /// Asks the service each question that it has not seen in the state after `executed`, and returns the answers.
+    /// `ask` also gets the question's bookmark.
+    ///
+    /// It stops once `has_time` returns `false` after a question. Askers take turns, also from one call to the next, so one with many
+    /// questions does not hold up the others.
     pub fn poll(
-        &mut self,
-        now: Duration,
-        executed: SequenceNumber,
-        ask: impl Fn(&[u8]) -> Option<Vec<u8>>,
-    ) -> Vec<(A, ReplicaMessage)> {
-        self.poll_while(now, executed, |_, question| ask(question), || true)
-    }
-
-    /// Like [`poll`](Self::poll), but stops once `has_time` returns `false` after a question. Askers take turns, also from one call
-    /// to the next, so one with many questions does not hold up the others.
-    pub fn poll_while(
-        &mut self,
-        now: Duration,
-        executed: SequenceNumber,
-        ask: impl Fn(A, &[u8]) -> Option<Vec<u8>>,
-        has_time: impl Fn() -> bool,
-    ) -> Vec<(A, ReplicaMessage)> {
-        self.resume_while(now, executed, |asker, question, _| ask(asker, question), has_time)
-    }
-
-    /// Like [`poll_while`](Self::poll_while), and keeps a bookmark for each question.
-    #[doc(hidden)]
-    pub fn resume_while(
         &mut self,
         now: Duration,
         executed: SequenceNumber,
@@ -140,13 +117,14 @@ mod tests {
     fn queries(askers: impl IntoIterator<Item = u64>) -> ServiceQueries<u64> {
         let mut queries = ServiceQueries::default();
         for (query, asker) in (0..).zip(askers) {
-            queries.push(Duration::ZERO, ServiceQuery { asker, query, question: Blob::default() });
+            queries.push(Duration::ZERO, None, ServiceQuery { asker, query, question: Blob::default() });
         }
         queries
     }
 
     fn answered(queries: &mut ServiceQueries<u64>, seconds: u64, executed: u64, bytes: Option<usize>) -> Vec<u64> {
-        let answers = queries.poll(Duration::from_secs(seconds), SequenceNumber(executed), |_| bytes.map(|bytes| vec![0; bytes]));
+        let ask = |_, _: &[u8], _: &mut u64| bytes.map(|bytes| vec![0; bytes]);
+        let answers = queries.poll(Duration::from_secs(seconds), SequenceNumber(executed), ask, || true);
         let id = |(_, message)| if let ReplicaMessage::ServiceAnswer { query, .. } = message { query } else { u64::MAX };
         answers.into_iter().map(id).collect()
     }
@@ -163,7 +141,7 @@ mod tests {
     #[test]
     fn r26_a_poll_ends_with_its_time_slice_and_the_askers_take_turns() {
         let mut waiting = queries([1, 1, 1, 2, 2, 3]);
-        let mut poll = || waiting.poll_while(Duration::ZERO, SequenceNumber(1), |_, _| Some(Vec::new()), || false);
+        let mut poll = || waiting.poll(Duration::ZERO, SequenceNumber(1), |_, _, _| Some(Vec::new()), || false);
         let askers = [(); 7].map(|()| poll().into_iter().map(|(asker, _)| asker).collect::<Vec<_>>());
         assert_eq!(askers, [vec![1], vec![2], vec![3], vec![1], vec![2], vec![1], vec![]]);
     }
@@ -177,7 +155,7 @@ mod tests {
                 asked.borrow_mut().push((asker, std::mem::replace(bookmark, batch)));
                 None
             };
-            waiting.resume_while(Duration::ZERO, SequenceNumber(batch), ask, || false);
+            waiting.poll(Duration::ZERO, SequenceNumber(batch), ask, || false);
         }
         assert_eq!(asked.into_inner(), [(1, 0), (2, 0), (1, 0), (2, 2), (1, 1), (2, 4)]);
     }
@@ -193,7 +171,7 @@ mod tests {
         let mut waiting = ServiceQueries::default();
         for query in 0..=4200 {
             let account = u8::from(query == 0 || query == 4200);
-            waiting.push_for(Duration::ZERO, Some(account), ServiceQuery { asker: query, query, question: Blob::default() });
+            waiting.push(Duration::ZERO, Some(account), ServiceQuery { asker: query, query, question: Blob::default() });
         }
         assert_eq!(answered(&mut waiting, 0, 1, Some(1 << 19)), [0, 106, 107, 4200]);
     }

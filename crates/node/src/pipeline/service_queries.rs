@@ -30,7 +30,7 @@ impl QueryServer {
         for query in self.arrivals.try_iter().take(self.arrivals.len()) {
             let (connection, peer) = query.asker;
             if execution.may_query(peer, &query.question) {
-                self.waiting.push_for(slice.began, execution.account_of_peer(peer), query);
+                self.waiting.push(slice.began, execution.account_of_peer(peer), query);
             } else {
                 sender.answer(connection, &ReplicaMessage::ServiceAnswer { query: query.query, answer: Blob::default() });
             }
@@ -38,7 +38,7 @@ impl QueryServer {
         let ask = |(_, peer): (ConnectionId, PublicKey), question: &[u8], bookmark: &mut u64| {
             execution.query_from(peer, question, bookmark)
         };
-        for ((connection, _), answer) in self.waiting.resume_while(slice.began, execution.executed(), ask, || !slice.has_ended()) {
+        for ((connection, _), answer) in self.waiting.poll(slice.began, execution.executed(), ask, || !slice.has_ended()) {
             sender.answer(connection, &answer);
         }
         self.waiting.has_unasked(execution.executed())

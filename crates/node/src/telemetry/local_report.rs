@@ -8,7 +8,6 @@ use pbft_message::{
 };
 use pbft_protocol::agreement::PeerProgress;
 use pbft_protocol::service::Usage;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::net::SocketAddr;
@@ -30,22 +29,14 @@ pub struct LocalReport {
     pub hand_offs: Vec<HandOff>,
     /// The size of the service's state, if it reports one.
     pub usage: Option<Usage>,
-}
-
-/// The whole document. [`LocalReport`] is released, and so cannot gain a field.
-#[derive(Serialize, Deserialize)]
-struct Document<T> {
-    #[serde(flatten)]
-    rest: T,
-    fast_path: FastPathReport,
-    /// Absent before release 0.1.3.
-    #[serde(default)]
-    timeout: TimeoutReport,
-    #[serde(default)]
-    pending_proposals: Vec<Digest>,
-    /// The replicas that are proven to have lied in earlier epochs. Absent before release 0.1.4.
-    #[serde(default)]
-    past_liars: Vec<(Epoch, ReplicaId)>,
+    /// The paths on which its most recent batches were committed.
+    pub fast_path: FastPathReport,
+    /// Its timeout. A replica that is starting gives the default value.
+    pub timeout: TimeoutReport,
+    /// The ids of the proposals that are pending at the replica.
+    pub pending_proposals: Vec<Digest>,
+    /// The replicas that are proven to have lied in earlier epochs, with their ids in those.
+    pub past_liars: Vec<(Epoch, ReplicaId)>,
 }
 
 /// The last status that a peer sent.
@@ -69,32 +60,6 @@ pub struct PeerStatus {
 
 /// Fetches the document from the replica whose HTTP address is `address`. Blocks for a few seconds at most.
 pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
-    fetch(address)
-}
-
-/// Fetches that replica's report on how its most recent batches were committed.
-pub fn local_fast_path_report(address: SocketAddr) -> io::Result<FastPathReport> {
-    fetch(address).map(|document: Document<()>| document.fast_path)
-}
-
-/// Fetches that replica's report on its timeout. A replica that is starting or runs release 0.1.2 gives the default value.
-pub fn local_timeout_report(address: SocketAddr) -> io::Result<TimeoutReport> {
-    fetch(address).map(|document: Document<()>| document.timeout)
-}
-
-/// Fetches the ids of the proposals that are pending at that replica.
-#[doc(hidden)]
-pub fn local_pending_proposals(address: SocketAddr) -> io::Result<Vec<Digest>> {
-    fetch(address).map(|document: Document<()>| document.pending_proposals)
-}
-
-/// Fetches the replicas that this one holds evidence against from earlier epochs, with their ids in those.
-#[doc(hidden)]
-pub fn local_past_liars(address: SocketAddr) -> io::Result<Vec<(Epoch, ReplicaId)>> {
-    fetch(address).map(|document: Document<()>| document.past_liars)
-}
-
-fn fetch<T: DeserializeOwned>(address: SocketAddr) -> io::Result<T> {
     match get(address, "/report")? {
         (true, body) => Ok(serde_json::from_str(&body)?),
         (false, _) => Err(io::Error::new(io::ErrorKind::Unsupported, "the server has no such page: it may be an older pbftd")),
@@ -105,7 +70,7 @@ fn fetch<T: DeserializeOwned>(address: SocketAddr) -> io::Result<T> {
 pub(super) fn page(inspector: &Inspector) -> String {
     let peers = inspector.shared.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
     let lies = inspector.shared.lies();
-    let rest = LocalReport {
+    let document = LocalReport {
         cluster: inspector.chain().cluster_id(),
         report: inspector.report(),
         peers,
@@ -113,9 +78,6 @@ pub(super) fn page(inspector: &Inspector) -> String {
         links: inspector.link_report(),
         hand_offs: inspector.chain().hand_offs().to_vec(),
         usage: inspector.shared.meters.usage.get(),
-    };
-    let document = Document {
-        rest,
         fast_path: inspector.fast_path_report(),
         timeout: inspector.timeout_report(),
         pending_proposals: inspector.shared.pending_proposals(inspector.clock),

@@ -23,6 +23,8 @@ pub struct Answer {
     pub timestamp: Timestamp,
     /// The request's operations. Empty for a request of commands.
     pub operations: Vec<Operation>,
+    /// The request's commands. Empty for a request of operations.
+    pub commands: Vec<Command>,
     /// The sequence number of the batch that contains the request.
     pub sequence: SequenceNumber,
     /// One encoded result per operation or command.
@@ -65,14 +67,37 @@ impl Answer {
             self.timestamp, self.sequence
         ))
     }
-}
 
-/// An answer with its request's commands, for which the released [`Answer`] has no field.
-#[derive(Clone, Debug)]
-struct Record {
-    answer: Answer,
-    /// Empty for a request of operations.
-    commands: Vec<Command>,
+    /// Fails if any operation or command has failed.
+    fn position(&self) -> Result<Position, String> {
+        let has_written = if self.commands.is_empty() {
+            let results = self.decode()?;
+            if results.iter().any(|result| revision(result).is_none()) {
+                return Err(format!("an operation of request {} failed: {results:?}", self.timestamp));
+            }
+            results.iter().any(is_write)
+        } else {
+            self.responses()?.iter().any(commands::is_write)
+        };
+        let revision = self.revision().ok_or_else(|| format!("request {} was answered without a revision", self.timestamp))?;
+        Ok(Position { sequence: self.sequence, revision, read_only: !has_written })
+    }
+
+    /// Runs the request on the model, and compares the results.
+    fn replay(&self, model: &mut Model) -> Result<(), String> {
+        if self.commands.is_empty() {
+            let expected: Vec<KvResult> = self.operations.iter().map(|operation| model.apply(operation)).collect();
+            return self.compare(&self.operations, &self.decode()?, &expected);
+        }
+        let mut expected = Vec::new();
+        for command in &self.commands {
+            let Some(response) = commands::apply(model, command) else {
+                return Err(format!("request {}: the model cannot replay {command:?}", self.timestamp));
+            };
+            expected.push(response);
+        }
+        self.compare(&self.commands, &self.responses()?, &expected)
+    }
 }
 
 /// A request's place in the order of execution.
@@ -83,49 +108,14 @@ struct Position {
     read_only: bool,
 }
 
-impl Record {
-    /// Fails if any operation or command has failed.
-    fn position(&self) -> Result<Position, String> {
-        let answer = &self.answer;
-        let has_written = if self.commands.is_empty() {
-            let results = answer.decode()?;
-            if results.iter().any(|result| revision(result).is_none()) {
-                return Err(format!("an operation of request {} failed: {results:?}", answer.timestamp));
-            }
-            results.iter().any(is_write)
-        } else {
-            answer.responses()?.iter().any(commands::is_write)
-        };
-        let revision = answer.revision().ok_or_else(|| format!("request {} was answered without a revision", answer.timestamp))?;
-        Ok(Position { sequence: answer.sequence, revision, read_only: !has_written })
-    }
-
-    /// Runs the request on the model, and compares the results.
-    fn replay(&self, model: &mut Model) -> Result<(), String> {
-        let answer = &self.answer;
-        if self.commands.is_empty() {
-            let expected: Vec<KvResult> = answer.operations.iter().map(|operation| model.apply(operation)).collect();
-            return answer.compare(&answer.operations, &answer.decode()?, &expected);
-        }
-        let mut expected = Vec::new();
-        for command in &self.commands {
-            let Some(response) = commands::apply(model, command) else {
-                return Err(format!("request {}: the model cannot replay {command:?}", answer.timestamp));
-            };
-            expected.push(response);
-        }
-        answer.compare(&self.commands, &answer.responses()?, &expected)
-    }
-}
-
 /// The accepted answers of all clients. Clones share one history.
 #[derive(Clone, Debug, Default)]
-pub struct History(Arc<Mutex<Vec<Record>>>);
+pub struct History(Arc<Mutex<Vec<Answer>>>);
 
 impl History {
     /// The answers so far, in the order in which they were recorded.
     pub fn answers(&self) -> Vec<Answer> {
-        self.lock().iter().map(|record| record.answer.clone()).collect()
+        self.lock().clone()
     }
 
     /// The number of answers so far.
@@ -133,7 +123,7 @@ impl History {
         self.lock().len()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Record>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<Answer>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -145,7 +135,7 @@ impl History {
         let encoded = operations.iter().map(Operation::encode).collect();
         let mut answer = Self::request(client, encoded, retry_for).await?;
         answer.operations = operations;
-        self.lock().push(Record { answer: answer.clone(), commands: Vec::new() });
+        self.lock().push(answer.clone());
         Ok(answer)
     }
 
@@ -156,8 +146,9 @@ impl History {
     /// the limits of an operation. Any other command fails the check.
     pub async fn send_commands(&self, client: &Client, commands: Vec<Command>, retry_for: Duration) -> Result<Answer, ClientError> {
         let encoded = commands.iter().map(Command::encode).collect();
-        let answer = Self::request(client, encoded, retry_for).await?;
-        self.lock().push(Record { answer: answer.clone(), commands });
+        let mut answer = Self::request(client, encoded, retry_for).await?;
+        answer.commands = commands;
+        self.lock().push(answer.clone());
         Ok(answer)
     }
 
@@ -177,7 +168,16 @@ impl History {
             }
         }
         let (timestamp, sequence, results) = outcome.map(|reply| (reply.timestamp, reply.sequence, reply.results))?;
-        Ok(Answer { client: client.id(), timestamp, operations: Vec::new(), sequence, results, sent, accepted: Instant::now() })
+        Ok(Answer {
+            client: client.id(),
+            timestamp,
+            operations: Vec::new(),
+            commands: Vec::new(),
+            sequence,
+            results,
+            sent,
+            accepted: Instant::now(),
+        })
     }
 
     /// Checks that no operation failed, and that a single store, starting empty, gives the same answers when it runs the requests
@@ -189,16 +189,15 @@ impl History {
     /// cover the final state too, end the history with a read of all keys.
     pub fn check(&self, parameters: &ServiceParameters) -> Result<usize, String> {
         let mut replay = Vec::new();
-        let records = self.lock().clone();
-        for record in records {
-            replay.push((record.position()?, record));
+        for answer in self.answers() {
+            replay.push((answer.position()?, answer));
         }
         replay.sort_by_key(|(position, _)| *position);
         let mut model = Model::new(parameters);
-        for (_, record) in &replay {
-            record.replay(&mut model)?;
+        for (_, answer) in &replay {
+            answer.replay(&mut model)?;
         }
-        check_real_time_order(replay.iter().map(|(_, record)| &record.answer))?;
+        check_real_time_order(replay.iter().map(|(_, answer)| answer))?;
         Ok(replay.len())
     }
 }
@@ -277,6 +276,7 @@ mod tests {
                 client: ClientId(SecretKey::from_seed(&[(number % 4) as u8; 32]).public()),
                 timestamp: Timestamp(number),
                 operations,
+                commands: Vec::new(),
                 sequence: SequenceNumber(number / 3 + 1),
                 results,
                 sent: start + Duration::from_millis(number / 3),
@@ -289,8 +289,7 @@ mod tests {
     }
 
     fn check(answers: Vec<Answer>) -> Result<usize, String> {
-        let records = answers.into_iter().map(|answer| Record { answer, commands: Vec::new() }).collect();
-        History(Arc::new(Mutex::new(records))).check(&ServiceParameters::default())
+        History(Arc::new(Mutex::new(answers))).check(&ServiceParameters::default())
     }
 
     #[test]

@@ -15,7 +15,9 @@ impl World {
         let now = node.now(self.now).monotonic;
         let Some(running) = &mut node.running else { return };
         match message {
-            ClientMessage::ServiceQuery { query, question } => running.queries.push(now, ServiceQuery { asker, query, question }),
+            ClientMessage::ServiceQuery { query, question } => {
+                running.queries.push(now, None, ServiceQuery { asker, query, question })
+            }
             ClientMessage::Fetch(fetch) => running.fetches.push(now, asker, None, fetch),
             ClientMessage::Read(read) => self.on_read(asker, process, read),
             ClientMessage::Attest { query, client, timestamp } => {
@@ -71,7 +73,7 @@ impl World {
             let ask = |asker: u32, question: &[u8], bookmark: &mut u64| {
                 execution.query_from(client_entry(asker).transport_key, question, bookmark)
             };
-            for (asker, answer) in running.queries.resume_while(now, execution.executed(), ask, || true) {
+            for (asker, answer) in running.queries.poll(now, execution.executed(), ask, || true) {
                 self.answer(process, asker, answer);
             }
         }

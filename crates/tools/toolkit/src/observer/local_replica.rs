@@ -3,11 +3,8 @@
 use crate::client_home::{known_chain, local_chain};
 use crate::failure::Failure;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, Condition, Epoch, FastPathReport, ReplicaId, ReplicaReport, TimeoutReport};
-use pbft_node::{
-    ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_fast_path_report, local_past_liars, local_pending_proposals,
-    local_report, local_timeout_report,
-};
+use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
+use pbft_node::{ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_report};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -57,30 +54,6 @@ impl LocalReplica {
             && (local.report.replica == self.config.replica || !local.hand_offs.is_empty());
         let chain = self.chain().extend(&local.hand_offs).ok().and_then(|chain| chain.up_to(Epoch(local.hand_offs.len() as u64)));
         chain.filter(|_| is_own).map(|chain| self.place.replace((chain, local.report.replica))).is_some()
-    }
-
-    /// Fetches the replica's report on how recent batches were committed.
-    pub async fn fetch_fast_path(&self) -> Option<FastPathReport> {
-        let address = self.config.http_address();
-        tokio::task::spawn_blocking(move || local_fast_path_report(address)).await.ok()?.ok()
-    }
-
-    /// Fetches the replica's report on its timeout.
-    pub async fn fetch_timeout(&self) -> Option<TimeoutReport> {
-        let address = self.config.http_address();
-        tokio::task::spawn_blocking(move || local_timeout_report(address)).await.ok()?.ok()
-    }
-
-    /// Fetches the ids of the proposals that are posted at the replica.
-    pub async fn fetch_pending_proposals(&self) -> Option<Vec<Digest>> {
-        let address = self.config.http_address();
-        tokio::task::spawn_blocking(move || local_pending_proposals(address)).await.ok()?.ok()
-    }
-
-    /// Fetches the replicas that are proven to have lied in earlier epochs.
-    pub async fn fetch_past_liars(&self) -> Option<Vec<(Epoch, ReplicaId)>> {
-        let address = self.config.http_address();
-        tokio::task::spawn_blocking(move || local_past_liars(address)).await.ok()?.ok()
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.
@@ -144,7 +117,7 @@ pub type Reports = BTreeMap<ReplicaId, ReplicaReport>;
 mod tests {
     use super::*;
     use crate::doctor::fixture::without;
-    use pbft_message::{LinkReport, ReplicaId, SequenceNumber, View};
+    use pbft_message::{FastPathReport, LinkReport, ReplicaId, SequenceNumber, TimeoutReport, View};
     use pbft_node::PeerStatus;
 
     #[test]
@@ -168,6 +141,10 @@ mod tests {
             peers: (1..4).map(peer).collect(),
             lies: Vec::new(),
             links,
+            fast_path: FastPathReport::default(),
+            timeout: TimeoutReport::default(),
+            pending_proposals: Vec::new(),
+            past_liars: Vec::new(),
         });
         let rows: Vec<_> =
             found.values().map(|report| (report.replica.0, report.executed.0, report.condition.silence.as_deref())).collect();

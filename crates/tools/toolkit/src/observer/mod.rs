@@ -225,7 +225,9 @@ impl Observer {
         match &self.source {
             _ if !self.members().has_fast_path() => BTreeMap::new(),
             Source::Client(client) => client.fast_path_reports(time).await,
-            Source::Replica(replica) => replica.fetch_fast_path().await.map(|report| (replica.id(), report)).into_iter().collect(),
+            Source::Replica(replica) => {
+                replica.fetch().await.into_iter().map(|local| (local.report.replica, local.fast_path)).collect()
+            }
         }
     }
 
@@ -236,8 +238,7 @@ impl Observer {
             Source::Replica(replica) => {
                 // The replica's id may have changed with the epoch.
                 let Ok(local) = replica.fetch().await else { return RaisedTimeouts::new() };
-                let Some(report) = replica.fetch_timeout().await else { return RaisedTimeouts::new() };
-                BTreeMap::from([(local.report.replica, report)])
+                BTreeMap::from([(local.report.replica, local.timeout)])
             }
         };
         reports.into_iter().filter_map(|(id, report)| Some((id, RaisedTimeout::of(&report)?))).collect()
@@ -247,7 +248,7 @@ impl Observer {
     pub async fn pending_proposals(&self, time: Duration) -> Vec<Digest> {
         match &self.source {
             Source::Client(client) => Postings::fetch(client, time).await.confirmed(client.chain().head()),
-            Source::Replica(replica) => replica.fetch_pending_proposals().await.unwrap_or_default(),
+            Source::Replica(replica) => replica.fetch().await.map(|local| local.pending_proposals).unwrap_or_default(),
         }
     }
 
@@ -363,7 +364,7 @@ impl Observer {
         let chain = self.chain();
         let mut accused = BTreeSet::new();
         match &self.source {
-            Source::Replica(replica) => accused.extend(replica.fetch_past_liars().await.unwrap_or_default()),
+            Source::Replica(replica) => accused.extend(replica.fetch().await.map(|local| local.past_liars).unwrap_or_default()),
             Source::Client(client) => {
                 for (epoch, piece) in self.past_evidence(client, time).await {
                     let liar = (epoch, piece.accused().0);
