@@ -13,7 +13,7 @@ use super::import::{entry, page};
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
-use pbft_message::{Blobs, ClientEntry, ClientId, MembershipError, MembershipOperation, PolicyRefusal, codec};
+use pbft_message::{ClientEntry, ClientId, MembershipError, MembershipOperation, PolicyRefusal, codec};
 use pbft_protocol::service::{Clients, PreauthorisedClients, Service};
 
 fn client(number: u8) -> ClientId {

@@ -37,7 +37,7 @@ impl Fixture {
         fixture
     }
 
-    fn notify(mut self, event: AccessEvent) {
+    fn notify(&mut self, event: AccessEvent) {
         self.store.handle_access_event(&self.context, event, &mut PreauthorisedClients).unwrap();
     }
 
