@@ -25,6 +25,6 @@ pub fn keep_for_forensics<D: Disk>(
     let file = format!("{PREFIX}{sequence:020}.bin");
     let unreadable = |error| DiskError { operation: "read", file: "the state".to_owned(), source: io::Error::other(error) };
     let chunks = lazy_chunks(state).map(|(_, supply)| Ok(supply().read_all().map_err(unreadable)?.into()));
-    write_snapshot(disk, &file, (owner, sequence), &state.header(certificate), chunks)?;
+    write_snapshot(disk, &file, (owner, sequence), &state.header(certificate, &[]), chunks)?;
     Ok(Some(file))
 }

@@ -62,7 +62,7 @@ pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_su
 pub use replay::ReplayError;
 pub use routing::{Route, route};
 pub use service_queries::{MAX_QUESTION_BYTES, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
-pub use snapshots::{SnapshotPolicy, choose_snapshot, save_snapshot, save_snapshot_with};
+pub use snapshots::{SnapshotPolicy, save_snapshot};
 pub use successor::{
     Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, unpack_initial_state,
     write_initial_state,

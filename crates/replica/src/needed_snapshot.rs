@@ -1,6 +1,6 @@
 //! Finds the snapshot from which a compacted journal continues, so that its loss is noticed (R9).
 
-use crate::snapshots::{checked, choose_with};
+use crate::snapshots::{checked, choose_snapshot};
 use pbft_protocol::agreement::Record;
 use pbft_storage::{Disk, DiskError, Inspection, SnapshotError, Snapshots, StoredSnapshot};
 use std::io;
@@ -53,7 +53,7 @@ impl NeededSnapshot {
         sequence_of: fn(&T) -> u64,
     ) -> Result<Option<T>, SnapshotError> {
         let mut snapshots = Snapshots::of(disk, &journal.summary.identity);
-        let (snapshot, damaged) = choose_with(&mut snapshots, load)?;
+        let (snapshot, damaged) = choose_snapshot(&mut snapshots, load)?;
         match self.missing_from(&mut snapshots, journal.is_compacted, snapshot.as_ref().map(sequence_of))? {
             Some(missing) => Err(damaged.unwrap_or(missing)),
             None => Ok(snapshot),

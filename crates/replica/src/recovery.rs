@@ -2,7 +2,7 @@
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, late_records, replay_ended_epochs};
 use crate::needed_snapshot::NeededSnapshot;
-use crate::snapshots::choose_with;
+use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord, verify_records};
@@ -147,7 +147,7 @@ pub fn recover_successor<D: Disk, S: Service, E: From<RecoveryError>>(
 ) -> Result<Recovered<D, S>, E> {
     let journal = read_journal(journal_disk, identity)?;
     let mut snapshots = Snapshots::open(snapshot_disk, identity).map_err(RecoveryError::from)?;
-    let (snapshot, damaged) = choose_with(&mut snapshots, Snapshots::load_stored).map_err(RecoveryError::from)?;
+    let (snapshot, damaged) = choose_snapshot(&mut snapshots, Snapshots::load_stored).map_err(RecoveryError::from)?;
     let fetched = match snapshots.chunk_files() {
         Some(files) if service.attach_storage(Arc::new(files.clone())) => FetchedChunks::with_files(fetched_disk, files.clone()),
         _ => FetchedChunks::new(fetched_disk),

@@ -5,7 +5,7 @@ use pbft_crypto::Digest;
 use pbft_message::{HandOff, ReplicaId, StableCertificate, StatePart};
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::FrozenState;
-use pbft_storage::{Disk, Snapshot, SnapshotError, Snapshots};
+use pbft_storage::{Disk, SnapshotError, Snapshots};
 use std::collections::BTreeSet;
 
 /// A state that is kept on disk is saved this many times as often, because its snapshot costs only what has changed. A restart then
@@ -46,21 +46,11 @@ impl SnapshotPolicy {
     }
 }
 
-/// Loads the newest intact snapshot, and also returns the error of the newest corrupt one that was skipped.
+/// Reads the newest intact snapshot with `load`, and also returns the error of the newest corrupt one that was skipped.
 ///
 /// Falling back is safe, because snapshots hold no votes. The missing batches are replayed from the journal, or a certified state
 /// is fetched from peers (R14).
-pub fn choose_snapshot<D: Disk>(snapshots: &mut Snapshots<D>) -> Result<(Option<Snapshot>, Option<SnapshotError>), SnapshotError> {
-    choose_with(snapshots, Snapshots::load)
-}
-
-/// Checks a snapshot without keeping it in memory, and returns its sequence number.
-pub(crate) fn checked<D: Disk>(snapshots: &mut Snapshots<D>, sequence: u64) -> Result<u64, SnapshotError> {
-    snapshots.check(sequence).map(|()| sequence)
-}
-
-/// Like [`choose_snapshot`], with any way to load a snapshot.
-pub(crate) fn choose_with<D: Disk, T>(
+pub(crate) fn choose_snapshot<D: Disk, T>(
     snapshots: &mut Snapshots<D>,
     load: impl Fn(&mut Snapshots<D>, u64) -> Result<T, SnapshotError>,
 ) -> Result<(Option<T>, Option<SnapshotError>), SnapshotError> {
@@ -73,6 +63,11 @@ pub(crate) fn choose_with<D: Disk, T>(
         }
     }
     Ok((None, damaged))
+}
+
+/// Checks a snapshot without keeping it in memory, and returns its sequence number.
+pub(crate) fn checked<D: Disk>(snapshots: &mut Snapshots<D>, sequence: u64) -> Result<u64, SnapshotError> {
+    snapshots.check(sequence).map(|()| sequence)
 }
 
 /// Whether `records` hold a commit certificate for every sequence number in `after + 1..=through`.
@@ -90,16 +85,8 @@ const fn committed_at(record: &Record) -> Option<u64> {
 
 /// Saves a snapshot and removes all but the two newest. If a third snapshot does not fit on the disk, the oldest is removed
 /// first. Returns the size in bytes of the chunks in the snapshot's own file, which are all unless the state is kept on disk.
+/// `hand_offs` lead to the state's epoch (R22).
 pub fn save_snapshot<D: Disk>(
-    snapshots: &mut Snapshots<D>,
-    state: &FrozenState,
-    certificate: &StableCertificate,
-) -> Result<u64, SnapshotError> {
-    save_snapshot_with(snapshots, state, certificate, &[])
-}
-
-/// Like [`save_snapshot`], with the hand-offs that lead to the state's epoch (R22).
-pub fn save_snapshot_with<D: Disk>(
     snapshots: &mut Snapshots<D>,
     state: &FrozenState,
     certificate: &StableCertificate,
@@ -108,11 +95,11 @@ pub fn save_snapshot_with<D: Disk>(
     let sequence = certificate.sequence.0;
     let save = |snapshots: &mut Snapshots<D>| {
         if snapshots.chunk_files().is_some() && state.service.has_stored_chunks() {
-            return snapshots.save_stored(sequence, &state.header_with(certificate, hand_offs), lazy_chunks(state));
+            return snapshots.save_stored(sequence, &state.header(certificate, hand_offs), lazy_chunks(state));
         }
         let mut bytes: u64 = 0;
         let chunks = state.chunks().inspect(|chunk| bytes = bytes.saturating_add(chunk.len() as u64));
-        snapshots.save(sequence, &state.header_with(certificate, hand_offs), chunks).map(|()| bytes)
+        snapshots.save(sequence, &state.header(certificate, hand_offs), chunks).map(|()| bytes)
     };
     let bytes = match save(snapshots) {
         Err(full @ SnapshotError::Full(_)) => {
@@ -176,7 +163,7 @@ mod tests {
     /// The sequence number of the chosen snapshot, and the file reported as corrupt.
     fn chosen(disk: &MemoryDisk) -> (Option<u64>, Option<String>) {
         let mut snapshots = Snapshots::open(disk.clone(), &identity()).unwrap();
-        let (snapshot, damaged) = choose_snapshot(&mut snapshots).unwrap();
+        let (snapshot, damaged) = choose_snapshot(&mut snapshots, Snapshots::load).unwrap();
         let file = damaged.map(|error| match error {
             SnapshotError::Damaged { file, offset: 0, .. } => file,
             other => panic!("{other}"),
@@ -230,7 +217,7 @@ mod tests {
         let save = |disk: &mut MemoryDisk, sequence: u64| {
             let mut snapshots = Snapshots::open(disk, &identity()).unwrap();
             let certificate = StableCertificate { sequence: SequenceNumber(sequence), digest: Digest::ZERO, checkpoints: vec![] };
-            save_snapshot(&mut snapshots, &state, &certificate).map(|_| snapshots.list().unwrap())
+            save_snapshot(&mut snapshots, &state, &certificate, &[]).map(|_| snapshots.list().unwrap())
         };
         assert_eq!(save(&mut disk, 8).unwrap(), [8]);
         let one = disk.used();

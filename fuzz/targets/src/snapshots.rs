@@ -83,7 +83,7 @@ fn damaged(input: &mut Input<'_>) {
 /// Corrupts parts of a certified state. It must be accepted only if it ends up unchanged.
 fn saved_state(input: &mut Input<'_>) {
     let (frozen, certificate) = source().frozen();
-    let mut header = frozen.header(&certificate);
+    let mut header = frozen.header(&certificate, &[]);
     let mut chunks: Vec<Vec<u8>> = frozen.chunks().collect();
     let original = (header.clone(), chunks.clone());
     while !input.is_empty() {

@@ -139,7 +139,7 @@ fn measurement_of_the_longest_pause_of_execution_at_checkpoints_and_while_a_snap
     let still = saving.clone();
     let saver = std::thread::spawn(move || {
         let began = Instant::now();
-        let bytes = save_snapshot(&mut snapshots, &state, &certificate).unwrap();
+        let bytes = save_snapshot(&mut snapshots, &state, &certificate, &[]).unwrap();
         still.store(false, Ordering::Relaxed);
         (snapshots, began.elapsed(), bytes)
     });

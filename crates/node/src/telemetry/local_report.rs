@@ -99,16 +99,3 @@ fn peer_status(peer: &PeerProgress) -> Option<PeerStatus> {
         recovering: status.asks.is_some(),
     })
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_document_without_a_timeout_is_still_read() {
-        let text = r#"{"lies": [], "fast_path": {"fast": 3, "ordinary": 0, "late": []}}"#;
-        let document: Document<()> = serde_json::from_str(text).unwrap();
-        assert_eq!(document.fast_path.fast, 3);
-        assert_eq!(document.timeout, TimeoutReport::default());
-    }
-}

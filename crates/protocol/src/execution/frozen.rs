@@ -42,12 +42,8 @@ impl FrozenState {
 
     /// The header of a saved snapshot, which [`chunks`](Self::chunks) follow.
     /// [`InstalledState::from_saved`](super::InstalledState::from_saved) reads both back.
-    pub fn header(&self, certificate: &StableCertificate) -> Vec<u8> {
-        self.header_with(certificate, &[])
-    }
-
-    /// Like [`header`](Self::header), with the hand-offs that make the snapshot verifiable from the genesis alone (R22).
-    pub fn header_with(&self, certificate: &StableCertificate, hand_offs: &[HandOff]) -> Vec<u8> {
+    /// The hand-offs make the snapshot verifiable from the genesis alone (R22).
+    pub fn header(&self, certificate: &StableCertificate, hand_offs: &[HandOff]) -> Vec<u8> {
         let header =
             SavedHeader { certificate: certificate.clone(), state: self.state.clone(), service_chunks: self.service.chunk_count() };
         if self.clients.chunk_count() > CLIENT_CHUNKS { codec::encode(&(header, hand_offs)) } else { codec::encode(&header) }

@@ -107,7 +107,7 @@ impl Backup {
 
     fn header(&self) -> Vec<u8> {
         let stable = self.state.as_ref().zip(self.contents.certificate());
-        stable.map(|(state, certificate)| state.header_with(certificate, &self.contents.hand_offs)).unwrap_or_default()
+        stable.map(|(state, certificate)| state.header(certificate, &self.contents.hand_offs)).unwrap_or_default()
     }
 
     fn batches(&self) -> Vec<Vec<u8>> {

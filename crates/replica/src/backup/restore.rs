@@ -4,7 +4,7 @@ use super::contents::BackupContents;
 use super::{BackupError, read_records};
 use crate::committed_batch::CommittedBatch;
 use crate::epoch_log::{EpochCursor, hand_off_in};
-use crate::snapshots::{checked, choose_with, commits_all};
+use crate::snapshots::{checked, choose_snapshot, commits_all};
 use pbft_crypto::Digest;
 use pbft_message::{Epoch, NULL_DIGEST, SequenceNumber, StableCertificate, Verified, batch_digest, codec};
 use pbft_protocol::agreement::Record;
@@ -63,7 +63,7 @@ pub fn restore_backup<D: Disk, F: Disk>(
     // A journal takes no certificates of an epoch that it has left, so it gets only the state from such a backup.
     let is_current = epoch.0 <= contents.hand_offs.len() as u64;
     let mut snapshots = Snapshots::open(&mut snapshot_disk, identity)?;
-    let readable = SequenceNumber(choose_with(&mut snapshots, checked)?.0.unwrap_or(0));
+    let readable = SequenceNumber(choose_snapshot(&mut snapshots, checked)?.0.unwrap_or(0));
     let stable = records.iter().filter_map(|record| if let Record::Stable(stable) = record { Some(stable.sequence) } else { None });
     let (stable, checkpoint) = (stable.max().unwrap_or_default(), contents.checkpoint());
     // Across a change of epoch the journal's certificates may be void, so they prove nothing.

@@ -8,7 +8,7 @@ use crate::commit_log::CommitLog;
 use crate::epoch_log::{EpochCursor, extend_chain, hand_off_in};
 use crate::needed_snapshot::NeededSnapshot;
 use crate::replay::{ReplayError, replay_batch, sole_certificate};
-use crate::snapshots::choose_with;
+use crate::snapshots::choose_snapshot;
 use pbft_message::{
     Authenticator, Chain, ClientEntry, ClientId, ClientRole, ClientStatus, Epoch, Genesis, ReplicaEntry, ReplicaId, SequenceNumber,
     Succession, codec,
@@ -112,7 +112,7 @@ impl Salvage {
         self.add_records(records);
         let mut snapshots = Snapshots::of(snapshot_disk, &journal.summary.identity);
         let (snapshot, damaged) =
-            choose_with(&mut snapshots, |snapshots, sequence| snapshots.unpack(sequence, self.files.as_ref()))?;
+            choose_snapshot(&mut snapshots, |snapshots, sequence| snapshots.unpack(sequence, self.files.as_ref()))?;
         let found = snapshot.as_ref().map(|snapshot| snapshot.sequence);
         let missing = needed.missing_from(&mut snapshots, journal.is_compacted, found)?;
         snapshot.map(|snapshot| self.add_snapshot(snapshot)).transpose()?;

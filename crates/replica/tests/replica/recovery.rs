@@ -122,7 +122,7 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
     let file = keep_for_forensics(&mut disk, &owner, &state, &certificate).unwrap().unwrap();
     assert_eq!(file, "diverged-00000000000000000004.bin");
     let mut kept = SnapshotReader::open(&mut disk, &file).unwrap();
-    assert_eq!(kept.header(), state.header(&certificate));
+    assert_eq!(kept.header(), state.header(&certificate, &[]));
     let chunks: Vec<_> = std::iter::from_fn(|| kept.next_chunk().unwrap()).collect();
     assert!(chunks.into_iter().eq(state.chunks()), "all chunks are saved");
     assert_eq!(keep_for_forensics(&mut disk, &owner, &state, &certificate).unwrap(), None);

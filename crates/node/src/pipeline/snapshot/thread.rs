@@ -12,7 +12,7 @@ use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Snapshot;
-use pbft_replica::{ExecutorCommand, FromExecutor, save_snapshot_with};
+use pbft_replica::{ExecutorCommand, FromExecutor, save_snapshot};
 use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -150,7 +150,7 @@ impl SnapshotThread {
         let service = Arc::new(WatchedChunks { chunks: state.service.clone(), shared: self.shared.clone() });
         let watch = self.shared.watchdog.watch(Worker::Snapshot);
         let (state, chain) = (FrozenState { service, ..state.clone() }, self.shared.roster().chain.after(sequence));
-        let result = save_snapshot_with(&mut self.snapshots, &state, certificate, chain.hand_offs());
+        let result = save_snapshot(&mut self.snapshots, &state, certificate, chain.hand_offs());
         let result = result.and_then(|bytes| self.snapshots.remove_larger(sequence.0, self.margin).map(|()| bytes));
         drop(watch);
         self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());

@@ -211,7 +211,7 @@ impl Fixture {
     pub fn restored(&mut self) -> Self {
         let certificate = self.reach_stable();
         let (frozen, _) = self.executor.frozen(certificate.sequence).unwrap();
-        let saved = InstalledState::from_saved(&frozen.header(&certificate), frozen.chunks(), &self.authenticator).unwrap();
+        let saved = InstalledState::from_saved(&frozen.header(&certificate, &[]), frozen.chunks(), &self.authenticator).unwrap();
         let executor = BatchExecutor::restore(self.genesis.clone(), Map::default(), saved).unwrap();
         Self { genesis: self.genesis.clone(), authenticator: self.authenticator.clone(), executor }
     }

@@ -14,7 +14,7 @@ fn saved() -> (Fixture, Verified<StableCertificate>, Vec<u8>, Vec<Vec<u8>>) {
     }
     let certificate = fixture.reach_stable();
     let (frozen, stable) = fixture.executor.frozen(certificate.sequence).unwrap();
-    (fixture, certificate, frozen.header(&stable), frozen.chunks().collect())
+    (fixture, certificate, frozen.header(&stable, &[]), frozen.chunks().collect())
 }
 
 #[test]
@@ -69,10 +69,10 @@ fn r09_a_tampered_snapshot_is_refused() {
     let frozen = fixture.executor.local();
     let mut few = (*certificate).clone();
     few.checkpoints.pop();
-    assert_eq!(read(&frozen.header(&few), chunks.clone()), SavedStateError::Certificate(Invalid::BadCertificate));
+    assert_eq!(read(&frozen.header(&few, &[]), chunks.clone()), SavedStateError::Certificate(Invalid::BadCertificate));
     let mut other = frozen;
     other.state.time += 1;
-    assert_eq!(read(&other.header(&certificate), chunks.clone()), SavedStateError::WrongState);
+    assert_eq!(read(&other.header(&certificate, &[]), chunks.clone()), SavedStateError::WrongState);
 }
 
 #[test]

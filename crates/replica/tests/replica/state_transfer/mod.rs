@@ -176,7 +176,7 @@ fn r14_a_backup_is_restored_into_a_home_that_has_the_certificate_but_not_the_sta
     let (state, certificate) = source.executor.frozen(TARGET).unwrap();
     let (mut backup, disk) = (SharedDisk::default(), source::new_disk());
     let mut snapshots = Snapshots::open(backup.clone(), &source::identity()).unwrap();
-    save_snapshot(&mut snapshots, &state, &certificate).unwrap();
+    save_snapshot(&mut snapshots, &state, &certificate, &[]).unwrap();
     let file = backup.list().unwrap().remove(0);
     let (mut journal, _) = Journal::open(disk.clone(), &source::identity(), |_, _| {}).unwrap();
     journal.commit(&[codec::encode(&Record::Stable((*source.stable).clone()))]).unwrap();

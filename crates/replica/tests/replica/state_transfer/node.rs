@@ -217,7 +217,7 @@ impl Node {
                     FromExecutor::SnapshotStarted(certificate.sequence).deliver(&mut self.replica, time);
                     // Compaction begins before the snapshot is written and finishes after it.
                     self.settle(source.as_deref_mut())?;
-                    save_snapshot(&mut self.snapshots, &state, &certificate).map_err(|_| Died)?;
+                    save_snapshot(&mut self.snapshots, &state, &certificate, &[]).map_err(|_| Died)?;
                     FromExecutor::Snapshot(certificate.sequence).deliver(&mut self.replica, time);
                     self.commands.push_back(ExecutorCommand::Saved(certificate.sequence));
                     self.saved = true;

@@ -64,7 +64,7 @@ fn backup(world: &World, of: usize) -> (MemoryDisk, SequenceNumber) {
     let (state, certificate) = newest(world, process.disk.copy()).unwrap();
     let mut disk = MemoryDisk::default();
     let owner = (&process.identity, certificate.sequence.0);
-    write_snapshot(&mut disk, FILE, owner, &state.header(&certificate), state.chunks().map(Ok)).unwrap();
+    write_snapshot(&mut disk, FILE, owner, &state.header(&certificate, &[]), state.chunks().map(Ok)).unwrap();
     (disk, certificate.sequence)
 }
 

@@ -10,7 +10,7 @@ use crate::world::seat::Seat;
 use pbft_message::{Chain, Epoch, ReplicaMessage};
 use pbft_protocol::execution::Ordered;
 use pbft_replica::{
-    ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, SnapshotPolicy, keep_for_forensics, save_snapshot_with,
+    ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, SnapshotPolicy, keep_for_forensics, save_snapshot,
 };
 use pbft_storage::SnapshotError;
 use std::time::Duration;
@@ -221,7 +221,7 @@ impl World {
             format!("{process} saves a snapshot of {}", certificate.sequence)
         });
         let chain = running.replica.chain().after(certificate.sequence);
-        let saved = save_snapshot_with(&mut running.snapshots, &state, &certificate, chain.hand_offs());
+        let saved = save_snapshot(&mut running.snapshots, &state, &certificate, chain.hand_offs());
         match saved {
             Ok(bytes) => running.last_snapshot_bytes = bytes,
             Err(SnapshotError::Full(_)) => {
