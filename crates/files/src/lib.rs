@@ -30,6 +30,6 @@ pub use document::{ListPlace, find_toml_list, located_mistake, parse_toml, read_
 pub use environment::Overrides;
 pub use input::{read_bytes, read_stream, read_text};
 pub use mail::undo_mail;
-pub use output::{Kind, Output, is_stream};
+pub use output::{Kind, Output, TEMPORARY_PREFIX, is_stream};
 pub use read_error::{Limit, ReadError};
 pub use text::{decode_text, decode_text_lossy};

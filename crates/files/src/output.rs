@@ -8,6 +8,8 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use tempfile::{Builder, TempPath};
 
+/// Starts the name of every temporary file or directory, so that one that a killed process has left can be recognised.
+pub const TEMPORARY_PREFIX: &str = "pbft-temporary-";
 /// Number of leading bytes by which a file's kind is recognised.
 const PREFIX_BYTES: u64 = 512;
 
@@ -65,15 +67,10 @@ impl Kind {
         }
         let directory = parent_directory(&path);
         let mode = if self.private { 0o600 } else { 0o666 };
-        let (file, name) = match unnamed::create(directory, mode) {
-            Some(file) => (file, None),
-            None => {
-                // Report a missing directory without the temporary name.
-                fs::metadata(directory)?;
-                let (file, name) = Builder::new().permissions(Permissions::from_mode(mode)).tempfile_in(directory)?.into_parts();
-                (file, Some(name))
-            }
-        };
+        // Report a missing directory without the temporary name.
+        fs::metadata(directory)?;
+        let temporary = Builder::new().prefix(TEMPORARY_PREFIX).permissions(Permissions::from_mode(mode)).tempfile_in(directory)?;
+        let (file, name) = temporary.into_parts();
         if let Some(replaced) = replaced.as_ref().filter(|_| !self.private) {
             // Some file systems have no permissions.
             let _ = file.set_permissions(replaced.permissions());
@@ -111,8 +108,8 @@ pub struct Output {
 #[derive(Debug)]
 struct Staging {
     path: PathBuf,
-    /// The temporary name, if the file system needs one.
-    name: Option<TempPath>,
+    /// The temporary name.
+    name: TempPath,
     replace: bool,
 }
 
@@ -131,43 +128,12 @@ impl Output {
     pub fn commit(self) -> io::Result<()> {
         self.sync()?;
         let Some(Staging { path, name, replace }) = self.staging else { return Ok(()) };
-        let directory = parent_directory(&path);
-        match name {
-            Some(name) if replace => name.persist(&path)?,
-            Some(name) => name.persist_noclobber(&path)?,
-            None if replace => Builder::new().make_in(directory, |name| unnamed::link(&self.file, name))?.persist(&path)?,
-            None => unnamed::link(&self.file, &path)?,
+        if replace {
+            name.persist(&path)?;
+        } else {
+            name.persist_noclobber(&path)?;
         }
-        sync_directory(directory)
-    }
-}
-
-/// Files without a name (`O_TMPFILE`), which vanish even if the process is killed.
-mod unnamed {
-    use rustix::fs::{AtFlags, CWD, linkat};
-    use std::fs::File;
-    use std::io;
-    use std::os::fd::AsRawFd;
-    use std::path::{Path, PathBuf};
-
-    #[cfg(target_os = "linux")]
-    pub fn create(directory: &Path, mode: u32) -> Option<File> {
-        use rustix::fs::{Mode, OFlags, open};
-        let file = open(directory, OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::from_raw_mode(mode)).ok()?;
-        Some(File::from(file)).filter(|file| descriptor_path(file).exists())
-    }
-
-    #[cfg(not(target_os = "linux"))]
-    pub fn create(_directory: &Path, _mode: u32) -> Option<File> {
-        None
-    }
-
-    pub fn link(file: &File, name: &Path) -> io::Result<()> {
-        Ok(linkat(CWD, descriptor_path(file), CWD, name, AtFlags::SYMLINK_FOLLOW)?)
-    }
-
-    fn descriptor_path(file: &File) -> PathBuf {
-        format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+        sync_directory(parent_directory(&path))
     }
 }
 

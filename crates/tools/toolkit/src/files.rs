@@ -1,7 +1,7 @@
 //! Reads and writes the files that commands name, and converts file errors to failures.
 
 use crate::failure::Failure;
-use pbft_files::{Kind, Limit, ReadError, parent_directory, read_bytes, read_stream, sync_directory};
+use pbft_files::{Kind, Limit, ReadError, TEMPORARY_PREFIX, parent_directory, read_bytes, read_stream, sync_directory};
 use pbft_node::ExitCode;
 use std::fs::{self, File, Permissions};
 use std::io::{self, ErrorKind};
@@ -34,7 +34,7 @@ pub fn rename(from: &Path, to: &Path) -> Result<(), Failure> {
 
 /// Creates a private directory in `parent`, which is removed when it is dropped.
 pub fn temporary_directory(parent: &Path) -> Result<TempDir, Failure> {
-    let created = Builder::new().prefix("pbft-temporary-").permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
+    let created = Builder::new().prefix(TEMPORARY_PREFIX).permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
     created.map_err(|error| path_failure("create a directory in", parent, &error))
 }
 
