@@ -1,7 +1,9 @@
 //! Parses JSON input, and reports a mistake in one printable line.
 
-use pbft_files::{ReadError, hint, located_mistake};
+use pbft_files::{ReadError, located_mistake};
 use serde::de::DeserializeOwned;
+
+const SYNTAX: &str = "expected one whole JSON object, with straight double quotes and without comments";
 
 /// Parses a JSON object.
 pub fn parse_json<T: DeserializeOwned>(text: &str) -> Result<T, ReadError> {
@@ -12,33 +14,15 @@ pub fn parse_json<T: DeserializeOwned>(text: &str) -> Result<T, ReadError> {
     if text.trim_start().starts_with('[') {
         return Err(ReadError::Invalid("expected a JSON object, {...}, but found an array".to_owned()));
     }
-    serde_json::from_str(text).map_err(|error| ReadError::Invalid(json_mistake(text, &error)))
+    serde_json::from_str(text).map_err(|error| ReadError::Invalid(json_mistake(&error)))
 }
 
-fn json_mistake(text: &str, error: &serde_json::Error) -> String {
+fn json_mistake(error: &serde_json::Error) -> String {
     let (line, column) = (error.line(), error.column());
     let message = error.to_string();
     let message = message.strip_suffix(&format!(" at line {line} column {column}")).unwrap_or(&message);
-    let hint = if error.is_eof() {
-        Some("the text is truncated, or a closing bracket or quote is missing".to_owned())
-    } else if error.is_syntax() {
-        // The column counts bytes, and points into the offending character.
-        let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
-        line.char_indices().take_while(|(offset, _)| *offset < column).last().and_then(|(_, found)| syntax_hint(found))
-    } else {
-        hint::for_value(message)
-    };
-    located_mistake(line, column, message, hint)
-}
-
-/// Advice for the character at which JSON stops being valid.
-fn syntax_hint(found: char) -> Option<String> {
-    match found {
-        '\'' => Some("JSON needs double quotes (\")".to_owned()),
-        '`' => Some(hint::FENCE.to_owned()),
-        '/' | '#' => Some("JSON has no comments".to_owned()),
-        _ => hint::for_character(found),
-    }
+    let mistake = located_mistake(line, column, message);
+    if error.is_data() { mistake } else { format!("{mistake}; {SYNTAX}") }
 }
 
 #[cfg(test)]
@@ -55,13 +39,11 @@ mod tests {
     #[test]
     fn a_json_mistake_names_its_cause() {
         for (text, words) in [
-            ("{“name”: 1}", "straight quotes"),
-            ("{'name': 1}", "double quotes"),
-            ("{\n// note\n}", "line 2, column 1: key must be a string; JSON has no comments"),
-            ("{\"name\": \"a", "truncated"),
-            ("{\"name\": 5}", "in quotes"),
+            ("{“name”: 1}", SYNTAX),
+            ("{\n// note\n}", "line 2, column 1: key must be a string; expected one whole JSON object"),
+            ("{\"name\": \"a", SYNTAX),
+            ("{\"name\": 5}", "line 1, column 10: invalid type: integer `5`, expected a string"),
             ("{\"\\u001b[0m\": 1}", "unknown field `\\u{1b}[0m`"),
-            ("```json\n{}\n```", "Markdown fence"),
             ("[]", "found an array"),
             (" \n", "it is empty"),
         ] {

@@ -2,7 +2,7 @@
 
 use crate::json::parse_json;
 use pbft_crypto::PublicKey;
-use pbft_files::{Limit, ReadError, decode_text, parse_toml, undo_mail};
+use pbft_files::{Limit, ReadError, decode_text, parse_toml};
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::{Card, PublicKeys, Role};
 use pbft_toolkit::failure::Failure;
@@ -60,7 +60,7 @@ fn parse(text: &str) -> Result<PublicKeys, ReadError> {
         return invalid("it holds a single key in PEM or OpenSSH format, but a member has a signing key and a transport key");
     }
     if !text.trim_start().starts_with('{') {
-        return parse_toml(&undo_mail(text));
+        return parse_toml(text);
     }
     if parse_json::<Value>(text)?.get("ok") == Some(&Value::Bool(false)) {
         return invalid("it holds the error message of a failed command");

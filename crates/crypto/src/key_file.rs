@@ -73,11 +73,12 @@ pub fn read_secret_key(path: &Path) -> Result<SecretKey, KeyFileError> {
         error => invalid(error.to_string()),
     })?);
     check_key_permissions(path)?;
-    let text = Zeroizing::new(decode_text(&bytes).unwrap_or_default());
+    let not_text = |error| invalid(format!("{error}. If it is binary DER, convert it with: openssl pkey -inform DER"));
+    let text = Zeroizing::new(decode_text(&bytes).map_err(not_text)?);
     if let Some(key) = pem::decode(&text) {
         return key.map_err(unsupported);
     }
-    decode(&text).ok_or_else(|| match other_format(&bytes, text.trim()) {
+    decode(&text).ok_or_else(|| match other_format(text.trim()) {
         Some(found) => unsupported(found),
         None => KeyFileError::Malformed { path: path.to_owned() },
     })
@@ -111,10 +112,9 @@ fn decode(text: &str) -> Option<SecretKey> {
 }
 
 /// Names the formats, other than PEM, that are mistaken for a key file.
-fn other_format(bytes: &[u8], text: &str) -> Option<&'static str> {
-    Some(match bytes {
-        [] => "nothing",
-        [0x30, ..] if text.is_empty() => "binary DER (convert it with: openssl pkey -inform DER)",
+fn other_format(text: &str) -> Option<&'static str> {
+    Some(match text {
+        "" => "nothing",
         _ if text.contains("signing_key") => "public keys",
         _ if text.starts_with("ssh-") || text.starts_with("ecdsa-") => "an OpenSSH public key",
         _ if text.starts_with("PuTTY-") => "a PuTTY key",
@@ -179,9 +179,8 @@ mod tests {
     fn both_formats_are_read_as_editors_save_them() {
         for text in [format!("{PREFIX}{}\n", "07".repeat(32)), pem("PRIVATE KEY", PKCS8)] {
             let windows = format!("\u{feff}{}", text.replace('\n', " \r\n"));
-            let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            for bytes in [text.into_bytes(), windows.into_bytes(), utf16] {
-                assert_eq!(read(bytes), Ok(SecretKey::from_seed(&[7; 32])));
+            for saved in [text.trim_end(), &text, &windows] {
+                assert_eq!(read(saved), Ok(SecretKey::from_seed(&[7; 32])));
             }
         }
         assert_eq!(read(format!("{PREFIX}{}", "AB".repeat(32))), Ok(SecretKey::from_seed(&[0xab; 32])));
@@ -197,6 +196,7 @@ mod tests {
             (pem("PRIVATE KEY", &PKCS8.replace("K2Vw", "K2Vu")), "an X25519 key"),
             (pem("PRIVATE KEY", &PKCS8[..40]), "truncated"),
             ("0.\u{2}\u{1}\0".to_owned(), "binary DER"),
+            ("e\0d\0".to_owned(), "save it as UTF-8"),
             ("07".repeat(32), "bare hexadecimal"),
             ("x".repeat(70_000), "the limit for a key file is 64 KiB"),
         ] {

@@ -1,6 +1,7 @@
 //! Lets environment variables override the settings of a TOML file.
 
-use crate::{ReadError, parse_toml, toml_mistake};
+use crate::document::toml_mistake;
+use crate::{ReadError, parse_toml};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use toml::{Table, Value};
@@ -27,7 +28,7 @@ impl Overrides {
             let invalid = |error: toml::de::Error| {
                 let may_lack_table = !name.contains("__") && error.message().starts_with("unknown field");
                 let hint = if may_lack_table { "; two underscores separate a table from its key" } else { "" };
-                ReadError::Invalid(format!("the variable {}: {}{hint}", name.escape_debug(), toml_mistake(text, &error)))
+                ReadError::Invalid(format!("the variable {}: {}{hint}", name.escape_debug(), toml_mistake(text, error)))
             };
             settings = document.clone().try_into().map_err(invalid)?;
         }

@@ -22,7 +22,7 @@ pub fn read_stream(stream: impl Read, limit: Limit) -> Result<Vec<u8>, ReadError
     read_into(Vec::new(), stream, limit)
 }
 
-/// Reads a text file in any encoding that [`decode_text`] accepts.
+/// Reads a UTF-8 text file.
 pub fn read_text(path: &Path, limit: Limit) -> Result<String, ReadError> {
     decode_text(&read_bytes(path, limit)?)
 }

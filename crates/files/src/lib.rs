@@ -1,7 +1,7 @@
 //! Reading and writing the files that people handle: configuration, keys, transactions, backups and reports.
 //!
-//! Every input has a [`Limit`]. Text is accepted as editors and shells save it, and a mistake is reported in one printable line,
-//! with its position and a valid form. Errors do not include the path, so callers prefix it. An [`Output`] appears complete and
+//! Every input has a [`Limit`]. Text is UTF-8, and a mistake is reported in one printable line, with its position and
+//! its cause. Errors do not include the path, so callers prefix it. An [`Output`] appears complete and
 //! durable or not at all, and never replaces a file of another [`Kind`].
 //!
 //! Every library builds on this crate, so it must not depend on `serde_json`: its `PartialEq` impls for integers break type
@@ -13,12 +13,9 @@ mod directory;
 mod document;
 pub mod duration;
 mod environment;
-pub mod hint;
 mod input;
-mod mail;
-mod outline;
+mod mistake;
 mod output;
-mod pieces;
 pub mod process;
 mod read_error;
 pub mod size;
@@ -26,10 +23,10 @@ mod text;
 
 pub use address::{address_mistake, is_host_and_port};
 pub use directory::{create_directory, parent_directory, sync_directory};
-pub use document::{ListPlace, find_toml_list, located_mistake, parse_toml, read_toml, toml_mistake};
+pub use document::{parse_toml, read_toml};
 pub use environment::Overrides;
 pub use input::{read_bytes, read_stream, read_text};
-pub use mail::undo_mail;
+pub use mistake::{located_mistake, without_credentials};
 pub use output::{Kind, Output, TEMPORARY_PREFIX, is_stream};
 pub use read_error::{Limit, ReadError};
-pub use text::{decode_text, decode_text_lossy};
+pub use text::decode_text;

@@ -1,4 +1,4 @@
-//! Reads certificates, private keys and revocation lists from PEM files, however they were pasted.
+//! Reads certificates, private keys and revocation lists from PEM files.
 
 use pbft_files::{Limit, decode_text, read_bytes};
 use rustls::pki_types::pem::PemObject;
@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 const LIMIT: Limit = Limit { name: "a PEM file", bytes: 1 << 20 };
 const REVOCATIONS_LIMIT: Limit = Limit { name: "a file of revocation lists", bytes: 16 << 20 };
-/// The first byte of any certificate, key or list in DER.
+/// The first byte of a revocation list in DER.
 const DER_SEQUENCE: u8 = 0x30;
+const LAYOUT: &str = "with its own lines for BEGIN and END, and nothing indented, quoted or cut off";
 
 /// A certificate or key file that cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -24,78 +25,81 @@ impl PemError {
     }
 }
 
-/// Reads a file with at least one certificate. Returns its tidied text and the certificates.
+/// Reads a file with at least one certificate. Returns its text and the certificates.
 pub fn read_certificates(path: &Path) -> Result<(String, Vec<CertificateDer<'static>>), PemError> {
     let text = read_pem(path)?;
-    let expected = "expected certificates in PEM format, each starting with -----BEGIN CERTIFICATE-----";
-    parse_all(&text).map(|certificates| (text, certificates)).ok_or_else(|| PemError::new(path, expected))
+    let certificates = parse_all(&text, "CERTIFICATE").map_err(|problem| PemError::new(path, problem))?;
+    Ok((text, certificates))
 }
 
-/// Reads a file with a private key. Returns its tidied text and the key.
+/// Reads a file with a private key. Returns its text and the key.
 pub fn read_key(path: &Path) -> Result<(String, PrivateKeyDer<'static>), PemError> {
     let text = read_pem(path)?;
     let key = PrivateKeyDer::from_pem_slice(text.as_bytes());
-    let expected = "expected an unencrypted private key in PEM format; `openssl pkey -in FILE` decrypts one";
+    let expected = format!("expected an unencrypted private key in PEM format, {LAYOUT}; `openssl pkey -in FILE` decrypts one");
     Ok((text, key.map_err(|_| PemError::new(path, expected))?))
 }
 
 /// Reads a file with one revocation list in DER, or with several in PEM.
 pub fn read_revocations(path: &Path) -> Result<Vec<CertificateRevocationListDer<'static>>, PemError> {
     let bytes = read_bytes(path, REVOCATIONS_LIMIT).map_err(|error| PemError::new(path, error))?;
-    let from_pem = decode_text(&bytes).ok().and_then(|text| parse_all(&tidy(&text)?));
-    let lists = from_pem.or_else(|| (bytes.first() == Some(&DER_SEQUENCE)).then(|| vec![bytes.into()]));
-    lists.ok_or_else(|| PemError::new(path, "expected a revocation list in DER, or lists that start with -----BEGIN X509 CRL-----"))
+    match decode_text(&bytes) {
+        Ok(text) => parse_all(&text, "X509 CRL").map_err(|problem| PemError::new(path, problem)),
+        Err(_) if bytes.first() == Some(&DER_SEQUENCE) => Ok(vec![bytes.into()]),
+        Err(error) => Err(PemError::new(path, error)),
+    }
 }
 
 fn read_pem(path: &Path) -> Result<String, PemError> {
     let bytes = read_bytes(path, LIMIT).map_err(|error| PemError::new(path, error))?;
-    let text = decode_text(&bytes).map_err(|error| match bytes.first() {
-        Some(&DER_SEQUENCE) => {
-            PemError::new(path, "it is DER, not PEM: convert it with `openssl x509` or `openssl pkey`, and -inform der")
-        }
-        _ => PemError::new(path, error),
-    })?;
-    tidy(&text).ok_or_else(|| PemError::new(path, "a -----BEGIN line has no -----END line: copy the whole block again"))
+    let advice = "If it is DER, convert it with `openssl x509` or `openssl pkey`, and -inform der";
+    decode_text(&bytes).map_err(|error| PemError::new(path, format!("{error}. {advice}")))
 }
 
-fn parse_all<T: PemObject>(text: &str) -> Option<Vec<T>> {
-    T::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<T>, _>>().ok().filter(|all| !all.is_empty())
-}
-
-/// Rewrites the blocks in the strict form, or returns `None` if one is cut off. Pasting indents or quotes lines, joins them, and
-/// escapes their ends. A block may also be commented out.
-fn tidy(text: &str) -> Option<String> {
-    let lines: Vec<&str> = text.split(['\r', '\n']).filter(|line| !line.trim_start().starts_with('#')).collect();
-    let text = lines.join("\n").replace("\\r", "").replace("\\n", "\n");
-    let block = |section: &str| {
-        let (label, rest) = section.split_once("-----")?;
-        let (body, _) = rest.split_once("-----END ")?;
-        let body: String = body.chars().filter(|character| !character.is_whitespace() && *character != '>').collect();
-        Some(format!("-----BEGIN {label}-----\n{body}\n-----END {label}-----\n"))
-    };
-    text.split("-----BEGIN ").skip(1).map(block).collect()
+/// Parses the blocks with this label, at least one. The library's errors are not shown, because they can quote a private key.
+fn parse_all<T: PemObject>(text: &str, label: &str) -> Result<Vec<T>, String> {
+    let begin = format!("-----BEGIN {label}-----");
+    // The library skips a block that does not start its line, which would silently drop an authority or a revocation.
+    let lines = text.lines().filter(|line| !line.trim_start().starts_with('#'));
+    let expected = lines.flat_map(|line| line.matches(&begin)).count();
+    match T::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<T>, _>>() {
+        Ok(all) if !all.is_empty() && all.len() == expected => Ok(all),
+        _ => Err(format!("expected PEM blocks that start with {begin}, each {LAYOUT}")),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn pasted_blocks_are_read_and_a_cut_one_is_refused() {
-        let block = "-----BEGIN CERTIFICATE-----\nAQID\nBAUG\n-----END CERTIFICATE-----\n";
+    const BLOCK: &str = "-----BEGIN CERTIFICATE-----\nAQID\nBAUG\n-----END CERTIFICATE-----\n";
+
+    fn read(bytes: impl AsRef<[u8]>) -> Result<Vec<Vec<u8>>, String> {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let read = |text: String| {
-            std::fs::write(file.path(), text).unwrap();
-            read_certificates(file.path()).map(|(_, all)| all.iter().map(|one| one.to_vec()).collect::<Vec<_>>())
-        };
-        for line_end in ["\n", "\r\n", "\r", " \n\t  ", "\n\u{a0}", "\n> ", " ", "", "\\n", "\\r\\n"] {
-            let pasted = format!("\u{feff}subject=CN = a\n\"{}\"", block.repeat(2).replace('\n', line_end));
-            assert_eq!(read(pasted).unwrap(), [[1, 2, 3, 4, 5, 6]; 2], "{line_end:?}");
+        std::fs::write(&file, bytes).unwrap();
+        let (_, certificates) = read_certificates(file.path()).map_err(|error| error.problem)?;
+        Ok(certificates.iter().map(|certificate| certificate.to_vec()).collect())
+    }
+
+    #[test]
+    fn certificates_are_read_as_editors_save_them() {
+        let clean = BLOCK.repeat(2);
+        for text in [
+            format!("\u{feff}{clean}"),
+            clean.replace('\n', "\r\n"),
+            clean.replace('\n', "  \n"),
+            clean.trim_end().to_owned(),
+            format!("subject=CN = a\n# {}\n{clean}", BLOCK.replace('\n', "\n# ")),
+        ] {
+            assert_eq!(read(&text).unwrap(), [[1, 2, 3, 4, 5, 6]; 2], "{text:?}");
         }
-        assert_eq!(read(format!("# {}\n{block}", block.replace('\n', "\n# "))).unwrap().len(), 1);
-        std::fs::write(file.path(), b"\x30\x82\x01\x00\xff").unwrap();
-        assert!(read_key(file.path()).unwrap_err().problem.starts_with("it is DER"));
-        let error = read(format!("{}{block}", &block[..35])).unwrap_err();
-        assert_eq!(error.problem, "a -----BEGIN line has no -----END line: copy the whole block again");
+    }
+
+    #[test]
+    fn no_block_is_skipped_silently() {
+        for first in [&format!("  {BLOCK}"), &BLOCK.replace('\n', "\n> "), BLOCK.trim_end(), &BLOCK[..33]] {
+            assert!(read(format!("{first}{BLOCK}")).unwrap_err().ends_with(LAYOUT), "{first:?}");
+        }
+        assert!(read(b"\x30\x82\x01\x00\xff").unwrap_err().contains("If it is DER"));
     }
 }

@@ -42,7 +42,7 @@ pub use pbft_process::{
 };
 pub use setup::arguments;
 pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig, malformed_address};
-pub use setup::home::{Home, initialise_data, is_development_key, toml_mistake};
+pub use setup::home::{Home, initialise_data, is_development_key};
 pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;
 #[doc(hidden)]

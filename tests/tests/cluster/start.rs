@@ -100,7 +100,7 @@ async fn settings_are_read_as_people_write_them_and_doubtful_ones_give_warnings(
         "\u{feff}replica = 0\r\nlisten = '{listen}'\r\nreplicas = ['a:1', 'http://b:1', 'c:1', 'd:1']\r\n\
          timing.clock_drift = '5M'\r\nlimits = {{ journal_bytes = '48MiB', transfer_bytes_per_second = '2 MB/s' }}"
     );
-    fs::write(&path, text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
+    fs::write(&path, text).unwrap();
     let limits = Home::load(&home).unwrap().config.limits;
     assert_eq!((limits.journal_bytes, limits.transfer_bytes_per_second), (48 << 20, 2_000_000));
     assert_exits(&home, &["check"], 0, &["warning", "remove http://", "timing.clock_drift is 5 months"]).await;

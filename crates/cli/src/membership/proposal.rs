@@ -6,7 +6,7 @@ pub use format::{Proposal, Subject};
 
 use super::policy_text::{edit_text, edits_of};
 use format::as_comment;
-use pbft_files::{Kind, Limit, read_text, undo_mail};
+use pbft_files::{Kind, Limit, read_text};
 use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PostedChange};
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
@@ -45,7 +45,7 @@ impl Proposal {
     pub fn read_to_sign(path: &Path) -> Result<Self, Failure> {
         let proposal = Self::read(path)?;
         let text = read_text(path, LIMIT).map_err(Failure::configuration)?;
-        let claimed = described_edits(&undo_mail(&text));
+        let claimed = described_edits(&text);
         if claimed.is_empty() || claimed == described_edits(&proposal.readable_text()?) {
             return Ok(proposal);
         }

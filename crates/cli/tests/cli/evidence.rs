@@ -46,8 +46,7 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
     let (mail, text) = (network.folder().join("mail.txt"), std::fs::read_to_string(&exported).unwrap());
     std::fs::write(&mail, format!("See this:\r\n> {}", text.replace('\n', "\r\n> "))).unwrap();
     assert_eq!(verify(path(&mail)), (0, valid.clone()));
-    let latin_1 = [b"Gr\xfc\xdfe\n", text.as_bytes(), text.replace('\n', "<br>").as_bytes()].concat();
-    assert_eq!(network.json_with_input(&["evidence", "verify", "-"], &latin_1), (0, valid));
+    assert_eq!(network.json_with_input(&["evidence", "verify", "-"], text.repeat(2).as_bytes()), (0, valid));
     for file in [path(&mail), proof["file"].as_str().unwrap()] {
         let (code, swapped) = network.json(&["receipt", "verify", file]);
         assert!(code == 1 && swapped["reason"].as_str().unwrap().ends_with("use `pbft evidence verify`"), "{swapped}");

@@ -8,9 +8,9 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The text as Windows PowerShell's `>` saves it.
-fn powershell(text: &str) -> Vec<u8> {
-    format!("\u{feff}{}", text.replace('\n', "\r\n")).encode_utf16().flat_map(u16::to_le_bytes).collect()
+/// The text as a Windows editor saves it.
+fn windows(text: &str) -> Vec<u8> {
+    format!("\u{feff}{}", text.replace('\n', "\r\n")).into_bytes()
 }
 
 fn edit(file: &Path, from: &str, to: &str) {
@@ -93,9 +93,14 @@ fn public_keys_are_read_back_in_every_form_in_which_they_are_printed() {
     };
     let expected = draft_from(toml.clone().into());
     assert!(expected.contains(&toml));
-    for bytes in [powershell(&toml), powershell(shown.text()), shown.stdout, toml.replace(&key, &key.to_uppercase()).into()] {
+    for bytes in [windows(&toml), windows(shown.text()), shown.stdout, toml.replace(&key, &key.to_uppercase()).into()] {
         assert_eq!(draft_from(bytes), expected);
     }
+
+    let utf16: Vec<u8> = format!("\u{feff}{toml}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+    fs::write(&file, utf16).unwrap();
+    let (code, _, message) = error(&arguments);
+    assert!(code == 3 && message.contains(path(&file)) && message.contains("save it as UTF-8"), "{message}");
 
     let secret = fs::read_to_string(home.join("keys/signing.key")).unwrap();
     fs::write(&file, format!("signing_key = \"{}\"", secret.trim())).unwrap();
@@ -138,7 +143,7 @@ fn finalise_refuses_what_a_start_would_and_warns_of_an_unusable_cluster() {
 
     edit(&draft, "operators = []", "# no operators");
     let (_, _, message) = error(&finalise);
-    assert!(message.ends_with("write operators = [] above the first table"), "{message}");
+    assert!(message.ends_with("missing field `operators`"), "{message}");
     edit(&draft, "# no operators", "operators = []");
 
     edit(&draft, "\"KV\"", "\"ledger\"");

@@ -88,7 +88,7 @@ fn a_trace_is_played_as_editors_save_it_and_a_mistake_names_its_line() {
     let commands: String = recorded.lines().filter(|line| !line.starts_with('|')).map(|line| format!("{line}\r\n")).collect();
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("trace.txt");
-    std::fs::write(&file, Vec::from_iter(format!("\u{feff}{commands}").encode_utf16().flat_map(u16::to_le_bytes))).unwrap();
+    std::fs::write(&file, format!("\u{feff}{commands}")).unwrap();
     let outcome = pbft(&["sim", "--play", path(&file)]);
     assert_eq!((outcome.code, outcome.text().trim_end()), (0, recorded.trim_end()));
 

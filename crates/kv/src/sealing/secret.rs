@@ -110,7 +110,7 @@ mod tests {
         assert!(secret.save(home.path()).is_err());
 
         let windows = format!("\u{feff}{PREFIX} {} \r\n", "AB".repeat(32));
-        fs::write(&path, windows.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
+        fs::write(&path, windows).unwrap();
         assert_eq!(load().unwrap(), Some([0xab; 32]));
         for (digits, problem) in [("ac".repeat(32), "another secret"), ("ab".repeat(31), "expected one line")] {
             fs::write(&path, format!("{PREFIX}{digits}")).unwrap();

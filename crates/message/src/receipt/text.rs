@@ -33,6 +33,6 @@ fn decode(bytes: &[u8]) -> Result<Receipt, &'static str> {
     match bytes.strip_prefix(MAGIC).map(codec::decode) {
         Some(Ok(receipt)) => Ok(receipt),
         None if bytes.starts_with(SIGNATURE) => Err("has a newer format: use the version of pbft that wrote it"),
-        _ => Err("is truncated or damaged: copy all lines from BEGIN to END again"),
+        _ => Err("is truncated or damaged: copy all lines from BEGIN to END again, or ask for an attachment"),
     }
 }

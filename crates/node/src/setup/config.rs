@@ -261,7 +261,7 @@ impl ReplicaConfig {
         if let Some(invalid) = malformed_address(&self.replicas) {
             let advice = address_mistake(invalid).filter(|_| invalid.contains("://"));
             let advice = advice.unwrap_or_else(|| "write it like \"alpha.example.org:7100\"".to_owned());
-            return Some(pbft_files::hint::without_credentials(&format!("{invalid:?} in replicas is not host:port: {advice}")));
+            return Some(pbft_files::without_credentials(&format!("{invalid:?} in replicas is not host:port: {advice}")));
         }
         if timing.heartbeat.saturating_mul(2) >= timing.base_timeout || timing.heartbeat < Duration::from_millis(1) {
             return Some("timing.heartbeat must be at least 1 ms and less than half of timing.base_timeout".to_owned());

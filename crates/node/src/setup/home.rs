@@ -163,21 +163,9 @@ pub fn is_development_key(key: &SecretKey) -> bool {
     key.is_development()
 }
 
-/// Formats a TOML error as one line, with its position in `text`.
-pub fn toml_mistake(text: &str, error: &toml::de::Error) -> String {
-    pbft_files::toml_mistake(text, error)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn host_name_in_listen_gives_a_helpful_error() {
-        let text = "replica = 0\nlisten = \"alpha.example.org:7400\"\nreplicas = []";
-        let message = toml_mistake(text, &toml::from_str::<ReplicaConfig>(text).unwrap_err());
-        assert!(message.starts_with("line 2, column 10: ") && message.contains("such as 0.0.0.0:7100"), "{message}");
-    }
 
     #[test]
     fn the_error_for_an_empty_or_missing_home_names_the_command_that_restores_it() {

@@ -1,10 +1,10 @@
 //! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
 
-use pbft_files::{ListPlace, find_toml_list};
 use pbft_message::{Genesis, Parameters, ServiceParameters};
 use pbft_toolkit::ceremony::PublicKeys;
 use pbft_toolkit::failure::Failure;
 use std::path::Path;
+use toml::de::DeTable;
 
 /// The first line of a new draft.
 const DRAFT_HEADER: &str = "# Draft genesis: add members with pbft genesis add, edit the rest, then run pbft genesis finalise.";
@@ -48,14 +48,17 @@ pub fn may_be_finalised(text: &str, genesis: &Genesis) -> bool {
 
 /// Adds a member at the end of `list`. Returns `None` if the text has no such list.
 pub fn with_member(text: &str, list: &str, keys: PublicKeys) -> Option<String> {
-    let ListPlace { name, brackets, last_item_end } = find_toml_list(text, list)?;
+    let document = DeTable::parse(text).ok()?;
+    let (name, items) = document.get_ref().get_key_value(list)?;
+    let (name, brackets) = (name.span(), items.span());
+    let last_item = items.get_ref().as_array()?.last();
     let mut edited = text.to_owned();
     if text.get(name.end..)?.trim_start().starts_with('=') {
         // The list is written as `list = [...]`.
         let PublicKeys { signing_key, transport_key } = keys;
         let entry = format!("{{ signing_key = \"{signing_key}\", transport_key = \"{transport_key}\" }}");
-        if let Some(end) = last_item_end {
-            edited.insert_str(end, &format!(", {entry}"));
+        if let Some(item) = last_item {
+            edited.insert_str(item.span().end, &format!(", {entry}"));
             return Some(edited);
         }
         if text.get(brackets.clone())?.contains('#') {

@@ -11,7 +11,7 @@ use std::path::Path;
 
 /// The largest value that any genesis allows.
 const VALUE_LIMIT: Limit = Limit { name: "a value", bytes: 8 << 20 };
-/// Allows for the largest request, with its data in base64 and its text in UTF-16.
+/// Allows for the largest request, with its data in base64.
 const TEXT_LIMIT: Limit = Limit { name: "a request as text", bytes: 32 << 20 };
 
 /// The bytes of an argument, decoded from base64 if requested. `name` is used in the error message.

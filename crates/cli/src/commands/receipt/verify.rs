@@ -6,7 +6,7 @@ use crate::commands::kv::{KeyJson, ValueJson, command_result_json, describe, quo
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_crypto::Digest;
-use pbft_files::{ReadError, decode_text_lossy};
+use pbft_files::{ReadError, decode_text};
 use pbft_kv::{ValueKey, sealed_values};
 use pbft_message::{Blob, ClientId, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
@@ -115,7 +115,7 @@ pub fn sealed_values_of(receipts: &[Receipt]) -> BTreeSet<(Blob, Blob)> {
 }
 
 pub fn decode(bytes: &[u8]) -> Result<Vec<Receipt>, InvalidReceipt> {
-    let text = decode_text_lossy(bytes).map_err(|error| InvalidReceipt::Malformed(error.to_string()));
+    let text = decode_text(bytes).map_err(|error| InvalidReceipt::Malformed(error.to_string()));
     text.and_then(|text| Receipt::all_from_text(&text)).map_err(|error| match is_evidence(bytes) {
         true => InvalidReceipt::Malformed("it is evidence, so use `pbft evidence verify`".to_owned()),
         false => error,

@@ -11,7 +11,7 @@ use crate::public_keys::KeysFile;
 use age::x25519::{Identity, Recipient};
 use bech32::{Bech32, Hrp};
 use pbft_crypto::{PublicKey, key_path, read_secret_key};
-use pbft_files::{Limit, armor, decode_text_lossy};
+use pbft_files::{Limit, armor, decode_text};
 use pbft_kv::Secret;
 use pbft_node::ExitCode;
 use pbft_services::kv::SecretId;
@@ -148,7 +148,7 @@ impl Accept {
 
     fn decrypt(&self, identity: &Identity) -> Result<Vec<Secret>, Failure> {
         let invalid = |problem: &dyn Display| Failure::configuration(format!("{}: {problem}", input_name(&self.file)));
-        let text = read_input(&self.file, LIMIT).and_then(|bytes| decode_text_lossy(&bytes)).map_err(|error| invalid(&error))?;
+        let text = read_input(&self.file, LIMIT).and_then(|bytes| decode_text(&bytes)).map_err(|error| invalid(&error))?;
         let blocks = armor::decode(LABEL, &text).map_err(|error| invalid(&error))?;
         if blocks.is_empty() {
             return Err(invalid(&"it holds no shared secret: expected the output of pbft secret share"));

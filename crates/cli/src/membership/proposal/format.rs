@@ -5,7 +5,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::Digest;
-use pbft_files::{parse_toml, undo_mail};
+use pbft_files::parse_toml;
 use pbft_message::{Approval, Chain, Change, Epoch, HandOff, PolicyChange, Succession, codec};
 use serde::{Deserialize, Serialize};
 
@@ -86,8 +86,8 @@ impl Proposal {
         if text.contains("ed25519-secret:") || text.contains("PRIVATE KEY-----") {
             return Err("it holds a secret key, not a proposal".to_owned());
         }
-        let text = &*undo_mail(text);
-        match parse_toml::<Version>(text).map_err(|error| error.to_string())?.format {
+        let malformed = |error| format!("{error}. If mail has quoted or wrapped it, ask for it as an attachment");
+        match parse_toml::<Version>(text).map_err(malformed)?.format {
             None => return Err("it is not a proposal: pbft member, operator, change, account and recover write those".to_owned()),
             Some(format) if !(FIRST_FORMAT.into()..=POLICY_FORMAT.into()).contains(&format) => {
                 return Err(format!("it has format {format}: use the pbft that wrote it"));

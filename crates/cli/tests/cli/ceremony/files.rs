@@ -119,13 +119,18 @@ fn a_wrong_setting_from_the_environment_is_reported_with_its_variable() {
 }
 
 #[test]
-fn cards_and_the_cluster_file_survive_being_pasted_into_a_mail() {
+fn a_card_or_cluster_file_that_mail_has_changed_is_refused_with_advice() {
     let (_founders, shell) = Founders::new("replica,operator");
-    let words = shell.succeed(&format!("ceremony combine {CARDS} --open"))["words"].clone();
-    let mailers = ["sed 's/^/> /'", "fold -w 72", "fmt -s -w 72", "fold -s -w 76 | sed 's/^/>> /'"];
-    for (number, (card, mailer)) in CARDS.split(' ').zip(mailers).enumerate() {
-        shell.script(&format!("cat {card} | {mailer} > {number}.card; cat cluster.toml | {mailer} > mailed.toml"));
-        assert_eq!(shell.succeed("ceremony show mailed.toml")["words"], words, "{mailer}");
+    shell.succeed(&format!("ceremony combine {CARDS} --open"));
+    let (card, other_cards) = CARDS.split_once(' ').unwrap();
+    for mailer in ["sed 's/^/> /'", "fold -w 72"] {
+        shell.script(&format!("cat {card} | {mailer} > mailed.card; cat cluster.toml | {mailer} > mailed.toml"));
+        for (command, file) in [
+            ("ceremony show mailed.toml".to_owned(), "mailed.toml"),
+            (format!("ceremony combine mailed.card {other_cards} --open"), "mailed.card"),
+        ] {
+            let message = shell.line(&command).stderr;
+            assert!(message.contains(&format!("{file}: line ")) && message.contains("ask for it as an attachment"), "{message}");
+        }
     }
-    assert_eq!(shell.succeed("ceremony combine 0.card 1.card 2.card 3.card --open")["words"], words);
 }

@@ -104,16 +104,13 @@ fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs
 
     let text = fs::read_to_string(network.folder().join("old")).unwrap();
     let mail = format!("\u{feff}Hello,\r\n> {}", text.replace('\n', "\r\n> "));
-    fs::write(network.folder().join("mail"), mail.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
+    fs::write(network.folder().join("mail"), mail).unwrap();
     let (code, valid) = verify(&network, "mail");
     let proven = &valid["receipts"][0];
     assert_eq!(
         (code, &proven["sequence"], &proven["timestamp"], &proven["epoch"]),
         (0, &put["sequence"], &put["timestamp"], &json!(0))
     );
-    let quoted = text.lines().map(|line| format!("JD> {line}=20\r\n")).collect::<String>();
-    fs::write(network.folder().join("latin-1"), [b"Gr\xfc\xdfe\r\n", quoted.as_bytes()].concat()).unwrap();
-    assert_eq!(verify(&network, "latin-1"), (0, valid.clone()));
     assert_eq!(verify(&network, "new --min-epoch 1").1["receipts"][0]["epoch"], 1);
     let refused = |reason: &str| (1, json!({ "ok": false, "reason": reason, "receipts": [] }));
     assert_eq!(
@@ -121,11 +118,18 @@ fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs
         refused("the receipt was signed in epoch 0, but at least epoch 1 is required")
     );
     assert_eq!(verify(&network, "net/genesis.toml"), refused("not a receipt: it has no line -----BEGIN PBFT RECEIPT-----"));
+    fs::write(network.folder().join("latin-1"), [b"Gr\xfc\xdfe\r\n", text.as_bytes()].concat()).unwrap();
+    assert_eq!(
+        verify(&network, "latin-1"),
+        refused("not a receipt: line 1 is not UTF-8 text: if the file is UTF-16 or Windows-1252, save it as UTF-8")
+    );
     let without_a_line: String = text.split_inclusive('\n').enumerate().filter_map(|(n, line)| (n != 3).then_some(line)).collect();
     fs::write(network.folder().join("torn"), text.clone() + &without_a_line).unwrap();
     assert_eq!(
         verify(&network, "torn"),
-        refused("not a receipt: block 2 of 2 is truncated or damaged: copy all lines from BEGIN to END again")
+        refused(
+            "not a receipt: block 2 of 2 is truncated or damaged: copy all lines from BEGIN to END again, or ask for an attachment"
+        )
     );
     let swapped = network.line("evidence verify old");
     assert_eq!(swapped.stdout, b"INVALID: not an evidence file: it is a receipt, so use `pbft receipt verify`\n");

@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::files::{input_name, read_input, write_file};
 use clap::ValueEnum;
 use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
-use pbft_files::{Kind, Limit, address_mistake, decode_text, decode_text_lossy, parse_toml, undo_mail};
+use pbft_files::{Kind, Limit, address_mistake, decode_text, parse_toml};
 use pbft_message::{ClientEntry, ClientId, ReplicaEntry, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -18,11 +18,8 @@ use toml::Table;
 const FORMAT: u32 = 1;
 const LIMIT: Limit = Limit { name: "a card", bytes: Limit::KEY.bytes };
 const HEADER: &str = "# pbft card. It holds no secrets. An edit voids its signatures.";
-const KIND: Kind = Kind {
-    name: LIMIT.name,
-    private: false,
-    replaces: Some(|start| decode_text_lossy(start).is_ok_and(|text| text.contains(HEADER))),
-};
+const KIND: Kind =
+    Kind { name: LIMIT.name, private: false, replaces: Some(|start| String::from_utf8_lossy(start).contains(HEADER)) };
 const MAX_NAME_BYTES: usize = 32;
 /// The longest host name, with a port.
 const MAX_ADDRESS_BYTES: usize = 259;
@@ -112,7 +109,6 @@ impl Card {
 
     /// Parses and verifies a card. Returns `None` if the text is another kind of file.
     pub fn parse(text: &str) -> Result<Option<Self>, String> {
-        let text = &*undo_mail(text);
         if !has_format(text, "card_format", FORMAT)? {
             return Ok(None);
         }
@@ -175,7 +171,7 @@ pub(super) fn has_format(text: &str, setting: &str, expected: u32) -> Result<boo
         return Ok(false);
     }
     let document: Table =
-        parse_toml(text).map_err(|error| format!("{error}. If mail has changed it, ask for it as an attachment"))?;
+        parse_toml(text).map_err(|error| format!("{error}. If mail has quoted or wrapped it, ask for it as an attachment"))?;
     match document.get(setting).and_then(toml::Value::as_integer) {
         Some(format) if format != i64::from(expected) => Err(format!("it has format {format}: use the pbft that wrote it")),
         format => Ok(format.is_some()),

@@ -7,7 +7,7 @@ use crate::profile::Profile;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::{Kind, Limit, address_mistake, decode_text_lossy, parse_toml, read_text, undo_mail};
+use pbft_files::{Kind, Limit, address_mistake, parse_toml, read_text};
 use pbft_message::{Chain, ClientEntry, Founders, Genesis, HandOff, ReplicaEntry, codec};
 use pbft_services::kv::Policy;
 use serde::{Deserialize, Serialize};
@@ -18,11 +18,8 @@ use std::sync::Arc;
 const FORMAT: u32 = 1;
 const LIMIT: Limit = Limit { name: "a cluster file", bytes: 16 << 20 };
 const HEADER: &str = "# pbft cluster file. It holds no secrets. Read it with pbft ceremony show.";
-const KIND: Kind = Kind {
-    name: LIMIT.name,
-    private: false,
-    replaces: Some(|start| decode_text_lossy(start).is_ok_and(|text| text.contains(HEADER))),
-};
+const KIND: Kind =
+    Kind { name: LIMIT.name, private: false, replaces: Some(|start| String::from_utf8_lossy(start).contains(HEADER)) };
 /// Whoever combines the cards could search for two files with the same words, which takes 2^96 attempts with 24 bytes.
 const FINGERPRINT_BYTES: usize = 24;
 /// Base64 digits in a line, few enough to survive mail.
@@ -82,7 +79,6 @@ impl ClusterFile {
     }
 
     fn parse(text: &str) -> Result<Self, String> {
-        let text = &*undo_mail(text);
         if !has_format(text, "cluster_format", FORMAT)? {
             return Err("it is not a cluster file: pbft ceremony combine writes those".to_owned());
         }

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::files::{read_input, write_failure, write_file};
 use crate::testnet::make_folder;
 use pbft_crypto::Digest;
-use pbft_files::{Kind, Limit, ReadError, armor, decode_text_lossy, is_stream};
+use pbft_files::{Kind, Limit, ReadError, armor, decode_text, is_stream};
 use pbft_message::{Evidence, HandOff, codec};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -22,6 +22,9 @@ const SIGNATURE: &[u8] = b"pbft evidence ";
 /// The label of the text form, which wraps the binary one.
 const LABEL: &str = "PBFT EVIDENCE";
 const RECEIPT_MARKER: &str = "BEGIN PBFT RECEIPT";
+
+const UNKNOWN_FORMAT: &str =
+    "it has a newer format, or was converted as text: use the version of pbft that wrote it, or copy it again in binary mode";
 
 /// The proof of an invalid batch holds that batch's keys and values.
 const EVIDENCE: Kind = Kind {
@@ -63,7 +66,7 @@ fn check_replaceable(path: &Path, proof: &Proof) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A proof as text that survives mail.
+/// A proof as text that can be pasted and quoted.
 pub fn to_text(proof: &Proof) -> String {
     armor::encode(LABEL, &encode_proof(proof))
 }
@@ -89,30 +92,26 @@ pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence, Vec<HandOff>), String> 
     match bytes.strip_prefix(MAGIC) {
         Some(encoded) => codec::decode(encoded).map(|(cluster, evidence)| (cluster, evidence, Vec::new())).map_err(|_| truncated()),
         None if MAGIC.starts_with(bytes) => Err(truncated()),
-        None if is_converted(bytes) => Err("it was converted as text: copy it again in binary mode".to_owned()),
-        None if bytes.starts_with(SIGNATURE) => Err("it has a newer format: use the version of pbft that wrote it".to_owned()),
+        None if bytes.starts_with(SIGNATURE) => Err(UNKNOWN_FORMAT.to_owned()),
         None => Err(format!("it has neither the file header nor a whole -----BEGIN {LABEL}----- block")),
     }
-}
-
-/// Whether the header gained CRLF, a byte order mark or UTF-16.
-fn is_converted(bytes: &[u8]) -> bool {
-    let start = bytes.iter().take(64).filter(|byte| byte.is_ascii() && !matches!(byte, 0 | b'\r'));
-    [MAGIC, MAGIC_WITH_HAND_OFFS].into_iter().any(|magic| start.clone().take(magic.len()).eq(magic))
 }
 
 /// Whether a file seems to hold evidence, in either form, and no receipt.
 pub fn is_evidence(bytes: &[u8]) -> bool {
     let is_text_form = |text: String| text.contains(&format!("BEGIN {LABEL}")) && !text.contains(RECEIPT_MARKER);
-    bytes.starts_with(SIGNATURE) || decode_text_lossy(bytes).is_ok_and(is_text_form)
+    bytes.starts_with(SIGNATURE) || decode_text(bytes).is_ok_and(is_text_form)
 }
 
 /// Reads an evidence file or standard input in either form, and returns the binary one.
 pub fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     let bytes = read_input(path, LIMIT)?;
-    let Ok(text) = decode_text_lossy(&bytes) else { return Ok(bytes) };
+    if bytes.starts_with(SIGNATURE) {
+        return Ok(bytes);
+    }
+    let text = decode_text(&bytes)?;
     let mut blocks = armor::decode(LABEL, &text)?;
-    blocks.dedup(); // a mail may hold both a plain and an HTML copy
+    blocks.dedup(); // a mail may quote the block that it sends
     if blocks.is_empty() && text.contains(RECEIPT_MARKER) {
         return Err(ReadError::Invalid("it is a receipt, so use `pbft receipt verify`".to_owned()));
     }
