@@ -4,7 +4,7 @@ use super::new_home::ADMISSION_FILE;
 use crate::commands::ceremony::check_stopped;
 use crate::commands::keygen::create_journal_for;
 use pbft_crypto::SecretKey;
-use pbft_files::{Kind, parent_directory};
+use pbft_files::{Kind, TEMPORARY_PREFIX, parent_directory};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{copy_file, path_failure, rename, temporary_directory};
 use pbft_toolkit::output::{escape_path, print_stderr};
@@ -36,7 +36,7 @@ fn is_mount_point(path: &Path) -> bool {
 /// Whether an entry belongs to the file system or to a run of this command, and not to the replica.
 pub fn is_ignored(name: &OsStr) -> bool {
     let name = name.to_string_lossy();
-    name == "lost+found" || name.starts_with(OLD_PREFIX) || name.starts_with("pbft-temporary-")
+    name == "lost+found" || name.starts_with(OLD_PREFIX) || name.starts_with(TEMPORARY_PREFIX)
 }
 
 /// Moves the files in `new` into the home, with a new journal. If this is interrupted, the command can be repeated.

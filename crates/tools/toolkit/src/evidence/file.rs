@@ -93,7 +93,7 @@ pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence, Vec<HandOff>), String> 
         Some(encoded) => codec::decode(encoded).map(|(cluster, evidence)| (cluster, evidence, Vec::new())).map_err(|_| truncated()),
         None if MAGIC.starts_with(bytes) => Err(truncated()),
         None if bytes.starts_with(SIGNATURE) => Err(UNKNOWN_FORMAT.to_owned()),
-        None => Err(format!("it has neither the file header nor a whole -----BEGIN {LABEL}----- block")),
+        None => Err(format!("it has neither the file header nor an intact -----BEGIN {LABEL}----- block: ask for an attachment")),
     }
 }
 
