@@ -1,11 +1,8 @@
 //! The organisations that have an account from a cluster's start (R28).
-//!
-//! The genesis has no field for them, so they are part of its name: `example (founders alpha,beta)`.
 
 use crate::{ClientEntry, Genesis, codec};
 use serde::{Deserialize, Serialize};
 
-const MARKER: &str = " (founders ";
 /// The first bytes of the encoding. No list of edits starts with them.
 const PREFIX: &[u8] = b"\xff\xff\xff\xffpbft founders";
 
@@ -28,14 +25,14 @@ impl Founders {
         {
             return None;
         }
-        let names: Vec<String> = list_in(&genesis.name)?.split(',').map(str::to_owned).collect();
+        let names: Vec<String> = genesis.founders()?.split(',').map(str::to_owned).collect();
         Some(Self { clients: genesis.clients.iter().take(names.len()).cloned().collect(), names })
     }
 
     /// Names the founders of a new cluster, in the order of its clients. This changes its id.
     pub fn add_to(genesis: &mut Genesis, names: &[&str]) {
         genesis.require_accounts();
-        genesis.name.extend([MARKER, &names.join(","), ")"]);
+        genesis.add_founders(names);
     }
 
     /// The form in which the service gets them, in place of the edits of a policy.
@@ -47,13 +44,4 @@ impl Founders {
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes.strip_prefix(PREFIX)?).ok()
     }
-}
-
-pub(crate) fn without_founders(name: &str) -> String {
-    list_in(name).map_or_else(|| name.to_owned(), |list| name.replace(&format!("{MARKER}{list})"), ""))
-}
-
-fn list_in(name: &str) -> Option<&str> {
-    let (_, rest) = name.rsplit_once(MARKER)?;
-    rest.split_once(')').map(|(list, _)| list)
 }

@@ -278,7 +278,7 @@ impl Genesis {
         self.parameters.first_threshold.unwrap_or_else(|| self.majority_of_operators())
     }
 
-    /// Makes the cluster start with this threshold. A majority needs no setting, so earlier releases still read such a genesis.
+    /// Makes the cluster start with this threshold. A majority is the default, and is not written.
     pub fn set_threshold(&mut self, threshold: u32) {
         self.parameters.first_threshold = (threshold != self.majority_of_operators()).then_some(threshold);
     }

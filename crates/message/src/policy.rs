@@ -1,11 +1,8 @@
 //! A change to a service's access policy, which the operators sign (R28).
 
-use crate::{ChangeError, Configuration, Epoch, Genesis, MembershipError, codec};
+use crate::{ChangeError, Configuration, Epoch, MembershipError, codec};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
-
-/// A part of the name of a genesis, which has no field for it.
-const ACCOUNTS_MARKER: &str = " (with accounts)";
 
 /// Edits to one revision of the policy, in one epoch of one cluster. It is valid nowhere else, so it cannot be replayed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,20 +71,6 @@ impl PolicyChange {
             return Err(ChangeError::Stale { proposed: self.epoch, current: configuration.epoch() }.into());
         }
         if self.revision == revision { Ok(()) } else { Err(PolicyRefusal::Stale { proposed: self.revision, current: revision }) }
-    }
-}
-
-impl Genesis {
-    /// Whether the cluster's clients start without any right, until the operators create accounts.
-    pub fn has_accounts(&self) -> bool {
-        self.name.contains(ACCOUNTS_MARKER)
-    }
-
-    /// Makes this the genesis of such a cluster, which changes its id.
-    pub fn require_accounts(&mut self) {
-        if !self.has_accounts() {
-            self.name.insert_str(self.name_without_state().len(), ACCOUNTS_MARKER);
-        }
     }
 }
 

@@ -8,7 +8,6 @@ mod error;
 mod file;
 mod limits;
 mod operation;
-mod protocol_version;
 mod service_settings;
 mod succession;
 
