@@ -3,6 +3,7 @@
 mod founders;
 mod networks;
 mod organisations;
+mod sealed;
 
 use pbft_localnet::Process;
 use pbft_tests::{free_port, pbft, pbftd};
@@ -64,7 +65,7 @@ impl Stored {
 
     /// Asserts that the running network has the entries that the release listed, with their revisions.
     fn assert_entries(&self) {
-        let range = self.pbft("range  --all");
+        let range = self.pbft("range  --from-key");
         assert!(includes(&range["kvs"], &self.expected("range")["kvs"]), "{range}");
     }
 

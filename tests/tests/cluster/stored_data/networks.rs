@@ -101,7 +101,7 @@ fn the_released_cluster_switches_to_service_version_2_and_keeps_its_values_and_r
     let stored = Stored::unpack("a0b3830", ".");
     let mut replicas = stored.start();
     stored.pbft("status --wait-stable");
-    assert_eq!(stored.pbft("change version --service 2 --home net/operator")["epoch"], 1);
+    assert_eq!(stored.pbft("change version --service-version 2 --home net/operator")["epoch"], 1);
     stored.assert_entries();
     assert_eq!(stored.pbft("put new first")["revision"], 43);
     stored.pbft("put new second");
@@ -146,7 +146,7 @@ async fn r22_homes_in_a_later_epoch_keep_their_history_leases_names_and_pending_
         fs::write(&floor, format!("{} 0\n", fs::read_to_string(&floor).unwrap().rsplit_once(' ').unwrap().0)).unwrap();
         assert_eq!(stored.pbft("put new value --home net/client-1")["revision"], 7);
         stored.pbft(&format!("lease revoke {}", stored.expected("lease")["lease"].as_str().unwrap()));
-        assert_eq!(stored.pbft("range held --all")["kvs"][0]["key"], "new", "the key of the lease is gone");
+        assert_eq!(stored.pbft("range held --from-key")["kvs"][0]["key"], "new", "the key of the lease is gone");
 
         stored.pbft("status --wait-stable");
         assert_eq!(stored.pbft("proposal submit proposal.toml")["epoch"], 3);

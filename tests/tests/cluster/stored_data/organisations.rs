@@ -106,7 +106,7 @@ fn r28_the_homes_keep_their_accounts_authors_lease_and_pending_changes() {
         assert_eq!(stored.pbft("get rules/fee")["value"], "6");
 
         stored.pbft(&format!("lease revoke {}", stored.expected("lease")["lease"].as_str().unwrap()));
-        assert_eq!(stored.pbft("range alpha/held --all")["kvs"][0]["key"], "alpha/large", "the key of the lease is gone");
+        assert_eq!(stored.pbft("range alpha/held --from-key")["kvs"][0]["key"], "alpha/large", "the key of the lease is gone");
 
         // The operator signs this request with its OpenSSH key.
         stored.pbft("proposal submit policy.toml --home net/operator");
