@@ -40,6 +40,7 @@ mod watch;
 
 pub use compaction::AutoCompaction;
 pub use etcd_client::EtcdClient;
+pub use limits::{MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};
 pub use login::{SecretError, hash_password};
 pub use pem::PemError;
 pub use server::{BindError, Gateway, GatewayConfig, ListenUrl};

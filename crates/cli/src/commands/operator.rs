@@ -1,6 +1,6 @@
 //! `pbft operator`: proposes adding and removing operators (R22).
 
-use crate::id_prefix::{ClientArgument, find_by_prefix};
+use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use crate::membership::propose::ProposeOptions;
 use crate::membership::threshold::kept_threshold;
 use crate::public_keys::KeysFile;
@@ -34,7 +34,9 @@ enum OperatorSubcommand {
     /// Remove an operator for good.
     #[command(after_help = "Example:\n  pbft operator remove SIGNING-KEY --post --home net/operator")]
     Remove {
-        /// The operator's signing key, a unique prefix of at least 8 digits, or its organisation's name.
+        #[arg(help = format!(
+            "The operator's signing key, a unique prefix of at least {MIN_KEY_DIGITS} digits, or its organisation's name"
+        ))]
         signing_key: OperatorArgument,
         #[command(flatten)]
         options: Options,

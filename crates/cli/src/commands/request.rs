@@ -2,7 +2,7 @@
 
 use super::kv::result_json;
 use super::{client, kv};
-use crate::id_prefix::{ClientArgument, find_by_prefix};
+use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use pbft_crypto::Digest;
 use pbft_message::{Blobs, ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
 use pbft_node::ExitCode;
@@ -36,7 +36,10 @@ enum RequestSubcommand {
 
 #[derive(clap::Args)]
 struct Status {
-    /// The client's public signing key. For this home's key or one in the genesis, the first 8 digits are enough.
+    #[arg(help = format!(
+        "The client's public signing key. For this home's key or one in the genesis, the first {MIN_KEY_DIGITS} digits are \
+         enough"
+    ))]
     client: ClientArgument,
     /// The request's timestamp.
     timestamp: u64,

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use pbft_client::Client;
 use pbft_command::failure::Failure;
 use pbft_files::{duration, size};
-use pbft_gateway::{AutoCompaction, GatewayConfig};
+use pbft_gateway::{AutoCompaction, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};
 use pbft_kv::Store;
 use pbft_process::ExitCode;
 use pbft_services::kv::max_command_value_bytes;
@@ -17,11 +17,14 @@ const REQUEST_OVERHEAD_BYTES: usize = 1024;
 
 #[derive(clap::Args)]
 pub struct Tuning {
-    /// The most operations in a transaction, up to 10000.
-    #[arg(long, env = "PBFT_GATEWAY_MAX_TXN_OPS", value_name = "N", default_value_t = 128)]
+    #[arg(help = format!("The most operations in a transaction, up to {MAX_TXN_OPS}"))]
+    #[arg(long, env = "PBFT_GATEWAY_MAX_TXN_OPS", value_name = "N", default_value_t = MAX_TXN_OPERATIONS as u32)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_TXN_OPS)))]
     max_txn_ops: u32,
-    /// The size limit of a request, up to the cluster's max_request_bytes less 1 KiB. The default is 1572864.
+    #[arg(help = format!(
+        "The size limit of a request, up to the cluster's max_request_bytes less {REQUEST_OVERHEAD_BYTES} bytes. The \
+         default is {MAX_REQUEST_BYTES}"
+    ))]
     #[arg(long, env = "PBFT_GATEWAY_MAX_REQUEST_BYTES", value_name = "BYTES", value_parser = parse_size)]
     max_request_bytes: Option<usize>,
     /// Whether --auto-compaction-retention is a time or a number of revisions.

@@ -17,13 +17,19 @@ const SEED: u64 = 1;
 /// The properties of every link: between two replicas, and between a replica and the clients.
 #[derive(Clone, Copy, Debug, Default, clap::Args)]
 pub struct LinkOptions {
-    /// Emulate this round-trip time on every link, such as 150ms; at most 2s.
+    /// The round-trip time.
+    #[arg(help = format!("Emulate this round-trip time on every link, such as 150ms; at most {MAX_LATENCY:?}"))]
     #[arg(long, value_name = "TIME", value_parser = parse_latency)]
     pub latency: Option<Duration>,
-    /// Lose this percentage of the packets in each direction of every link, such as 0.5; at most 50.
+    /// The percentage of lost packets.
+    #[arg(help = format!("Lose this percentage of the packets in each direction of every link, such as 0.5; at most {MAX_LOSS}"))]
     #[arg(long, value_name = "PERCENT", value_parser = parse_loss)]
     pub loss: Option<f64>,
-    /// Limit each direction of every link to this rate, such as 100Mbit or 2MiB/s; at least 16KiB/s.
+    /// The bytes per second.
+    #[arg(help = format!(
+        "Limit each direction of every link to this rate, such as 100Mbit or 2MiB/s; at least {}/s",
+        pbft_files::size::display(MIN_BANDWIDTH)
+    ))]
     #[arg(long, value_name = "RATE", value_parser = parse_bandwidth)]
     pub bandwidth: Option<NonZeroU64>,
 }

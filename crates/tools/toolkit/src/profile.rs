@@ -14,8 +14,17 @@ pub enum Profile {
     /// One site: the default settings.
     #[default]
     Lan,
-    /// Distant sites, with round trips of up to 400 ms: a base timeout of 2s and a minimum bandwidth of 128KiB.
+    /// Distant sites.
+    #[value(help = wan_help())]
     Wan,
+}
+
+fn wan_help() -> String {
+    let timeout = Profile::Wan.tuning().timing.base_timeout;
+    let bandwidth = pbft_files::size::display(Bandwidth::WAN.bytes_per_second().into());
+    format!(
+        "Distant sites, with round trips of up to 400 ms: a base timeout of {timeout:?} and a minimum bandwidth of {bandwidth}/s"
+    )
 }
 
 /// The settings that depend on the network.

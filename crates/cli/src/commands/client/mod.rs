@@ -7,13 +7,15 @@ mod suspended;
 pub use suspended::suspended_keys;
 
 use super::key;
-use crate::id_prefix::{ClientArgument, find_by_prefix};
+use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use crate::public_keys::KeysFile;
 use clap::{Subcommand, ValueEnum};
 use names::{Selector, look_up_names, parse_name, set_name};
 use operator::check_operator;
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
+use pbft_message::{
+    ClientEntry, ClientId, ClientRole, ClientStatus, MAX_NAME_BYTES, MembershipError, MembershipOperation, MembershipResult,
+};
 use pbft_node::{ExitCode, escape};
 use pbft_toolkit::ceremony::{self, Names, with_name};
 use pbft_toolkit::client_home::ClientOptions;
@@ -63,9 +65,9 @@ struct Add {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client name SIGNING-KEY shop --home net/operator")]
 struct Name {
-    /// The client's signing key, a unique prefix of at least 8 digits, or its present name.
+    #[arg(help = format!("The client's signing key, a unique prefix of at least {MIN_KEY_DIGITS} digits, or its present name"))]
     signing_key: Selector,
-    /// Up to 64 ASCII letters, digits and characters from -_.@
+    #[arg(help = format!("Up to {MAX_NAME_BYTES} ASCII letters, digits and characters from -_.@"))]
     #[arg(value_parser = parse_name)]
     name: String,
     #[command(flatten)]
@@ -79,7 +81,10 @@ struct Name {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
 struct Revoke {
-    /// The client's signing key as shown by `pbft client list`, a unique prefix of at least 8 digits, or its name.
+    #[arg(help = format!(
+        "The client's signing key as shown by `pbft client list`, a unique prefix of at least {MIN_KEY_DIGITS} digits, or \
+         its name"
+    ))]
     signing_key: Selector,
     #[command(flatten)]
     client: ClientOptions,

@@ -6,6 +6,7 @@ mod new_home;
 mod restore;
 mod target;
 
+use crate::id_prefix::MIN_KEY_DIGITS;
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Removals;
 use crate::public_keys::KeysFile;
@@ -63,7 +64,10 @@ struct Add {
     after_help = "Examples:\n  pbft member remove SIGNING-KEY --post --home net/operator\n  pbft member remove 4 --post --home net/operator"
 )]
 struct Remove {
-    /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    #[arg(help = format!(
+        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
+         of a key are enough"
+    ))]
     replica: ReplicaArgument,
     #[command(flatten)]
     options: ProposeOptions,
@@ -80,7 +84,10 @@ struct Remove {
         \n  pbft member replace delta --with epsilon/epsilon.card --post --home alpha/operator\
         \n  pbftd start --home epsilon/replica   # once the others have approved")]
 struct Replace {
-    /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    #[arg(help = format!(
+        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
+         of a key are enough"
+    ))]
     replica: ReplicaArgument,
     /// The new replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
@@ -97,7 +104,10 @@ struct Replace {
         \n  pbft key rotate --home net/replica-2 > next.toml\
         \n  pbft member rotate 2 --with next.toml --post --home net/operator")]
 struct Rotate {
-    /// The replica's organisation, id or signing key, as shown by `pbft member list`. The first 8 digits of a key are enough.
+    #[arg(help = format!(
+        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
+         of a key are enough"
+    ))]
     replica: ReplicaArgument,
     /// File with the new public keys, as printed by `pbft key rotate`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
