@@ -58,7 +58,7 @@ fn cause(link: &MissingLink, chain: &Chain) -> String {
             "the connection limit is reached; stop other programs that use this client's keys, give each its own keys, or check \
              limits.client_connections"
         }
-        DialProblem::Version => "no wire version in common; upgrade the older program",
+        DialProblem::Version => return format!("no wire version in common. {}", DialProblem::VERSION_ADVICE),
         DialProblem::Unresolved => "the host name does not resolve",
         DialProblem::Unreachable if link.route.is_udp() => {
             "no answer; pbft doctor tells a stopped replica from a blocked port, and [[routes]] in config.toml can use TCP instead"

@@ -10,13 +10,12 @@ pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Su
 use crate::clock::Clock;
 use crate::coalesce::{Caller, ResultSender, send_results};
 use crate::distance::distance;
-use crate::legacy::answer_of_older_build;
 use crate::members::Members;
 use crate::reads::Reads;
 use crate::{Accepted, ClientError, ExternalSigner};
 use pace::Pace;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, READ_VERSION, ReplicaId, ReplicaMessage, Timestamp, codec};
+use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, ReplicaId, ReplicaMessage, Timestamp, codec};
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -51,8 +50,6 @@ struct PendingQuery {
 /// A connection to a replica.
 struct Connection {
     id: ConnectionId,
-    /// The highest wire version that the replica speaks.
-    wire_version: u16,
     /// The epoch that the replica claims to be in.
     epoch: Epoch,
     /// The time that the replica claims to need for a sync.
@@ -301,7 +298,7 @@ impl Driver {
     fn send_reads(&mut self) {
         while self.reads.is_due(self.now()) {
             self.reads.update_distance(self.now(), || distance(&self.endpoint));
-            let asked = self.connections.values().filter(|up| up.wire_version >= READ_VERSION).count();
+            let asked = self.connections.len();
             let times = (self.now(), self.session.read_timeout());
             if let Some(read) = self.reads.next_message(self.session.client(), self.session.chain().head(), asked, times) {
                 self.send_to_all(&ClientMessage::Read(read));
@@ -321,27 +318,24 @@ impl Driver {
     /// Sends a message if the replica is connected; otherwise it is resent on connection or by the session's next retry.
     /// Nothing is sent before `connected` has published the connection.
     fn send(&self, replica: ReplicaId, message: &ClientMessage) {
-        self.members.key_of(replica).into_iter().for_each(|peer| _ = self.send_to_key(peer, message));
+        if let Some(peer) = self.members.key_of(replica) {
+            self.send_to_key(peer, message);
+        }
     }
 
-    /// Returns `false` if the replica is not connected or does not know the message.
-    fn send_to_key(&self, peer: &PublicKey, message: &ClientMessage) -> bool {
-        let understands = self.connections.get(peer).is_some_and(|up| up.wire_version >= message.wire_version());
-        if understands && let Err(error) = self.endpoint.send(peer, Lane::Votes, codec::encode(message).into()) {
+    fn send_to_key(&self, peer: &PublicKey, message: &ClientMessage) {
+        if self.connections.contains_key(peer)
+            && let Err(error) = self.endpoint.send(peer, Lane::Votes, codec::encode(message).into())
+        {
             tracing::debug!(%peer, %error, "message not sent");
         }
-        understands
     }
 
     /// Sends a pending query to a connected replica.
-    fn ask(&mut self, peer: &PublicKey, query: u64) {
+    fn ask(&self, peer: &PublicKey, query: u64) {
         let Some(replica) = self.members.id_of(peer) else { return };
         let Some(pending) = self.queries.get(&query).filter(|pending| !pending.answered.contains(&replica)) else { return };
-        if !self.send_to_key(peer, &pending.message)
-            && let Some(answer) = answer_of_older_build(&pending.message)
-        {
-            self.on_answer(query, replica, answer);
-        }
+        self.send_to_key(peer, &pending.message);
     }
 
     /// Passes the results of completed requests to their callers. Returns whether there were any.
@@ -413,10 +407,9 @@ impl Driver {
 
     fn on_inbound(&mut self, inbound: Inbound) {
         match inbound {
-            Inbound::Up { peer, connection, hello } => {
+            Inbound::Up { peer, connection, .. } => {
                 let Some(replica) = self.members.id_of(&peer) else { return };
-                let Ok(Hello { wire_max, .. }) = codec::decode(&hello) else { return };
-                let connection = Connection { id: connection, wire_version: wire_max, epoch: Epoch(0), sync_time: Duration::ZERO };
+                let connection = Connection { id: connection, epoch: Epoch(0), sync_time: Duration::ZERO };
                 self.on_up(replica, peer, connection);
             }
             Inbound::Down { peer, connection, reason } => {

@@ -26,7 +26,6 @@ mod error;
 mod hand_offs_file;
 mod handshake;
 mod home;
-mod legacy;
 mod members;
 mod query_wait;
 mod reads;

@@ -106,7 +106,7 @@ async fn agreed_logins(client: &Client) -> Result<Vec<bool>, ClientError> {
     let agreement = async {
         loop {
             let (_, answer) = answers.next_repeating().await?;
-            // Replicas of earlier releases give an empty answer.
+            // A store without accounts gives an empty answer.
             let accounts: Vec<AccountStatus> = codec::decode(&answer).unwrap_or_default();
             let claim: Vec<bool> = accounts.iter().map(|account| account.needs_login).collect();
             let count = support.entry(claim.clone()).or_default();

@@ -1,17 +1,14 @@
 //! Messages between clients and replicas.
 
-use crate::versions::{LONG_QUESTION_VERSION, POSTING_VERSION, SHORT_QUESTION_BYTES};
 use crate::{
-    ADDRESS_VERSION, Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, EPOCH_VERSION, Epoch, Evidence,
-    FAST_PATH_VERSION, FETCH_VERSION, FastPathReport, Fetch, FetchAnswer, HandOff, LinkReport, Posting, QUERY_VERSION,
-    READ_VERSION, RECEIPT_VERSION, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed,
-    TIMEOUT_VERSION, TimeoutReport, Timestamp, View,
+    Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, Epoch, Evidence, FastPathReport, Fetch, FetchAnswer, HandOff,
+    LinkReport, Posting, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, TimeoutReport,
+    Timestamp, View,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
 
-/// The reserved id of a [`ClientMessage::Report`] query whose sender waits for a stable checkpoint (R9). It needs no wire version:
-/// a replica that does not know it pads every pause anyway.
+/// The reserved id of a [`ClientMessage::Report`] query whose sender waits for a stable checkpoint (R9).
 pub const CHECKPOINT_QUERY: u64 = u64::MAX;
 
 /// A message from a client to a replica.
@@ -111,26 +108,6 @@ pub enum ClientMessage {
         /// A posting to add. A later answer lists it, once it is saved.
         new: Option<Box<Posting>>,
     },
-}
-
-impl ClientMessage {
-    /// The wire version that introduced this message. It is not sent to replicas with a lower version.
-    pub const fn wire_version(&self) -> u16 {
-        match self {
-            Self::TimestampFloor { .. } | Self::Links { .. } => 2,
-            Self::HandOffs { .. } | Self::Ready { .. } | Self::PastEvidence { .. } => EPOCH_VERSION,
-            Self::ServiceQuery { question, .. } if question.0.len() > SHORT_QUESTION_BYTES => LONG_QUESTION_VERSION,
-            Self::ServiceQuery { .. } => QUERY_VERSION,
-            Self::Attest { .. } => RECEIPT_VERSION,
-            Self::Read(_) => READ_VERSION,
-            Self::Addresses { .. } => ADDRESS_VERSION,
-            Self::FastPath { .. } => FAST_PATH_VERSION,
-            Self::Timeout { .. } => TIMEOUT_VERSION,
-            Self::Fetch(_) => FETCH_VERSION,
-            Self::Postings { .. } => POSTING_VERSION,
-            _ => 1,
-        }
-    }
 }
 
 /// A message from a replica to a client. Unsigned: the connection authenticates it (R2).

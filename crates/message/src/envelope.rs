@@ -9,7 +9,7 @@ const TAG: u32 = u32::MAX;
 /// The tag of [`Message::PrePrepare`].
 const PROPOSAL_TAG: u32 = 0;
 
-/// A message and its sender's epoch. In epoch 0 the frame is the bare message, as in earlier wire versions.
+/// A message and its sender's epoch. In epoch 0 the frame is the bare message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Envelope {
     /// The sender's epoch.

@@ -92,10 +92,10 @@ mod tests {
             |wire_min, wire_max| Hello { wire_min, wire_max, ..Hello::new(Digest::ZERO, Role::Client) }.check(Digest::ZERO);
         assert_eq!(checked(first, last), Ok(()));
         assert_eq!(checked(last, last + 1), Ok(()), "a newer build that supports our version");
-        assert_eq!(checked(0, first), Ok(()), "an older build whose version we support");
+        assert_eq!(checked(1, 8), Ok(()), "release 0.1.4");
         let newer = HelloRefused::NoCommonVersion { min: last + 1, max: last + 2 };
         assert_eq!(checked(last + 1, last + 2), Err(newer));
-        assert_eq!(checked(0, first - 1), Err(HelloRefused::NoCommonVersion { min: 0, max: first - 1 }));
+        assert_eq!(checked(1, 7), Err(HelloRefused::NoCommonVersion { min: 1, max: 7 }), "release 0.1.3");
         let (theirs, ours) = (Digest::of("theirs", &[]), Digest::ZERO);
         assert_eq!(Hello::new(theirs, Role::Client).check(ours), Err(HelloRefused::OtherCluster { theirs, ours }));
     }

@@ -22,6 +22,7 @@ mod evidence;
 mod fetch;
 mod founders;
 mod genesis;
+mod genesis_name;
 mod hazard;
 mod hello;
 mod ids;
@@ -83,10 +84,7 @@ pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
-pub use versions::{
-    ADDRESS_VERSION, EPOCH_VERSION, FAST_PATH_PROTOCOL, FAST_PATH_VERSION, FETCH_VERSION, NEWEST_PROTOCOL, QUERY_VERSION,
-    READ_VERSION, RECEIPT_VERSION, SAFEGUARDS_PROTOCOL, TIMEOUT_VERSION, TRANSFER_VERSION, WIRE_VERSIONS,
-};
+pub use versions::{FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS};
 pub use wire::{Message, Proposal, VerifiedMessage};
 
 /// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.

@@ -56,14 +56,14 @@ pub enum FetchState {
         /// The byte offset at which to start in the first chunk.
         offset: u64,
     },
-    /// Asks for a further page of an outline that came as an [`OutlinePage`]. It needs wire version 6.
+    /// Asks for a further page of an outline that came as an [`OutlinePage`].
     OutlinePage {
         /// The stable checkpoint wanted.
         sequence: SequenceNumber,
         /// The page's index.
         page: u32,
     },
-    /// Asks for a chunk file, whichever state it belongs to. It needs wire version 7.
+    /// Asks for a chunk file, whichever state it belongs to.
     File {
         /// The chunk's digest.
         digest: Digest,
@@ -110,9 +110,9 @@ pub enum StateReply {
         /// The newest checkpoint that the sender can serve.
         newest: SequenceNumber,
     },
-    /// A part of an outline. It needs wire version 6, and is sent only if the whole outline would exceed the limit on messages.
+    /// A part of an outline. It is sent only if the whole outline would exceed the limit on messages.
     OutlinePage(Box<OutlinePage>),
-    /// A piece of a chunk file. It needs wire version 7.
+    /// A piece of a chunk file.
     File {
         /// The chunk's digest.
         digest: Digest,

@@ -1,10 +1,9 @@
 //! Messages between replicas, before and after verification.
 
-use crate::versions::FILE_VERSION;
 use crate::{
-    Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, EPOCH_VERSION, Evidence, FetchState, HandOff,
-    InvalidBatch, LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed,
-    StableCertificate, StateReply, Status, TRANSFER_VERSION, Verified, View, ViewChange, batch_digest,
+    Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, Evidence, FetchState, HandOff, InvalidBatch,
+    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed, StableCertificate,
+    StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -88,15 +87,12 @@ pub enum Message {
 }
 
 impl Message {
-    /// The wire version that introduced this message. It is not sent to peers with a lower version.
+    /// The lowest supported wire version that has this message. It is not sent to peers with a lower version.
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
             Self::Note => 9,
-            Self::HandOffs(_) | Self::FetchHandOffs => EPOCH_VERSION,
-            Self::Notice(_) | Self::Certified(_) => TRANSFER_VERSION,
-            Self::FetchState(FetchState::File { .. }) | Self::State(StateReply::File { .. }) => FILE_VERSION,
-            _ => 1,
+            _ => *WIRE_VERSIONS.start(),
         }
     }
 

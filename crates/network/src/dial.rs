@@ -106,8 +106,8 @@ impl Dialler {
         !self.stop.is_cancelled()
     }
 
-    /// Picks the next address that our socket can reach. IPv4 comes first, because earlier releases accept nothing else on
-    /// 0.0.0.0. If the lookup fails, the last known addresses are used; that is safe because the peer's key is checked.
+    /// Picks the next address that our socket can reach. IPv4 comes first. If the lookup fails, the last known addresses are
+    /// used; that is safe because the peer's key is checked.
     async fn resolve(&mut self) -> Option<SocketAddr> {
         let lookup_timeout = if self.known.is_empty() { LOOKUP_TIMEOUT } else { self.shared.settings.hello_timeout };
         let looked_up = timeout(lookup_timeout, lookup_host(self.route.first_hop().to_owned())).await;
@@ -189,6 +189,10 @@ impl Dialler {
             Some(error) if is_new => {
                 tracing::warn!(event = "dial_failed", ?peer, address = %self.route, error, "cannot dial this address");
             }
+            None if is_new && failure.problem == DialProblem::Version => {
+                let error = format!("no wire version in common. {}", DialProblem::VERSION_ADVICE);
+                tracing::warn!(event = "dial_failed", ?peer, address = %self.route, error, "cannot dial this address");
+            }
             None if is_new && failure.problem == DialProblem::Unreachable => {
                 tracing::info!(event = "dial_unanswered", ?peer, address = %self.route, "no answer from this address");
             }
@@ -209,8 +213,7 @@ impl Dialler {
             return Duration::ZERO;
         }
         let ended = connection::run(&self.shared, connection, &self.stop).await;
-        // A clone is refused only after the hellos, so its connection was up briefly. An earlier release also takes a connection
-        // that has crossed its own for a clone's.
+        // A clone is refused only after the hellos, so its connection was up briefly.
         let is_clone = ended.fault.is_remote(&Fault::KeyUsedTwice) && !self.is_connected();
         let problem = (is_clone || ended.was_up.is_zero()).then(|| DialProblem::from_fault(&ended.fault));
         self.shared.problems.set(peer, problem.map(DialFailure::from));

@@ -221,7 +221,7 @@ impl Endpoint {
     }
 
     /// Queues a large frame for a replica as a transfer, which yields to [`Lane::Bodies`] and arrives as a frame of that lane. It is
-    /// skipped if a transfer with the same digest is still queued or unacknowledged. Releases before wire version 2 accept none.
+    /// skipped if a transfer with the same digest is still queued or unacknowledged.
     pub fn transfer(&self, peer: &PublicKey, digest: Digest, frame: Bytes) -> Result<(), SendError> {
         let link = self.shared.table.of_peer(peer).pop().filter(|link| link.class == Class::Replica);
         let link = link.ok_or(SendError::NotConnected)?;

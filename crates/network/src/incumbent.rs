@@ -13,7 +13,6 @@ use crate::dial::Turn;
 use crate::fault::Fault;
 use crate::shared::Shared;
 use crate::table::Link;
-use quinn::crypto::rustls::HandshakeData;
 use quinn::{Connection, VarInt};
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -37,8 +36,7 @@ pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challeng
     let is_own_dial = challenger.side().is_client();
     let is_crossing = incumbent.connection.side() != challenger.side();
     let dials_first = expected.as_ref().is_some_and(|expected| expected.own_turn == Turn::First);
-    let may_be_same_process =
-        is_own_dial || incumbent.opened.elapsed() < shared.settings.hello_timeout || is_earlier_release(shared, challenger);
+    let may_be_same_process = is_own_dial || incumbent.opened.elapsed() < shared.settings.hello_timeout;
     if is_crossing && is_own_dial == dials_first && may_be_same_process {
         return Ok(());
     }
@@ -65,12 +63,6 @@ pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challeng
         tracing::error!(event = KEY_USED_TWICE, ?peer, %connected, %refused, "a replica's key is in use twice: stop the copy");
     }
     Err(Fault::KeyUsedTwice)
-}
-
-/// Whether the peer lacks the newest wire version. Releases before wire version 8 go on dialling while they are connected.
-fn is_earlier_release(shared: &Shared, connection: &Connection) -> bool {
-    let agreed = connection.handshake_data().and_then(|data| data.downcast::<HandshakeData>().ok()).and_then(|data| data.protocol);
-    agreed.as_ref() != shared.settings.alpn.first()
 }
 
 /// Whether the `host:port` in `name` resolves to `one` and not to `other`.

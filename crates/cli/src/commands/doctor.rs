@@ -49,7 +49,7 @@ impl Doctor {
 async fn examine(observer: Observer, names: &Names) -> Result<(Output, ExitCode), Failure> {
     // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
     let connect_time = observer.wait_for_connections().await;
-    // Replicas of wire version 1 give no link report, so this wait is fixed. Connecting took more than a round trip.
+    // A replica may give no link report, so this wait is fixed. Connecting took more than a round trip.
     let link_timeout = connect_time.max(QUERY_TIMEOUT);
     let next = Instant::now().checked_add(RECHECK_DELAY);
     let first = diagnose(&observer, link_timeout).await;

@@ -202,7 +202,11 @@ mod tests {
         assert_eq!(agreed(&[("liar:1", true), ("a:7100", true), ("a:7100", true)]), Some(list("a:7100")));
         assert_eq!(agreed(&[("liar:1", true), ("a:7100", true)]), None);
         assert_eq!(agreed(&[("inside:7200", false), ("inside:7200", false)]), Some(list("a:7200")));
-        assert_eq!(agreed_addresses(&list("a:7200"), &vec![PeerAddresses::default(); 4], 2), None, "older builds");
+        assert_eq!(
+            agreed_addresses(&list("a:7200"), &vec![PeerAddresses::default(); 4], 2),
+            None,
+            "replicas that name no addresses"
+        );
     }
 
     #[test]

@@ -10,7 +10,7 @@ use tokio::sync::{Mutex, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 
 /// The most fetches in flight, and the further ones that are ahead or urgent. Their pages fit into a replica's queue for
-/// one client, which before wire version 8 had room only for the first kind.
+/// one client.
 const MAX_IN_FLIGHT: usize = 4;
 const MAX_AHEAD: usize = 8;
 const MAX_URGENT: usize = 8;
@@ -51,7 +51,7 @@ struct Asking<'a> {
 
 impl Client {
     /// The page of the service's [`fetch`](pbft_protocol::service::Service::fetch), as f + 1 replicas vouch for it. It waits through
-    /// outages. Returns `None` if they decline, as earlier releases do, or if the epoch ends: then read the data in another way.
+    /// outages. Returns `None` if they decline, or if the epoch ends: then read the data in another way.
     pub async fn fetch(&self, question: Vec<u8>) -> Option<Blob> {
         let _turn = self.fetcher.turns.acquire().await;
         self.fetch_now(question).await

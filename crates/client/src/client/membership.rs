@@ -91,7 +91,7 @@ impl Client {
         self.gather(|query| ClientMessage::Postings { query, new: new.cloned().map(Box::new) }, extract, wait).await
     }
 
-    /// The addresses at which each replica reaches the others, unverified. A replica before wire version 6 gives an empty list.
+    /// The addresses at which each replica reaches the others, unverified.
     pub async fn peer_addresses(&self, time: Duration) -> BTreeMap<ReplicaId, PeerAddresses> {
         let extract = |message| match message {
             ReplicaMessage::Addresses { addresses, .. } => Some(addresses),

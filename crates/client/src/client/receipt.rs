@@ -24,10 +24,7 @@ pub enum ReceiptError {
     #[error(transparent)]
     Request(#[from] ClientError),
     /// The request took effect, but too few replicas signed in time. [`Client::retry_with_receipt`] asks again.
-    #[error(
-        "request {timestamp} took effect at sequence number {sequence}, but too few replicas signed its receipt in time; \
-         replicas before wire version 5 sign none"
-    )]
+    #[error("request {timestamp} took effect at sequence number {sequence}, but too few replicas signed its receipt in time")]
     Unsigned {
         /// The request's timestamp.
         timestamp: Timestamp,

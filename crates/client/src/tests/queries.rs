@@ -2,7 +2,6 @@
 
 use super::cluster::{Cluster, LONG};
 use crate::ClientError;
-use crate::legacy::answer_of_older_build;
 use pbft_crypto::Digest;
 use pbft_message::{
     Blobs, ClientMessage, Condition, Outcome, ReplicaId, ReplicaMessage, ReplicaReport, RequestState, SequenceNumber, TimeoutCause,
@@ -152,7 +151,7 @@ async fn prompt_reports_wait_for_a_slow_quorum_but_not_for_a_silent_replica() {
 }
 
 #[tokio::test]
-async fn timeout_reports_omit_the_answer_that_stands_in_for_an_older_build() {
+async fn timeout_reports_omit_the_empty_answer_of_a_starting_replica() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let pending = tokio::spawn(async move { client.timeout_reports(LONG).await });
     let raised = TimeoutReport {
@@ -167,11 +166,10 @@ async fn timeout_reports_omit_the_answer_that_stands_in_for_an_older_build() {
         queries.push(cluster.query().await);
     }
     for (at, message) in queries {
-        assert_eq!(message.wire_version(), 7);
         let ClientMessage::Timeout { query } = message else { panic!("{message:?}") };
         let answer = match at {
             2 => ReplicaMessage::Timeout { query, report: raised.clone() },
-            _ => answer_of_older_build(&message).unwrap(),
+            _ => ReplicaMessage::Timeout { query, report: TimeoutReport::default() },
         };
         cluster.send(at, &answer);
     }

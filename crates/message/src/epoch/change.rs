@@ -1,7 +1,7 @@
 //! A change to the configuration, and the operators' signatures on it.
 
 use super::address::Address;
-use crate::{ClientEntry, ClientId, EPOCH_VERSION, Epoch, Parameters, QUERY_VERSION, ReplicaEntry, ReplicaId, codec};
+use crate::{ClientEntry, ClientId, Epoch, Parameters, ReplicaEntry, ReplicaId, codec};
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
 
@@ -64,11 +64,6 @@ impl Amendment {
             Self::Operators { add, .. } => add.iter().flat_map(|entry| [entry.signing_key.0, entry.transport_key]).collect(),
             Self::RemoveReplica { .. } | Self::Parameters(_) | Self::Versions { .. } | Self::Quota { .. } => Vec::new(),
         }
-    }
-
-    /// The wire version that introduced this amendment. Older programs cannot decode a hand-off that holds it.
-    pub const fn wire_version(&self) -> u16 {
-        if matches!(self, Self::Quota { .. }) { QUERY_VERSION } else { EPOCH_VERSION }
     }
 
     /// The replica whose keys leave the cluster.

@@ -5,4 +5,5 @@
 mod forgery;
 mod receipts;
 mod signed;
+mod tags;
 mod verification;

@@ -38,7 +38,7 @@ async fn both_keep_the_connection_of_the_first_replica_if_it_dials_all_the_same(
     first.up().await;
     second.up().await;
 
-    // An earlier release dials although it is connected, and so does one whose attempt was already under way.
+    // A replica dials although it is connected if its attempt was already under way.
     let shared = first.endpoint.shared.clone();
     shared.expect(second.key(), crate::shared::Expected { route: Route::udp(second.address()), own_turn: Turn::First });
     let config = socket::client_config(&shared.settings, &shared.directory, second.key()).unwrap();

@@ -72,8 +72,8 @@ impl Peers {
         }
     }
 
-    /// Dials the replicas that are new. Of two, the one with the lower id dials first, and earlier releases dial only then. No change
-    /// reverses the order of two keys, so replicas in different epochs agree on it.
+    /// Dials the replicas that are new. Of two, the one with the lower id dials first. No change reverses the order of two keys,
+    /// so replicas in different epochs agree on it.
     fn dial_new(&mut self) -> Result<(), RunError> {
         let (chain, configured) = (&self.roster.chain, &self.home.config.replicas);
         for (replica, key) in &self.roster.others {

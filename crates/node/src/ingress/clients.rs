@@ -11,8 +11,8 @@ use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::Sender;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    CHECKPOINT_QUERY, ClientId, ClientMessage, EPOCH_VERSION, Fetch, Hello, MAX_FETCH_BYTES, MAX_READ_BYTES, ReplicaMessage,
-    Request, RequestRefusal, Signed, Timestamp, Verified, codec,
+    CHECKPOINT_QUERY, ClientId, ClientMessage, Fetch, MAX_FETCH_BYTES, MAX_READ_BYTES, ReplicaMessage, Request, RequestRefusal,
+    Signed, Timestamp, Verified, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::{ArrivedRead, AttestationQuery, MAX_QUESTION_BYTES, ServiceQuery};
@@ -55,10 +55,8 @@ impl ClientIngress {
                     self.query_limiter.disconnected(&peer, now);
                     continue;
                 }
-                Inbound::Up { connection, hello, .. } => {
-                    if let Ok(Hello { wire_max: version @ EPOCH_VERSION.., .. }) = codec::decode(&hello) {
-                        context.queries.sender.add_follower(connection, version);
-                    }
+                Inbound::Up { connection, .. } => {
+                    context.queries.sender.add_follower(connection);
                     continue;
                 }
             };

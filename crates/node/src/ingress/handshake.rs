@@ -4,7 +4,7 @@ use crate::shared::Shared;
 use crate::shared::refusals::Source;
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Epoch, FAST_PATH_VERSION, Genesis, Hello, HelloRefused, QUERY_VERSION, ReplicaId, Role, codec};
+use pbft_message::{Epoch, Genesis, Hello, HelloRefused, ReplicaId, Role, codec};
 use pbft_network::{Class, Handshake};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,27 +16,18 @@ pub struct ReplicaHandshake {
     /// A hello names the id that the key has in the genesis, because peers in different epochs must agree on it. For a key that
     /// joined later, the id means nothing.
     founders: BTreeMap<PublicKey, ReplicaId>,
-    /// An older build does not see the service version in the genesis, and would execute by the rules of version 1.
-    min_replica_version: u16,
     shared: Arc<Shared>,
 }
 
 impl ReplicaHandshake {
     pub fn new(transport_key: PublicKey, genesis: &Genesis, shared: Arc<Shared>) -> Self {
         let founders = genesis.transport_keys().map(|(id, key)| (key, id)).collect();
-        let min_replica_version = if genesis.service_settings().version > 1 { QUERY_VERSION } else { 0 };
-        Self { transport_key, cluster: shared.roster().chain.cluster_id(), founders, min_replica_version, shared }
+        Self { transport_key, cluster: shared.roster().chain.cluster_id(), founders, shared }
     }
 
     fn check(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), HelloRefused> {
         let hello: Hello = codec::decode(hello).map_err(|_| HelloRefused::Malformed)?;
         hello.check(self.cluster)?;
-        // An older build would not report its votes in a view change (R32).
-        let min_version =
-            if self.shared.roster().chain.head().has_fast_path() { FAST_PATH_VERSION } else { self.min_replica_version };
-        if class == Class::Replica && hello.wire_max < min_version {
-            return Err(HelloRefused::NoCommonVersion { min: hello.wire_min, max: hello.wire_max });
-        }
         let matches = match (class, &hello.role) {
             (Class::Replica, Role::Replica { replica, .. }) => self.founders.get(peer).is_none_or(|id| id == replica),
             (Class::Client, Role::Client) => true,

@@ -4,9 +4,7 @@ use crate::ingress::context::Context;
 use crate::ingress::known_evidence::KnownEvidence;
 use crate::ingress::verify_budget::{VerifyBudget, has_requests, is_useful};
 use crate::shared::roster::Roster;
-use pbft_message::{
-    EPOCH_VERSION, Envelope, Evidence, FAST_PATH_VERSION, Message, ReplicaId, SequenceNumber, StatementKey, StatementKind, View,
-};
+use pbft_message::{Envelope, Evidence, Message, ReplicaId, SequenceNumber, StatementKey, StatementKind, View};
 use pbft_protocol::agreement::UnverifiedVote;
 use pbft_replica::{Route, Throttle, route};
 use std::collections::BTreeMap;
@@ -51,7 +49,6 @@ impl PeerLimits {
         let is_durable =
             || context.queries.shared.durable_epoch.load(Ordering::Relaxed) >= context.verifier.authenticator.chain().epoch().0;
         match route(context.verifier.authenticator.chain(), from, envelope, &mut self.throttle, now) {
-            Route::Deliver(_) if lacks_protocol(context, from) => context.meters().ignored.add("other_epoch", 1),
             Route::Deliver(message) => return Some(message),
             Route::Answer(answer) if is_durable() => context.queries.sender.send(from, answer),
             Route::Answer(_) | Route::Ignore => context.meters().ignored.add("other_epoch", 1),
@@ -116,13 +113,6 @@ impl PeerLimits {
         }
         within_budget
     }
-}
-
-/// Whether a replica follows changes of epoch, but would not report its votes in a view change (R32). The handshake refuses such a
-/// build, but its connection may be older than the epoch.
-fn lacks_protocol(context: &Context, replica: ReplicaId) -> bool {
-    (EPOCH_VERSION..FAST_PATH_VERSION).contains(&context.queries.sender.wire_version(replica))
-        && context.roster().chain.head().has_fast_path()
 }
 
 /// Adds `more` to `taken` and returns `true` if the sum is within `max` or nothing was taken yet.

@@ -59,11 +59,7 @@ impl Queries {
     pub fn hand_offs(&self, connection: ConnectionId, query: u64, known: Epoch) -> usize {
         // A retired replica knows of an epoch that it is not in.
         let retired = self.shared.retirement.borrow().as_ref().map(|retirement| retirement.chain().clone());
-        let page = retired.unwrap_or_else(|| self.shared.roster().chain.clone()).page(known);
-        // An older client would close the connection on an amendment that it cannot decode. It stays in the epoch before.
-        let version = self.sender.follower_version(connection);
-        let hand_offs =
-            page.into_iter().take_while(|hand_off| hand_off.change.change.amendment.wire_version() <= version).collect();
+        let hand_offs = retired.unwrap_or_else(|| self.shared.roster().chain.clone()).page(known);
         self.send(connection, &ReplicaMessage::HandOffs { query, hand_offs })
     }
 

@@ -6,8 +6,7 @@ use crate::shared::roster::Roster;
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Chain, ClientId, EPOCH_VERSION, Envelope, Epoch, Message, ReplicaId, ReplicaMessage, Reply, TRANSFER_VERSION, VerifiedMessage,
-    WIRE_VERSIONS, codec,
+    Chain, ClientId, Envelope, Epoch, Message, ReplicaId, ReplicaMessage, Reply, VerifiedMessage, WIRE_VERSIONS, codec,
 };
 use pbft_network::{Class, ConnectionId, Directory, Endpoint, Lane};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
@@ -30,8 +29,8 @@ struct Inner {
     clock: Clock,
     /// The highest wire version of each peer. A peer without an entry is assumed to speak the lowest.
     versions: RwLock<BTreeMap<PublicKey, u16>>,
-    /// The connections of the clients that follow changes of epoch, each with its highest wire version.
-    followers: Mutex<BTreeMap<ConnectionId, u16>>,
+    /// The clients' connections, which are told of each change of epoch.
+    followers: Mutex<BTreeSet<ConnectionId>>,
     clients: RwLock<BTreeMap<ClientId, PublicKey>>,
     directory: Directory,
     outbound: Option<Mutex<Outbound>>,
@@ -94,8 +93,8 @@ impl MessageSender {
     }
 
     /// Tells a client's connection of every epoch after 0, from the current one on (R22).
-    pub fn add_follower(&self, connection: ConnectionId, wire_version: u16) {
-        self.followers().insert(connection, wire_version);
+    pub fn add_follower(&self, connection: ConnectionId) {
+        self.followers().insert(connection);
         let epoch = self.inner.shared.roster().epoch();
         if epoch > Epoch(0) {
             self.answer(connection, &ReplicaMessage::Epoch(epoch));
@@ -106,18 +105,13 @@ impl MessageSender {
         self.followers().remove(&connection);
     }
 
-    /// The highest wire version of a follower.
-    pub fn follower_version(&self, connection: ConnectionId) -> u16 {
-        self.followers().get(&connection).copied().unwrap_or(EPOCH_VERSION)
-    }
-
     /// Tells all followers of the current epoch.
     pub fn announce_epoch(&self) {
         let message = ReplicaMessage::Epoch(self.inner.shared.roster().epoch());
-        self.followers().keys().for_each(|connection| self.answer(*connection, &message));
+        self.followers().iter().for_each(|connection| self.answer(*connection, &message));
     }
 
-    fn followers(&self) -> MutexGuard<'_, BTreeMap<ConnectionId, u16>> {
+    fn followers(&self) -> MutexGuard<'_, BTreeSet<ConnectionId>> {
         self.inner.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -131,7 +125,7 @@ impl MessageSender {
     }
 
     /// The highest wire version that a replica speaks.
-    pub fn wire_version(&self, replica: ReplicaId) -> u16 {
+    fn wire_version(&self, replica: ReplicaId) -> u16 {
         let versions = self.inner.versions.read().unwrap_or_else(PoisonError::into_inner);
         self.roster.others.get(&replica).and_then(|key| versions.get(key)).copied().unwrap_or(*WIRE_VERSIONS.start())
     }
@@ -152,9 +146,8 @@ impl MessageSender {
 
     /// Queues an encoded message for a replica: as a transfer if it carries a large body (R24), else on its lane.
     fn transmit(&self, to: ReplicaId, message: &Message, frame: Bytes) {
-        let version = message.wire_version().max(if self.roster.epoch() > Epoch(0) { EPOCH_VERSION } else { 0 });
-        let Some(key) = self.roster.others.get(&to).filter(|_| self.supports(to, version)) else { return };
-        let _ = match message.transfer_digest().filter(|_| self.supports(to, TRANSFER_VERSION)) {
+        let Some(key) = self.roster.others.get(&to).filter(|_| self.supports(to, message.wire_version())) else { return };
+        let _ = match message.transfer_digest() {
             Some(digest) => self.inner.endpoint.transfer(key, digest, frame),
             None => self.inner.endpoint.send(key, lane(message), frame),
         };

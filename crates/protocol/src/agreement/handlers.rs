@@ -13,8 +13,7 @@ use crate::Now;
 use crate::execution::RequestWindow;
 use pbft_crypto::Digest;
 use pbft_message::{
-    ClientId, Message, Notice, ReplicaId, Request, RequestRefusal, SequenceNumber, Signed, Signer, TRANSFER_VERSION, Verified,
-    VerifiedMessage,
+    ClientId, Message, Notice, ReplicaId, Request, RequestRefusal, SequenceNumber, Signed, Signer, Verified, VerifiedMessage,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -319,10 +318,10 @@ impl Replica {
         self.context.local_delays.round_trip = self.peers.quorum_round_trip(self.context.members());
     }
 
-    /// Reports the highest wire version that `peer` speaks. Until then it is assumed to be 1, and the peer is sent whole bodies.
-    pub fn handle_peer_version(&mut self, peer: ReplicaId, version: u16) {
+    /// Starts to send notices to `peer` (R24). Call it when the peer's status arrives. Until then, the peer is sent whole bodies.
+    pub fn enable_notices(&mut self, peer: ReplicaId) {
         if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.takes_notices = version >= TRANSFER_VERSION;
+            peer.takes_notices = true;
         }
     }
 }

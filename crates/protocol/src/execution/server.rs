@@ -11,7 +11,7 @@ use pbft_message::{Blob, ChunkPiece, FetchState, Genesis, SequenceNumber, StateP
 pub(super) const MAX_ANSWER_BYTES: usize = 1 << 20;
 /// The same for a request that ends with [`LONG_ANSWER`]. It is below the limit on messages of every cluster.
 pub(super) const LONG_ANSWER_BYTES: usize = 3 << 20;
-/// The index with which a distant peer asks for a long reply. No chunk has it, so builds before wire version 8 ignore it.
+/// The index with which a distant peer asks for a long reply. No chunk has it.
 pub(super) const LONG_ANSWER: u32 = u32::MAX;
 
 /// The overhead charged for each piece, which also bounds the number of pieces in a reply.

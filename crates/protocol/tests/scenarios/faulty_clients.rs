@@ -107,8 +107,7 @@ fn r24_a_faulty_backup_cannot_frame_the_primary_with_a_queue_of_large_requests()
 fn cluster_with_offers() -> Cluster {
     let mut cluster = Cluster::with(4, Parameters::default());
     for id in 0..4 {
-        cluster
-            .with_replica(id, |replica, _| (0..4).for_each(|peer| replica.handle_peer_version(ReplicaId(peer), TRANSFER_VERSION)));
+        cluster.with_replica(id, |replica, _| (0..4).for_each(|peer| replica.enable_notices(ReplicaId(peer))));
     }
     cluster
 }

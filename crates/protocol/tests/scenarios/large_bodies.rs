@@ -17,7 +17,7 @@ fn slow_cluster_with(current: &[u32]) -> Cluster {
         cluster.with_replica(id, |replica, _| {
             replica.set_min_bandwidth(BANDWIDTH);
             let peers = current.iter().filter(|_| current.contains(&id));
-            peers.for_each(|peer| replica.handle_peer_version(ReplicaId(*peer), TRANSFER_VERSION));
+            peers.for_each(|peer| replica.enable_notices(ReplicaId(*peer)));
         });
     }
     cluster.delay =
@@ -148,11 +148,12 @@ fn r24_a_request_known_to_one_backup_reaches_the_others_if_the_primary_ignores_i
 }
 
 #[test]
-fn r24_a_peer_of_wire_version_1_gets_whole_messages_only() {
+fn r24_a_peer_that_takes_no_notices_gets_whole_messages_only() {
     let mut cluster = slow_cluster_with(&[1, 2, 3]);
     cluster.submit(2, &large()).unwrap();
     cluster.run_until(4_200, |cluster| cluster.all_executed(1));
-    assert_eq!(cluster.count_sent(|from, to, message| (from == 0 || to == 0) && message.wire_version() > 1), 0);
+    let lacks_body = |message: &Message| matches!(message, Message::Notice(_) | Message::Certified(_));
+    assert_eq!(cluster.count_sent(|from, to, message| (from == 0 || to == 0) && lacks_body(message)), 0);
     assert_eq!(cluster.count_events(0, |event| matches!(event, Event::ViewEntered { .. })), 0);
 }
 

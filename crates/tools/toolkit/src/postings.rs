@@ -59,7 +59,7 @@ impl Postings {
             if began.elapsed() >= time {
                 let message = format!(
                     "only {holders} of the required {quorum} replicas have saved the proposal. Check this machine's clock, pbft doctor \
-                     and pbft proposal list, and repeat the command. Replicas before release 0.1.3 need a file: see --proposal"
+                     and pbft proposal list, and repeat the command"
                 );
                 return Err(Failure::new(ExitCode::Unknown, "NotPosted", message));
             }

@@ -192,7 +192,7 @@ impl Approve {
         if matches!(&file, Some(Proposal { subject: Subject::Succession(_), .. })) {
             return Err(Failure::configuration("a lost cluster cannot carry a proposal: use pbft proposal sign"));
         }
-        // Replicas before release 0.1.3 list nothing, but a file whose signatures suffice needs no posting.
+        // A file whose signatures suffice needs no posting.
         let all = self.client.run(async |cluster| match Pending::fetch(&cluster).await {
             Err(_) if file.is_some() => Ok(Pending::none(cluster.client.chain())),
             fetched => fetched,

@@ -373,14 +373,12 @@ async fn r33_only_a_new_vote_for_the_log_is_left_to_the_core_and_it_stays_behind
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r32_a_build_that_would_not_report_its_votes_is_refused_and_ignored() {
-    let mut fixture = Fixture::new().await;
+async fn a_replica_without_a_common_wire_version_is_refused() {
+    let fixture = Fixture::new().await;
     let handshake = ReplicaHandshake::new(secret(8).public(), &genesis(), fixture.ingress.context.queries.shared.clone());
-    for (wire_max, is_accepted) in [(FAST_PATH_VERSION - 1, false), (FAST_PATH_VERSION, true)] {
+    for (wire_max, is_accepted) in [(7, false), (8, true)] {
         let (peer, role) = (secret(2).public(), Role::Replica { replica: ReplicaId(0), status: None });
-        let hello = codec::encode(&Hello { wire_max, ..Hello::new(fixture.domain.cluster, role) });
+        let hello = codec::encode(&Hello { wire_min: 1, wire_max, ..Hello::new(fixture.domain.cluster, role) });
         assert_eq!(handshake.accept_greeting(&peer, Class::Replica, &hello).is_ok(), is_accepted);
-        fixture.ingress.handle_hello(ReplicaId(0), peer, &hello.into());
-        assert_eq!(fixture.replica_sends(0, &Message::Heartbeat { view: View(0), counter: 1 }, 1), usize::from(is_accepted));
     }
 }

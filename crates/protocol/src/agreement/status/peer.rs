@@ -37,7 +37,7 @@ pub(crate) struct Peer {
     pub has_forged: bool,
     /// The round-trip time to it, or zero if the driver has not reported one.
     pub round_trip: Duration,
-    /// Whether its wire version has notices (R24).
+    /// Whether it is sent notices instead of large bodies (R24).
     pub takes_notices: bool,
     /// The bodies expected from it (R24).
     pub downloads: Downloads,

@@ -5,7 +5,7 @@ use crate::agreement::effects::{Action, Output};
 use crate::agreement::status::peer::Peers;
 use pbft_message::{Descriptor, Item, Message, Notice, ReplicaId, Request, SequenceNumber, Signed};
 
-/// Sends requests and notices in the form that each peer understands.
+/// Sends notices to the peers that take them, and whole requests to the others.
 pub(crate) struct Sender<'a> {
     pub context: &'a Context,
     pub peers: &'a Peers,

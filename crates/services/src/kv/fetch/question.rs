@@ -13,7 +13,7 @@ pub enum FetchQuestion {
     Range(Option<Login>, Range),
     /// Asks for [`RangeEvents`].
     Events(EventsQuestion),
-    /// Asks for the [`WatchPage`](crate::kv::WatchPage) of the events before a revision. This and the later ones need wire version 8.
+    /// Asks for the [`WatchPage`](crate::kv::WatchPage) of the events before a revision.
     Watched(WatchQuestion, u64),
     /// Asks for the [`Outline`](super::Outline) of a range in key order.
     Outline(Option<Login>, Range),

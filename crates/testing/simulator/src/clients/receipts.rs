@@ -3,7 +3,7 @@
 use super::queries::AwaitedReceipt;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
-use pbft_message::{Attestation, Blobs, Chain, ClientMessage, Epoch, RECEIPT_VERSION, Receipt, Signed, Timestamp};
+use pbft_message::{Attestation, Blobs, Chain, ClientMessage, Epoch, Receipt, Signed, Timestamp};
 use pbft_protocol::session::{Completed, PendingReceipt};
 
 /// The percentage of requests that ask for a receipt, in a run with queries.
@@ -12,7 +12,7 @@ const PERCENT: u64 = 10;
 impl World {
     /// Sometimes asks for the receipt of a request that was just submitted. A client waits for one at a time.
     pub(super) fn order_receipt(&mut self, id: u32, timestamp: Timestamp) {
-        let can_attest = self.plan.activities.has_queries && self.processes.iter().all(|node| node.wire_version >= RECEIPT_VERSION);
+        let can_attest = self.plan.activities.has_queries && self.processes.iter().all(|node| !node.is_limited);
         // A client that reaches only one replica cannot collect attestations.
         let is_alone = self.healed && self.plan.lone_client && id == 0;
         let client = &mut self.clients[id as usize];

@@ -18,7 +18,7 @@ use crate::world::event::Event;
 use pbft_crypto::PublicKey;
 use pbft_message::{
     Address, Amendment, Blob, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, Parameters,
-    ReplicaId, SignatureList, WIRE_VERSIONS,
+    ReplicaId, SignatureList,
 };
 use pbft_services::kv::NEWEST_STORE_VERSION;
 
@@ -45,8 +45,8 @@ impl World {
         if self.plan.activities.learner.is_some_and(|learner| !self.processes[learner as usize].is_learner) {
             return;
         }
-        // A build that speaks only wire version 1 knows no changes.
-        if let Some(old) = self.processes.iter().position(|process| process.wire_version < *WIRE_VERSIONS.end()) {
+        // A limited replica answers no question about a change.
+        if let Some(old) = self.processes.iter().position(|process| process.is_limited) {
             return self.upgrade(old as u32);
         }
         let current = self.chain().head().clone();
@@ -65,7 +65,7 @@ impl World {
     }
 
     fn upgrade(&mut self, process: u32) {
-        self.processes[process as usize].wire_version = *WIRE_VERSIONS.end();
+        self.processes[process as usize].is_limited = false;
         if self.processes[process as usize].running.is_some() {
             self.situations.reach(Situation::WireUpgraded);
             self.crash(process);

@@ -35,7 +35,7 @@ impl Plan {
 
 /// Draws the activities of a plan, and gives some of its liars the lies that bear on them.
 fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: Workload) {
-    // The release that speaks only wire version 1 also has only store version 1.
+    // Later versions of the store need questions that a limited replica does not answer.
     let version = match rng.below(16) {
         _ if !plan.old_replicas.is_empty() => 1,
         0 => 1,

@@ -34,7 +34,8 @@ pub struct Plan {
     pub is_wide_area: bool,
     /// The bandwidth from which replicas and clients compute their deadlines.
     pub min_bandwidth: Bandwidth,
-    /// The replicas that speak only wire version 1, until an operator upgrades them for a change.
+    /// The replicas that are limited until an operator restarts them for a change. They exchange whole bodies instead of notices
+    /// and transfers, and answer only a client's requests and its simplest questions.
     pub old_replicas: BTreeSet<u32>,
     /// The journal growth between two snapshots, in bytes.
     pub snapshot_bytes: u64,

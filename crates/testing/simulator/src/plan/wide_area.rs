@@ -33,7 +33,7 @@ pub fn draw(seed: u64, options: &Options) -> Option<Plan> {
         plan.liars.extend(replica.map(|replica| (replica, trickler)));
     }
 
-    // Wire version 1 cannot cope with slow links.
+    // Replicas that send whole bodies cannot cope with slow links.
     let min_bandwidth =
         if plan.old_replicas.is_empty() { rng.pick(&[Bandwidth::new(32 << 10), Bandwidth::WAN]) } else { Bandwidth::LAN };
     // The links are a quarter faster than the configured minimum.

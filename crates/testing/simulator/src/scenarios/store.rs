@@ -2,7 +2,6 @@
 
 use crate::checks::Invariant;
 use crate::world::{TICK, World};
-use pbft_message::READ_VERSION;
 use std::time::Duration;
 
 /// The longest time to live that a contender asks for.
@@ -35,7 +34,7 @@ impl World {
 
     /// Checks that a converged cluster answers an unordered read. A lying primary may prevent that, as R21 allows.
     pub(super) fn expect_read_succeeds(&mut self) {
-        let can_answer = self.processes.iter().all(|process| process.outbound.is_none() && process.wire_version >= READ_VERSION);
+        let can_answer = self.processes.iter().all(|process| process.outbound.is_none() && !process.is_limited);
         if !self.plan.activities.has_queries || self.plan.activities.has_accounts || !can_answer || self.network.is_slow() {
             return;
         }

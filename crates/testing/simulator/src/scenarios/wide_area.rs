@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn r24_wire_version_1_with_the_default_bandwidth_fails_both_checks() {
+    fn r24_whole_bodies_with_the_default_bandwidth_fail_both_checks() {
         let plan =
             Plan { old_replicas: (0..4).collect(), min_bandwidth: Bandwidth::LAN, ..slow_plan(FAULTLESS_SEED, Plan::is_faultless) };
         let mut world = world(plan);

@@ -98,11 +98,8 @@ impl World {
     fn transmit(&mut self, process: u32, seat: &Seat, to: ReplicaId, frame: &Rc<Frame>) {
         let message = frame.envelope().as_ref().ok().map(|envelope| &envelope.message);
         for other in self.processes_of(seat.authenticator.chain(), to) {
-            let version = self.wire_version(process, other);
-            if let Some(message) = message.filter(|message| message.wire_version() > version) {
-                return self.expect_valid(process, || format!("replica {to} does not understand a {}", message.name()));
-            }
-            let (route, lane) = ((Endpoint::Process(process), Endpoint::Process(other)), |message| lane(message, version));
+            let has_transfers = self.has_transfers(process, other);
+            let (route, lane) = ((Endpoint::Process(process), Endpoint::Process(other)), |message| lane(message, has_transfers));
             let arrival = Event::Frame { from: process, to: other, frame: frame.clone() };
             self.carry(route, frame.bytes.len(), || message.map_or(Lane::Votes, lane), arrival);
         }
@@ -218,7 +215,7 @@ impl World {
 
     /// Routes a verified message to the executor or the consensus core, and returns the core's verdict.
     fn deliver(&mut self, (process, from): (u32, ReplicaId), to: u32, message: VerifiedMessage) -> Result<(), Rejection> {
-        let (version, node) = (self.wire_version(process, to), &mut self.processes[to as usize]);
+        let (has_transfers, node) = (self.has_transfers(process, to), &mut self.processes[to as usize]);
         let local = node.now(self.now);
         let Some(running) = &mut node.running else { return Err(Rejection::NotForAgreement) };
         let command = match message {
@@ -229,7 +226,9 @@ impl World {
             }
             message => {
                 if matches!(message, VerifiedMessage::Status(_)) {
-                    running.replica.handle_peer_version(from, version);
+                    if has_transfers {
+                        running.replica.enable_notices(from);
+                    }
                     running.replica.handle_round_trip(from, self.network.round_trip());
                 }
                 let result = running.replica.handle_message(local, from, message);

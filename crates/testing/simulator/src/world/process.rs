@@ -9,9 +9,7 @@ use crate::world::frame::Frame;
 use crate::world::seat::Seat;
 use pbft_byzantine::{Context, Lie};
 use pbft_crypto::{PublicKey, SecretKey};
-use pbft_message::{
-    Authenticator, Board, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate, WIRE_VERSIONS,
-};
+use pbft_message::{Authenticator, Board, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate};
 use pbft_protocol::agreement::{Config, NonVotingReason, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::{Now, Outbound};
@@ -42,8 +40,8 @@ pub struct Process {
     pub next_secret: Option<SecretKey>,
     /// The authenticator has the chain that the process is given at each start.
     pub config: Config,
-    /// The highest wire version that it speaks.
-    pub wire_version: u16,
+    /// Whether it is still one of the plan's [`old_replicas`](crate::plan::Plan::old_replicas).
+    pub is_limited: bool,
     /// The model of what a replay of its disk would reach.
     pub replay: Replay,
     /// The sequence number of the last snapshot that it reported as durable, or 0.
@@ -172,7 +170,7 @@ impl Process {
             secret,
             next_secret: None,
             config,
-            wire_version: *if plan.old_replicas.contains(&index) { WIRE_VERSIONS.start() } else { WIRE_VERSIONS.end() },
+            is_limited: plan.old_replicas.contains(&index),
             replay: Replay::default(),
             saved_snapshot: 0,
             identity,

@@ -1,4 +1,4 @@
-//! Carries frames over the links: negotiates wire versions, chooses lanes, and drives the queues of links with limited bandwidth.
+//! Carries frames over the links: chooses lanes, and drives the queues of links with limited bandwidth.
 
 use super::event::Route;
 use crate::world::World;
@@ -6,7 +6,7 @@ use crate::world::event::Event;
 use crate::world::link::{Lane, Link, PAYLOAD_BYTES};
 use crate::world::network::Endpoint;
 use pbft_crypto::Digest;
-use pbft_message::{Message, TRANSFER_VERSION};
+use pbft_message::Message;
 use std::time::Duration;
 
 /// The capacity of a lane between a client and a replica.
@@ -14,10 +14,10 @@ const CLIENT_QUEUE_BYTES: usize = 4 << 20;
 /// The capacity of a lane between replicas, in messages of the maximum size.
 const REPLICA_QUEUE_MESSAGES: usize = 4;
 
-/// The lane that the daemon chooses for a message on a connection of this wire version.
-pub fn lane(message: &Message, version: u16) -> Lane {
+/// The lane that the daemon chooses for a message.
+pub fn lane(message: &Message, has_transfers: bool) -> Lane {
     match (message.transfer_digest(), message) {
-        (Some(digest), _) if version >= TRANSFER_VERSION => Lane::Transfer(digest),
+        (Some(digest), _) if has_transfers => Lane::Transfer(digest),
         (_, Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. } | Message::Request(_)) => Lane::Bodies,
         (_, Message::State(_) | Message::Evidence(_)) => Lane::Bulk,
         _ => Lane::Votes,
@@ -25,9 +25,9 @@ pub fn lane(message: &Message, version: u16) -> Lane {
 }
 
 impl World {
-    /// The highest wire version that both processes speak.
-    pub fn wire_version(&self, one: u32, other: u32) -> u16 {
-        self.processes[one as usize].wire_version.min(self.processes[other as usize].wire_version)
+    /// Whether two processes exchange notices and transfers (R24).
+    pub fn has_transfers(&self, one: u32, other: u32) -> bool {
+        !self.processes[one as usize].is_limited && !self.processes[other as usize].is_limited
     }
 
     /// Sends a frame of `bytes` whose arrival is `event`. `lane` is called only if the bandwidth is limited.

@@ -63,7 +63,7 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
         Some(DialProblem::Version) => warning(
             "OtherWireVersion",
             format!("replica {id} at {address} has no wire version in common with this program"),
-            "Upgrade the older of the two (see pbft version and pbftd --version)",
+            DialProblem::VERSION_ADVICE,
         ),
         Some(DialProblem::NoRoom) => warning(
             "NoRoomForClient",

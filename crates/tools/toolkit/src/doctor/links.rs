@@ -72,7 +72,7 @@ fn misconfigured(id: ReplicaId, peer: &PeerReport) -> Option<Finding> {
         (
             "OtherWireVersion",
             format!("replicas {id} and {other} have no wire version in common"),
-            "Upgrade the older one".to_owned(),
+            DialProblem::VERSION_ADVICE.to_owned(),
         )
     } else {
         return None;

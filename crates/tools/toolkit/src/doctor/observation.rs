@@ -30,7 +30,7 @@ pub struct Observation {
     pub used_bytes: BTreeMap<ReplicaId, u64>,
     /// The number of accounts that may write every key, according to each replica that answered.
     pub unrestricted_accounts: BTreeMap<ReplicaId, u64>,
-    /// The accounts, according to each replica that answered. Builds before 0.1.3 do not.
+    /// The accounts, according to each replica that answered.
     pub accounts: BTreeMap<ReplicaId, Vec<AccountStatus>>,
     /// Whether the home is a client's, and not an operator's or a replica's.
     pub uses_data: bool,

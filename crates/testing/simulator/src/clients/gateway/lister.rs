@@ -6,7 +6,7 @@ use super::watch::FIRST_CHANGE;
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
-use pbft_message::{ClientMessage, Epoch, FETCH_VERSION, Fetch, FetchAnswer, ReplicaId, codec};
+use pbft_message::{ClientMessage, Epoch, Fetch, FetchAnswer, ReplicaId, codec};
 use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally, Fetched};
 use pbft_services::kv::{
     Cursor, Event, EventsQuestion, FetchQuestion, KeyRange, Range, RangeEvents, RangeResult, RightsVersion, Wait, WatchQuestion,
@@ -44,7 +44,7 @@ impl Lister {
 impl World {
     pub(super) fn tend_lister(&mut self, id: u32) {
         let epoch = self.clients[id as usize].session.chain().epoch();
-        let all_fetch = self.processes.iter().all(|process| process.wire_version >= FETCH_VERSION);
+        let all_fetch = self.processes.iter().all(|process| !process.is_limited);
         let may_start = all_fetch && self.gateways.are_active(self.now);
         let open = &mut self.gateways.gateways[id as usize].lister.open;
         open.take_if(|open| open.epoch != epoch || !all_fetch);
