@@ -1,45 +1,13 @@
-//! The programs of a release together with this build. `.ci/deep upgrade` builds each release and sets `PBFT_RELEASED`.
+//! A release that shares a wire version with this build: its clients keep working, and its replicas upgrade one at a time.
 
+use super::{released, released_plan, stdout};
 use crate::{OBSERVER, assert_healthy};
 use pbft_tests::{Load, Network, Plan, eventually, pbft};
-use std::path::Path;
-use std::process::Command;
-
-/// A program of the release.
-fn released(program: &str) -> Command {
-    let folder = std::env::var("PBFT_RELEASED").expect("PBFT_RELEASED must name the release's build; run `.ci/deep upgrade`");
-    Command::new(Path::new(&folder).join(program))
-}
-
-/// Runs a command that must succeed, and returns its standard output.
-fn stdout(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
-}
-
-/// Four replicas with the newest store and protocol that the release can run. Its newest wire version tells which those are.
-fn released_plan() -> Plan {
-    let versions: serde_json::Value = serde_json::from_str(&stdout(released("pbft").args(["version", "-o", "json"]))).unwrap();
-    match versions["wire_versions"][1].as_u64().unwrap() {
-        ..4 => Plan { store_version: 1, protocol_version: 1, ..Plan::of(4) },
-        4..6 => Plan { store_version: 2, protocol_version: 1, ..Plan::of(4) },
-        6 => Plan { store_version: 3, protocol_version: 2, ..Plan::of(4) },
-        7 => Plan { store_version: 4, protocol_version: 2, ..Plan::of(4) },
-        8.. => Plan { store_version: 5, protocol_version: 2, ..Plan::of(4) },
-    }
-}
-
-/// Like [`released_plan`], with a store that keeps its state in memory and without the fast path.
-fn released_plan_in_memory() -> Plan {
-    let plan = released_plan();
-    Plan { store_version: plan.store_version.min(2), protocol_version: 1, ..plan }
-}
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
 async fn the_released_tool_and_example_work_with_this_daemon() {
-    let mut network = Network::started(&Plan { protocol_version: 2, ..released_plan() }).await;
+    let mut network = Network::started(&released_plan()).await;
     let home = network.client_home(0);
     let pbft = |arguments: &str| stdout(released("pbft").args(arguments.split(' ')).env("PBFT_HOME", &home).arg("--timeout=90s"));
 
@@ -48,7 +16,7 @@ async fn the_released_tool_and_example_work_with_this_daemon() {
     assert_eq!(pbft("get greeting").trim(), "goodbye");
     pbft("delete greeting");
     assert!(stdout(released("examples/put").arg(&home)).starts_with("ordered at "));
-    let range: serde_json::Value = serde_json::from_str(&pbft("range  --all -o json")).unwrap();
+    let range: serde_json::Value = serde_json::from_str(&pbft("range  --from-key -o json")).unwrap();
     let keys: Vec<_> = range["kvs"].as_array().unwrap().iter().map(|entry| &entry["key"]).collect();
     assert_eq!(keys, ["colour", "shape"]);
     pbft("status --wait-stable");
@@ -84,7 +52,7 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
 async fn r22_a_change_waits_until_every_replica_can_run_it() {
-    let plan = released_plan_in_memory();
+    let plan = released_plan();
     let mut network = Network::new(&plan).await;
     let last = network.ids()[3];
     network.others(last).into_iter().for_each(|id| network.start(id));
@@ -94,19 +62,16 @@ async fn r22_a_change_waits_until_every_replica_can_run_it() {
     let next_version = (plan.store_version + 1).to_string();
     let change = |timeout: &str| {
         let mut command = pbft();
-        command.args(["change", "version", "--service", &next_version, "-o", "json", "--timeout", timeout]);
+        command.args(["change", "version", "--service-version", &next_version, "-o", "json", "--timeout", timeout]);
         command.env("PBFT_HOME", &operator);
         serde_json::from_slice::<serde_json::Value>(&command.output().unwrap().stdout).unwrap()
     };
     let put = || stdout(released("pbft").args(["put", "key", "value", "--timeout=90s"]).env("PBFT_HOME", &client));
 
     put();
-    // A release that has the next version makes the change together with this build.
-    if released_plan().store_version == plan.store_version {
-        assert_eq!(change("10s")["error"]["code"], "NotReady");
-        assert_eq!(network.drain(last), Some(0));
-        network.start(last);
-    }
+    assert_eq!(change("10s")["error"]["code"], "NotReady");
+    assert_eq!(network.drain(last), Some(0));
+    network.start(last);
     assert_eq!(change("90s")["epoch"], 1);
     put();
 }
@@ -114,7 +79,7 @@ async fn r22_a_change_waits_until_every_replica_can_run_it() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
 async fn r22_the_data_of_a_released_cluster_moves_to_disk_under_load_and_crashes() {
-    let mut network = Network::new(&released_plan_in_memory().with_short_log()).await;
+    let mut network = Network::new(&Plan { store_version: 2, protocol_version: 1, ..Plan::of(4) }.with_short_log()).await;
     for id in network.ids() {
         network.spawn(id, released("pbftd").arg("start"));
     }
@@ -127,7 +92,7 @@ async fn r22_the_data_of_a_released_cluster_moves_to_disk_under_load_and_crashes
     }
     stdout(
         pbft()
-            .args(["change", "version", "--service", "4", "--protocol", "2", "--timeout", "90s"])
+            .args(["change", "version", "--service-version", "4", "--protocol-version", "2", "--timeout", "90s"])
             .env("PBFT_HOME", network.operator_home()),
     );
     for id in network.ids() {
