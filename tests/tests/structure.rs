@@ -189,3 +189,24 @@ fn sources(folders: &[&str]) -> BTreeMap<PathBuf, String> {
     }
     sources
 }
+
+#[test]
+fn no_help_of_an_option_types_its_default_or_its_limit_as_a_number() {
+    let precedes_number = |text: &str, words: &str| text.split(words).skip(1).any(|rest| rest.starts_with(char::is_numeric));
+    let mut typed = Vec::new();
+    for (path, source) in sources(&["crates"]) {
+        let mut help = String::new();
+        for line in source.lines().map(str::trim) {
+            if let Some(comment) = line.strip_prefix("///") {
+                help.push_str(&comment.to_lowercase());
+                continue;
+            }
+            let phrases = ["default is ", "default: ", "defaults to ", "at most ", "up to "];
+            if line.starts_with("#[arg(") && phrases.iter().any(|words| precedes_number(&help, words)) {
+                typed.push(format!("{}:{help}", path.display()));
+            }
+            help.clear();
+        }
+    }
+    assert!(typed.is_empty(), "use #[arg(help = format!(..))] with the constant: {typed:#?}");
+}

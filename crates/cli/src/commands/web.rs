@@ -2,7 +2,7 @@
 
 use pbft_live_view::hub::Hub;
 use pbft_live_view::monitor::Monitor;
-use pbft_live_view::server::Server;
+use pbft_live_view::server::{DEFAULT_PORT, Server};
 use pbft_node::ExitCode;
 use pbft_toolkit::ceremony::Names;
 use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home};
@@ -21,7 +21,10 @@ use tokio::runtime::Runtime;
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft web --home net/client-0\n  pbft web --home client --listen 127.0.0.1:8000")]
 pub struct Web {
-    /// The IP address and TCP port to listen on. Port 0 picks a free port. [default: 127.0.0.1:7080, or a free port]
+    #[arg(help = format!(
+        "The IP address and TCP port to listen on. Port 0 picks a free port. [default: 127.0.0.1:{DEFAULT_PORT}, or a free \
+         port]"
+    ))]
     #[arg(long, value_name = "ADDRESS")]
     listen: Option<SocketAddr>,
     /// Let the live view listen on an address other than loopback. It has no TLS, so anyone on the path can read its token.

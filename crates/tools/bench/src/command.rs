@@ -27,6 +27,7 @@ use pbft_toolkit::link_options::LinkOptions;
 use pbft_toolkit::output::{FormatOption, by_ok, print_stderr};
 use pbft_toolkit::profile::Profile;
 use pbft_toolkit::progress::Progress;
+use pbft_toolkit::service_options::protocol_help;
 use pbft_toolkit::testnet::Service;
 use serde::Serialize;
 use std::num::NonZeroUsize;
@@ -34,6 +35,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 const DEFAULT_REPLICAS: u32 = 4;
+const MAX_BACKLOG_MEGABYTES: u32 = 100;
 
 /// Measure a cluster's throughput, latency and cost per operation.
 ///
@@ -43,7 +45,7 @@ const DEFAULT_REPLICAS: u32 = 4;
 #[derive(Debug, clap::Args)]
 #[command(after_help = after_help())]
 pub struct Bench {
-    /// Number of replicas; at least 4. [default: 4]
+    #[arg(help = format!("Number of replicas; at least 4. [default: {DEFAULT_REPLICAS}]"))]
     #[arg(long, value_name = "N")]
     replicas: Option<u32>,
     /// Number of clients, each with its own key and connections.
@@ -100,7 +102,7 @@ pub struct Bench {
     /// Give the last replica a fault.
     #[arg(long, value_enum, value_name = "FAULT", conflicts_with_all = ["home", "etcd", "floor", "wide_area"])]
     impair: Option<Impairment>,
-    /// The version of the protocol. The default is 2; 1 always runs the COMMIT round.
+    #[arg(help = protocol_help())]
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
     #[arg(conflicts_with_all = ["home", "etcd", "floor"])]
     protocol_version: Option<u16>,
@@ -133,8 +135,12 @@ pub struct Bench {
     #[arg(long, conflicts_with_all = ["home", "sweep", "floor", "rate", "byzantine", "service", "clients", "in_flight"])]
     #[arg(conflicts_with_all = ["payload", "keys", "ops_per_request", "duration", "warmup"])]
     wide_area: bool,
-    /// With --wide-area: the megabytes that a restarted replica catches up on, at most 100. 0 skips this measurement.
-    #[arg(long, value_name = "MB", default_value_t = 10, requires = "wide_area", value_parser = clap::value_parser!(u32).range(..=100))]
+    #[arg(help = format!(
+        "With --wide-area: the megabytes that a restarted replica catches up on, at most {MAX_BACKLOG_MEGABYTES}. 0 skips \
+         this measurement"
+    ))]
+    #[arg(long, value_name = "MB", default_value_t = 10, requires = "wide_area")]
+    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(MAX_BACKLOG_MEGABYTES)))]
     backlog: u32,
     #[command(flatten)]
     format: FormatOption,

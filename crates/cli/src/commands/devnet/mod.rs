@@ -10,6 +10,7 @@ pub use options::Devnet;
 
 use display::StatusDisplay;
 use events::{Event, Rates};
+use options::{BASE_PORT, CLIENTS, REPLICAS};
 use pbft_bench::strategies::liars;
 use pbft_byzantine::Lie;
 use pbft_client::Client;
@@ -37,10 +38,6 @@ use std::time::Duration;
 /// Time allowed for the replicas to start and connect to each other.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
-/// The defaults for a new network.
-const REPLICAS: u32 = 4;
-const CLIENTS: u32 = 2;
-const BASE_PORT: u16 = 7100;
 
 impl Devnet {
     pub fn run(self) -> ExitCode {

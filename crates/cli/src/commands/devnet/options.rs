@@ -3,7 +3,8 @@
 use pbft_bench::strategies::{parse_liar, strategies};
 use pbft_byzantine::Lie;
 use pbft_gateway_program::DEFAULT_ADDRESS;
-use pbft_live_view::control::Spare;
+use pbft_live_view::control::{MAX_REPLICAS, Spare};
+use pbft_live_view::server::DEFAULT_PORT;
 use pbft_localnet::{Link, Links};
 use pbft_message::ReplicaId;
 use pbft_toolkit::failure::Failure;
@@ -13,6 +14,11 @@ use pbft_toolkit::profile::Profile;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+/// The defaults for a new network.
+pub(super) const REPLICAS: u32 = 4;
+pub(super) const CLIENTS: u32 = 2;
+pub(super) const BASE_PORT: u16 = 7100;
+
 /// Run a local cluster in the foreground, for experiments.
 ///
 /// Each replica is a separate process and logs to replica.log in its home. Ctrl-C, SIGTERM or SIGHUP stops them all.
@@ -20,10 +26,12 @@ use std::path::PathBuf;
 #[derive(clap::Args)]
 #[command(after_help = after_help())]
 pub struct Devnet {
-    /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones. [default: 4]
+    #[arg(help = format!(
+        "Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones. [default: {REPLICAS}]"
+    ))]
     #[arg(long, value_name = "N")]
     pub(super) replicas: Option<u32>,
-    /// Number of clients to create keys and a home for. [default: 2]
+    #[arg(help = format!("Number of clients to create keys and a home for. [default: {CLIENTS}]"))]
     #[arg(long, value_name = "C", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(super) clients: Option<u32>,
     /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
@@ -32,20 +40,29 @@ pub struct Devnet {
     /// Directory for the homes: missing, empty, or holding a network to restart. The default is a temporary directory.
     #[arg(long, value_name = "DIR")]
     pub(super) home: Option<PathBuf>,
-    /// Replica i listens on local port P + i, for both QUIC (UDP) and HTTP monitoring (TCP). 0 picks free ports.
-    /// [default: 7100]
+    #[arg(help = format!(
+        "Replica i listens on local port P + i, for both QUIC (UDP) and HTTP monitoring (TCP). 0 picks free ports. \
+         [default: {BASE_PORT}]"
+    ))]
     #[arg(long, value_name = "P")]
     pub(super) base_port: Option<u16>,
     /// The network between the replicas, which sets the timers and the minimum bandwidth. [default: lan]
     #[arg(long, value_enum)]
     pub(super) profile: Option<Profile>,
-    /// Also serve the etcd API on a loopback address, as the network's last client. [default: 127.0.0.1:2379]
+    #[arg(help = format!(
+        "Also serve the etcd API on a loopback address, as the network's last client. [default: {DEFAULT_ADDRESS}]"
+    ))]
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = DEFAULT_ADDRESS)]
     pub(super) etcd: Option<SocketAddr>,
-    /// Also serve the live view: a page that shows the messages and injects faults. For 4 to 10 replicas.
+    #[arg(help = format!(
+        "Also serve the live view: a page that shows the messages and injects faults. For 4 to {MAX_REPLICAS} replicas"
+    ))]
     #[arg(long)]
     pub(super) web: bool,
-    /// The live view's IP address and TCP port. Port 0 picks a free port. [default: 127.0.0.1:7080, or a free port]
+    #[arg(help = format!(
+        "The live view's IP address and TCP port. Port 0 picks a free port. [default: 127.0.0.1:{DEFAULT_PORT}, or a free \
+         port]"
+    ))]
     #[arg(long, value_name = "ADDRESS", requires = "web")]
     pub(super) web_listen: Option<SocketAddr>,
     /// Let the live view listen on an address other than loopback. It has no TLS, so anyone on the path can read its token.

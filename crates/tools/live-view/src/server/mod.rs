@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// The number of connections that may wait to be accepted.
 const BACKLOG: u16 = 1024;
-const DEFAULT_PORT: u16 = 7080;
+pub const DEFAULT_PORT: u16 = 7080;
 /// Maximum number of open connections. A new one evicts the oldest that has not shown the token.
 const MAX_CONNECTIONS: usize = 64;
 /// Pause after a failed accept, which usually means that no file descriptor is free.
