@@ -68,7 +68,7 @@ fn a_fill_writes_each_key_once_and_can_be_skipped_for_reads() {
 
 #[test]
 fn a_cluster_with_store_version_1_is_measured_with_operations() {
-    let network = Network::start_with(None, &["--service-version", "1"]);
+    let network = Network::start_with_store(None, 1);
     let home = network.client();
     let found = measure(|duration| bench(&["--home", path(&home), "--keys", "20", "--reads", "50", "--duration", duration]));
     check_answers(&found);

@@ -2,7 +2,7 @@
 
 use pbft_client::Client;
 use pbft_localnet::{Cluster, free_ports, wait_until};
-use pbft_message::ReplicaId;
+use pbft_message::{Genesis, ReplicaId, ServiceSettings};
 use pbft_node::ReplicaConfig;
 use serde_json::Value;
 use std::ffi::OsString;
@@ -16,6 +16,17 @@ use tempfile::TempDir;
 
 /// The limit for every wait. Only a hung test should reach it.
 const MAX_WAIT: Duration = Duration::from_secs(60);
+
+/// Gives an unused test network an earlier version of the store, and the protocol version that came with it.
+pub fn set_store_version(testnet: &Path, version: u32) {
+    let mut genesis: Genesis = toml::from_str(&fs::read_to_string(testnet.join("genesis.toml")).unwrap()).unwrap();
+    genesis.set_service_settings(ServiceSettings { version, ..genesis.service_settings() });
+    genesis.set_protocol_version(if version < 3 { 1 } else { 2 });
+    let homes = fs::read_dir(testnet).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
+    for folder in homes.chain([testnet.to_owned()]) {
+        fs::write(folder.join("genesis.toml"), toml::to_string(&genesis).unwrap()).unwrap();
+    }
+}
 
 /// The exit code and output of a command.
 #[derive(Debug)]
@@ -165,6 +176,15 @@ impl Network {
 
     /// Like [`Self::start`], with further options for `pbft testnet`.
     pub fn start_with(strategy: Option<&str>, options: &[&str]) -> Self {
+        Self::start_edited(strategy, options, |_| {})
+    }
+
+    /// Like [`Self::start`], for a cluster that was founded with an earlier version of the store.
+    pub fn start_with_store(strategy: Option<&str>, version: u32) -> Self {
+        Self::start_edited(strategy, &[], |testnet| set_store_version(testnet, version))
+    }
+
+    fn start_edited(strategy: Option<&str>, options: &[&str], edit: impl FnOnce(&Path)) -> Self {
         let folder = tempfile::tempdir().unwrap();
         // `--base-port` needs consecutive ports.
         let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
@@ -173,6 +193,7 @@ impl Network {
         let testnet = ["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port];
         let made = pbft(&[&testnet, options].concat());
         assert_eq!(made.code, 0, "{made:?}");
+        edit(&output);
         let genesis = toml::from_str(&fs::read_to_string(output.join("genesis.toml")).unwrap()).unwrap();
         let mut network = Self { cluster: Cluster::new(&output, genesis, addresses, None).unwrap(), folder };
         network.cluster.program = env!("CARGO_BIN_EXE_pbft").into();

@@ -326,7 +326,7 @@ fn a_watch_and_a_lock_survive_a_liar_and_a_dead_primary_and_a_holder_stops_witho
 
 #[test]
 fn a_store_of_version_1_serves_the_released_forms_and_names_the_remedy_for_the_others() {
-    let network = Network::start_with(None, &["--service-version", "1"]);
+    let network = Network::start_with_store(None, 1);
     assert_eq!(network.json_with_input(&["put", "a"], b"1").0, 0);
     assert_eq!((text(&network, "get a"), text(&network, "del a")), ("1".into(), "deleted; revision 3\n".into()));
     let lines = "get a --prefix,get a --rev 2,del a b,put a 1 --lease 1,watch a,compact 2,lease list,lock a,elect a b,elect -l a";

@@ -28,7 +28,7 @@ pub struct Plan {
     pub reach_clients: Vec<String>,
     /// The replicated service.
     pub service: Service,
-    /// The service version and the quota.
+    /// The quota and the protocol version.
     pub service_options: ServiceOptions,
     /// The timers and the minimum bandwidth.
     pub tuning: Tuning,

@@ -28,7 +28,7 @@ pub struct Combine {
     cards: Vec<PathBuf>,
     /// Add the cards to the running cluster of this client's or operator's home. Its operators must still admit the new keys.
     #[arg(long, value_name = "HOME")]
-    #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "open", "test_network", "quota_bytes", "service_version", "protocol_version"])]
+    #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "open", "test_network", "quota_bytes", "protocol_version"])]
     join: Option<PathBuf>,
     /// The cluster's name.
     #[arg(long, default_value = "cluster", value_parser = parse_name)]
@@ -97,8 +97,6 @@ impl Combine {
         }
         if self.founder_accounts || !(self.accounts || self.open) {
             Founders::add_to(&mut genesis, &founders(&cards));
-            let message = "the founders' accounts need store version 4: leave out --service-version, or give --accounts or --open";
-            Founders::of(&genesis).ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", message))?;
         }
         genesis.check().map_err(Failure::configuration)?;
         check_accounts(&genesis).map_err(Failure::configuration)?;

@@ -8,13 +8,13 @@ use pbft_crypto::PublicKey;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
 use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
-use pbft_services::kv::{ACCESS_STORE_VERSION, NEWEST_STORE_VERSION};
+use pbft_services::kv::ACCESS_STORE_VERSION;
 use pbft_toolkit::ceremony::{PublicKeys, Role};
 use pbft_toolkit::client_home::read_genesis;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, write_failure};
 use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
-use pbft_toolkit::service_options::{STORE_VERSION, ServiceOptions};
+use pbft_toolkit::service_options::ServiceOptions;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -147,17 +147,18 @@ impl Finalise {
         let mut genesis = read_genesis(&self.draft)?;
         self.check_startable(&genesis)?;
         let text = read_text(&self.draft, Limit::GENESIS).map_err(|error| self.failure(error))?;
-        let may_be_in_use = draft::may_be_finalised(&text, &genesis);
-        // A cluster that depends on this file can change its parameters, but not its genesis.
-        if let Some(hazard) = genesis.hazards().first().filter(|_| !may_be_in_use) {
-            return Err(self.failure(hazard));
-        }
-        self.set_service_settings(&mut genesis, may_be_in_use)?;
-        // The protocol version affects the size of the largest message.
-        genesis.check().map_err(|error| self.failure(error))?;
+        let former_id = draft::may_be_finalised(&text, &genesis).then(|| genesis.cluster_id());
+        self.service_options.apply(&mut genesis)?;
         if self.accounts {
             genesis.require_accounts();
         }
+        // A cluster that depends on this file can change its parameters, but not its genesis.
+        let is_unchanged = former_id == Some(genesis.cluster_id());
+        if let Some(hazard) = genesis.hazards().first().filter(|_| !is_unchanged) {
+            return Err(self.failure(hazard));
+        }
+        // The protocol version affects the size of the largest message.
+        genesis.check().map_err(|error| self.failure(error))?;
         check_accounts(&genesis).map_err(|problem| self.failure(problem))?;
         if is_open(&genesis) && !self.open {
             let message = "without accounts, any one client could read and erase every key: give --accounts, or --open if all \
@@ -165,6 +166,13 @@ impl Finalise {
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
         write_finalised(&self.genesis, &genesis)?;
+        if let Some(former_id) = former_id.filter(|_| !is_unchanged) {
+            print_warning(&format!(
+                "{} is not marked as a draft, and is a valid genesis of cluster {former_id}. The new file founds another cluster: \
+                 if that one exists, keep using its own genesis",
+                self.draft.display()
+            ));
+        }
         for warning in warnings(&genesis) {
             print_warning(&format!("{}: {warning}", self.draft.display()));
         }
@@ -173,25 +181,6 @@ impl Finalise {
 
     fn failure(&self, problem: impl Display) -> Failure {
         Failure::configuration(format!("{}: {problem}", self.draft.display()))
-    }
-
-    /// Sets the service version and the quota. A file that a cluster may depend on keeps its id, unless an option is given.
-    fn set_service_settings(&self, genesis: &mut Genesis, may_be_in_use: bool) -> Result<(), Failure> {
-        let path = self.draft.display();
-        if may_be_in_use && let Some(version) = self.service_options.protocol_alone() {
-            genesis.set_protocol_version(version);
-            return Ok(());
-        }
-        if self.service_options.is_given() || !may_be_in_use {
-            return self.service_options.apply(genesis);
-        }
-        if genesis.service.name == "kv" && genesis.service_settings().version < STORE_VERSION {
-            print_warning(&format!(
-                "{path} is not marked as a draft, so it keeps its cluster id and service version 1, which has no history, leases or \
-                 quota. For a new cluster, finalise it with --service-version {NEWEST_STORE_VERSION}"
-            ));
-        }
-        Ok(())
     }
 
     /// Refuses a valid genesis with which a member could not start.
@@ -213,10 +202,8 @@ impl Finalise {
 /// Refuses a genesis that requires accounts which nobody could create.
 pub fn check_accounts(genesis: &Genesis) -> Result<(), &'static str> {
     if genesis.has_accounts() && (genesis.operators.is_empty() || genesis.service_settings().version < ACCESS_STORE_VERSION) {
-        return Err(
-            "accounts need at least one operator to sign them, and the key-value store in version 3 or later: add an operator, or \
-                    give --open for a cluster in which every client may read and erase every key",
-        );
+        return Err("accounts need at least one operator to sign them, and the key-value store: add an operator, or \
+                    give --open for a cluster in which every client may read and erase every key");
     }
     Ok(())
 }

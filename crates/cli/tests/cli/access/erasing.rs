@@ -153,7 +153,7 @@ fn r38_resealing_leaves_each_account_its_own_bytes_and_no_old_value() {
 
 #[test]
 fn r38_under_store_version_5_resealing_spares_the_quota_and_reports_the_old_values() {
-    let network = Network::start_with(None, &["--service-version", "5"]);
+    let network = Network::start_with_store(None, 5);
     create_accounts(&network);
     write_as_beta(&network);
     seal(&network);

@@ -1,6 +1,6 @@
 //! No operator decides alone, and no change weakens the cluster by accident.
 
-use super::approvals::{approve, pending, post, start, start_with};
+use super::approvals::{approve, pending, post, start};
 use super::{CARDS, Founders, NAMES, adopt, signing_key};
 use crate::harness::{Network, Shell, assert_contains};
 use serde_json::json;
@@ -43,7 +43,10 @@ fn r36_a_withdrawn_approval_does_not_count_in_an_exported_file() {
 
 #[test]
 fn r36_a_cluster_that_cannot_enforce_a_withdrawal_says_so_until_its_store_is_upgraded() {
-    let (_network, shell) = start_with(" --service-version 5");
+    let (founders, shell) = Founders::new("replica,operator,client");
+    shell.succeed(&format!("ceremony combine {CARDS} --profile lan --protocol-version 2"));
+    shell.script("sed -Ei 's/store [0-9]+,/store 5,/' cluster.toml");
+    let (_network, shell) = (founders.start(&shell), shell.with("PBFT_HOME", "alpha/operator"));
     let id = post(&shell, "change quota 4GiB --post");
     assert_contains(shell.fail(&format!("proposal withdraw {id}"), 4, "NotWithdrawn"), "a copy of it still counts");
     assert!(pending(&shell).is_empty());

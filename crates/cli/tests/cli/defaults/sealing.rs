@@ -8,7 +8,7 @@ const AS_OPERATOR: &str = "--home net/operator";
 
 #[test]
 fn r38_neither_a_shared_secret_nor_a_revealed_key_gives_away_more_than_was_meant() {
-    let mut network = Network::start_with(Some("wrong-replier"), &["--service-version", "5"]);
+    let mut network = Network::start_with_store(Some("wrong-replier"), 5);
     let secret = network.succeed("secret create")["secret"].as_str().unwrap().to_owned();
     only_authorised_keys_get_a_secret(&network, &secret);
     only_a_key_that_forges_nothing_is_revealed(&network, &secret);
