@@ -250,7 +250,7 @@ fn r22_a_successor_is_recovered_from_both_kinds_of_backup_and_a_damaged_home() {
 #[test]
 #[ignore = "a long scenario"]
 fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it() {
-    let mut network = Network::start_with(None, &["--service-version", "2"]);
+    let mut network = Network::start_with_store(None, 2);
     network.restart_with_short_journals();
     write(&network, 0..30);
     let lease = network.succeed("lease grant 600")["lease"].as_str().unwrap().to_owned();

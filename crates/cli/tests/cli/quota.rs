@@ -27,36 +27,24 @@ fn testnet_sets_the_version_and_the_quota() {
         assert_eq!(output.exists(), made.code == 0);
         (made.code == 0).then(|| pbft_json(&["genesis", "show", path(&output.join("genesis.toml"))]).1).ok_or(made.code)
     };
-    for (options, expected) in [
-        ("", json!([6, 2_u64 << 30])),
-        ("--service-version 2", json!([2, 2_u64 << 30])),
-        ("--quota 64MiB", json!([6, 64 << 20])),
-        ("--service-version 1", json!([1, null])),
-        ("--service null", json!([1, null])),
-    ] {
+    for (options, expected) in
+        [("", json!([6, 2_u64 << 30])), ("--quota 64MiB", json!([6, 64 << 20])), ("--service null", json!([1, null]))]
+    {
         let shown = testnet(options).unwrap();
         assert_eq!((settings(&shown), &shown["name"]), (expected, &json!("testnet")), "{options}");
     }
-    for (options, expected) in
-        [("--service kv", 3), ("--service-version 5", 2), ("--protocol-version 1", 1), ("--service-version=2", 1)]
-    {
+    for (options, expected) in [("--service kv", 3), ("--protocol-version 1", 1)] {
         assert_eq!(testnet(options).unwrap()["protocol_version"], expected, "{options}");
     }
-    for options in [
-        "--protocol-version 4",
-        "--quota 1023",
-        "--quota 2TiB",
-        "--quota 5M",
-        "--service-version 7",
-        "--service-version 1 --quota 1MiB",
-        "--service null --quota 1MiB",
-    ] {
+    for options in
+        ["--protocol-version 4", "--quota 1023", "--quota 2TiB", "--quota 5M", "--service-version 5", "--service null --quota 1MiB"]
+    {
         assert_eq!(testnet(options), Err(2), "{options}");
     }
 }
 
 #[test]
-fn the_ceremony_makes_the_newest_version_and_a_finalised_genesis_keeps_its_id() {
+fn the_ceremony_makes_the_newest_version_also_from_a_file_that_is_not_marked_as_a_draft() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| path(&folder.path().join(name)).to_owned();
     for id in 0..4 {
@@ -73,13 +61,16 @@ fn the_ceremony_makes_the_newest_version_and_a_finalised_genesis_keeps_its_id() 
     assert_eq!((settings(&small), &small["name"]), (json!([6, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
-    // Release 0.1.0 writes no opening comment.
-    fs::write(file("released"), draft.split_once('\n').unwrap().1).unwrap();
-    let kept = finalise("released", "kept", &[]);
-    assert_eq!(kept.json(), pbft_json(&["genesis", "show", &file("released")]).1);
-    assert!(kept.stderr.contains("--service-version 6"), "{kept:?}");
-    let faster = finalise("released", "faster", &["--protocol-version", "2"]).json();
-    assert_eq!((settings(&faster), &faster["protocol_version"]), (json!([1, null]), &json!(2)));
+    fs::write(file("unmarked"), draft.split_once('\n').unwrap().1).unwrap();
+    let former = pbft_json(&["genesis", "show", &file("unmarked")]).1;
+    assert_eq!(settings(&former), json!([1, null]), "a name without a suffix");
+    let founded = finalise("unmarked", "founded", &[]);
+    assert_eq!((settings(&founded.json()), &founded.json()["protocol_version"]), (json!([6, 2_u64 << 30]), &json!(3)));
+    assert!(founded.stderr.contains(former["cluster_id"].as_str().unwrap()), "{founded:?}");
+
+    let name = format!("ledger (store 4, quota 4096) (protocol version 2), from state {}", "0".repeat(64));
+    fs::write(file("successor"), draft.replace("ledger", &name)).unwrap();
+    assert_eq!(finalise("successor", "kept", &[]).json(), pbft_json(&["genesis", "show", &file("successor")]).1);
 
     fs::write(file("custom"), draft.replace("\"kv\"", "\"counter\"")).unwrap();
     assert_eq!(settings(&finalise("custom", "counter", &[]).json()), json!([1, null]));
@@ -127,7 +118,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
 #[test]
 #[ignore = "a long scenario"]
 fn backups_and_a_successor_keep_the_version_and_the_quota() {
-    let mut network = Network::start_with(None, &["--service-version", "1"]);
+    let mut network = Network::start_with_store(None, 1);
     network.succeed("put a 1");
     let raised = network.succeed(&format!("change version --service-version 2 {AS_OPERATOR}"));
     assert!(raised["warnings"].to_string().contains("a release that lacks these versions"), "{raised}");
@@ -169,7 +160,7 @@ fn file_sizes(network: &Network, replica: usize, extension: &str) -> Vec<u64> {
 #[test]
 #[ignore = "a long scenario"]
 fn compacted_data_leaves_the_snapshots_of_version_2_without_further_writes() {
-    let mut network = Network::start_with(None, &["--service-version", "2"]);
+    let mut network = Network::start_with_store(None, 2);
     network.restart_with_short_journals();
     for number in 0..8 {
         let key = format!("large/{number}");

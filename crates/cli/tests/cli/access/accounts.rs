@@ -187,7 +187,8 @@ fn r28_doctor_and_a_metric_report_the_accounts_whose_clients_are_refused() {
 fn r28_a_signer_works_out_the_warnings_although_the_drafter_has_removed_them() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/operator");
-    shell.succeed("testnet --replicas 4 --output net --service-version 3");
+    shell.succeed("testnet --replicas 4 --output net");
+    crate::harness::set_store_version(&folder.path().join("net"), 3);
     let accounts = ["create a --read ..", "create b --read .. --compact"];
     for edit in accounts.into_iter().chain(["guard j --threshold 1 --of a", "revoke a --all", "revoke default --read-write .."]) {
         shell.succeed(&format!("account {edit} --offline"));

@@ -85,7 +85,7 @@ fn r37_a_suspended_key_loses_its_joint_writes_and_its_gateway_says_why_it_fails(
 
 #[test]
 fn r37_an_upgrade_ends_the_joint_writes_of_keys_that_were_suspended_before_it() {
-    let network = Network::start_with(None, &["--service-version", "4"]);
+    let network = Network::start_with_store(None, 4);
     super::create_accounts(&network);
     let guard = network.succeed(&format!("account guard shared/log/ --threshold 2 --of alpha,beta --append {AS_OPERATOR}"));
     assert_contains(guard["warnings"].to_string(), "version 5");

@@ -150,7 +150,7 @@ fn r28_a_lock_and_an_import_reach_only_the_callers_keys() {
 
 #[test]
 fn r28_a_gateway_that_gets_an_account_keeps_asking_for_passwords() {
-    let network = Network::start_with(None, &["--service-version", "3"]);
+    let network = Network::start_with_store(None, 3);
     let mut gateway = Gateway::start(&network, "net/client-0", &[]);
     enable_users(&mut gateway);
     network.succeed("status --wait-stable");
