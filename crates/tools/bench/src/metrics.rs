@@ -1,16 +1,12 @@
 //! Scrapes a replica's `/metrics` page. If the page is unavailable, the figures derived from it are absent from the report.
 
+use pbft_node::{PageLimits, fetch_page};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 
-/// The scrape timeout, long enough for a busy replica.
-const SCRAPE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The limit on the size of a response.
-const MAX_RESPONSE_BYTES: u64 = 4 << 20;
+/// The time is long enough for a busy replica.
+const LIMITS: PageLimits = PageLimits { time: Duration::from_secs(2), bytes: 4 << 20 };
 
 /// The samples of a page in Prometheus text format, keyed by name and labels as they appear on the page.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,9 +15,8 @@ pub struct Metrics(BTreeMap<String, f64>);
 impl Metrics {
     /// Fetches a replica's metrics. Returns `None` if the request fails.
     pub async fn scrape(address: SocketAddr) -> Option<Self> {
-        let text = timeout(SCRAPE_TIMEOUT, get(address)).await.ok()?.ok()?;
-        let (head, body) = text.split_once("\r\n\r\n")?;
-        head.lines().next()?.contains(" 200").then(|| Self::parse(body))
+        let (is_ok, text) = fetch_page(address, "/metrics", LIMITS).await.ok()?;
+        is_ok.then(|| Self::parse(&text))
     }
 
     fn parse(text: &str) -> Self {
@@ -53,19 +48,9 @@ impl Metrics {
     }
 }
 
-/// Uses HTTP/1.0, so that the response is not chunked and ends when the connection closes.
-async fn get(address: SocketAddr) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address).await?;
-    stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
-    let mut text = String::new();
-    stream.take(MAX_RESPONSE_BYTES).read_to_string(&mut text).await?;
-    Ok(text)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::net::TcpListener;
 
     const BEFORE: &str = "# HELP pbft_journal_syncs_total Fsyncs.\n# TYPE pbft_journal_syncs_total counter\n\
          pbft_journal_syncs_total 10\npbft_stage_cpu_seconds_total{stage=\"verify\"} 1.5\n";
@@ -80,21 +65,5 @@ mod tests {
         assert_eq!([after.sum("pbft_stage_cpu_seconds_total"), after.sum("pbft_stage")], [2.25, 0.0]);
         let stages = after.increase_by_label(&before, "pbft_stage_cpu_seconds_total");
         assert_eq!(stages, BTreeMap::from([("hash".to_owned(), 0.25), ("verify".to_owned(), 0.5)]));
-    }
-
-    #[tokio::test]
-    async fn the_response_is_read_to_its_end() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let serve = async move {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let mut request = [0; 64];
-            assert!(stream.read(&mut request).await.unwrap() > 0 && request.starts_with(b"GET /metrics "));
-            let answer = format!("HTTP/1.0 200 OK\r\ncontent-type: text/plain\r\n\r\n{BEFORE}");
-            stream.write_all(answer.as_bytes()).await.unwrap();
-        };
-        let (scraped, ()) = tokio::join!(Metrics::scrape(address), serve);
-        assert_eq!(scraped, Some(Metrics::parse(BEFORE)));
-        assert_eq!(Metrics::scrape(address).await, None);
     }
 }
