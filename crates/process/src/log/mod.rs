@@ -11,9 +11,11 @@ use crate::log::rate_limit::LogRateLimiter;
 use crate::variables::unknown_variables;
 use std::io::IsTerminal;
 use std::str::FromStr;
+use tracing::Level;
+use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
-use tracing_subscriber::{EnvFilter, Layer, fmt, registry};
+use tracing_subscriber::{Layer, fmt, registry};
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -37,11 +39,12 @@ impl FromStr for LogFormat {
     }
 }
 
-/// Sends log lines and panic messages to standard error. `PBFT_LOG` sets the filter in `RUST_LOG` syntax; the default is `info`.
+/// Sends log lines and panic messages to standard error. `PBFT_LOG` sets the levels, for example `info,pbft_network=debug`.
 ///
 /// A running replica never waits for the log's reader: if that falls behind, the oldest lines are dropped and counted.
 pub fn start_logging(format: LogFormat) {
-    let filter = EnvFilter::try_from_env("PBFT_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+    let parsed = parse_filter(&std::env::var_os("PBFT_LOG").unwrap_or_default().to_string_lossy());
+    let filter = parsed.as_ref().map_or_else(|_| default_filter(), Targets::clone);
     let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     // Ignore write errors such as a full disk or a closed pipe: reporting them would panic and stop the replica.
     let lines = fmt::layer().log_internal_errors(false).with_writer(|| Output).with_target(false).with_ansi(colour);
@@ -59,8 +62,34 @@ pub fn start_logging(format: LogFormat) {
             tracing::error!(event = "panic", thread = name, place, said, "a thread panicked: this is a bug");
             output::flush();
         }));
+        if let Err(error) = parsed {
+            tracing::warn!(event = "invalid_log_filter", "PBFT_LOG has no effect: {error}; write it like info,pbft_network=debug");
+        }
         for warning in unknown_variables() {
             tracing::warn!(event = "unknown_variable", "{warning}");
         }
+    }
+}
+
+fn default_filter() -> Targets {
+    Targets::new().with_default(Level::INFO)
+}
+
+fn parse_filter(text: &str) -> Result<Targets, ParseError> {
+    // `Targets` reads an empty directive as the level `error`.
+    let directives: Vec<&str> = text.split(',').map(str::trim).filter(|directive| !directive.is_empty()).collect();
+    if directives.is_empty() { Ok(default_filter()) } else { directives.join(",").parse() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_filter_has_a_level_for_each_module_and_defaults_to_info() {
+        assert_eq!(parse_filter("").unwrap(), default_filter());
+        let filter = parse_filter("info, pbft_network=debug,").unwrap();
+        assert_eq!(filter, default_filter().with_target("pbft_network", Level::DEBUG));
+        assert!(parse_filter("pbft_network=loud").is_err());
     }
 }
