@@ -149,7 +149,7 @@ fn read_only(folder: &Path) -> Server {
 fn the_server_leaves_loopback_only_if_that_is_allowed() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());
-    shell.succeed("testnet --output net");
+    shell.succeed("testnet --replicas 4 --output net");
     for line in ["web --home net/client-0 --listen", "devnet --home new --base-port 0 --web --web-listen"] {
         assert_contains(shell.fail(&format!("{line} 0.0.0.0:0"), 2, "Usage"), "SSH tunnel, or give --allow-unencrypted");
     }
