@@ -162,20 +162,24 @@ fn finalise_refuses_what_a_start_would_and_warns_of_an_unusable_cluster() {
 }
 
 #[test]
-fn adding_to_a_valid_genesis_that_is_not_marked_as_a_draft_warns() {
+fn adding_to_a_valid_genesis_that_is_not_marked_as_a_draft_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let add = |file: &Path, name| pbft(&["genesis", "add", path(file), "client", path(&public_keys(folder, name))]);
-    let marked = add(&draft(folder, "draft.toml"), "first");
+    let marked = add(&draft(folder, "marked.toml"), "first");
     assert_eq!((marked.code, marked.stderr.as_str()), (0, ""));
 
     let unmarked = folder.join("prod-genesis.toml");
     fs::copy(testnet(folder).join("genesis.toml"), &unmarked).unwrap();
-    let (_, before) = pbft_json(&["genesis", "show", path(&unmarked)]);
-    let added = add(&unmarked, "second");
-    let warning =
-        format!("is not marked as a draft, and was a valid genesis of cluster {}", before["cluster_id"].as_str().unwrap());
-    assert!(added.code == 0 && added.stderr.contains(&warning), "{added:?}");
+    let before = fs::read(&unmarked).unwrap();
+    let refused = add(&unmarked, "second");
+    assert!(refused.code == 3 && refused.stderr.contains("add to a copy named draft.toml"), "{refused:?}");
+    assert_eq!(fs::read(&unmarked).unwrap(), before);
+
+    let copy = folder.join("draft.toml");
+    fs::copy(&unmarked, &copy).unwrap();
+    let added = add(&copy, "third");
+    assert_eq!((added.code, added.stderr.as_str()), (0, ""));
 }
 
 #[test]

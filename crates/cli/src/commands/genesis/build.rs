@@ -89,14 +89,6 @@ impl Add {
         let edited = edited
             .ok_or_else(|| Failure::configuration(format!("{}: write the {list} as [[{list}]] tables", self.draft.display())))?;
         DRAFT.write(&self.draft, edited.as_bytes()).map_err(|error| write_failure(&self.draft, &error))?;
-        if draft::may_be_finalised(&text, &genesis) {
-            print_warning(&format!(
-                "{} is not marked as a draft, and was a valid genesis of cluster {}. If that cluster exists, remove the new entry \
-                 and use pbft client add",
-                self.draft.display(),
-                genesis.cluster_id()
-            ));
-        }
         Ok(number)
     }
 
@@ -108,8 +100,8 @@ impl Add {
         let genesis = parse_toml(&text).map_err(invalid)?;
         if draft::is_finalised(&self.draft, &text, &genesis) {
             let message = format!(
-                "{path} is a finalised genesis, and a change would make it another cluster's. To add a client to its cluster, use \
-                 pbft client add. For a new cluster, add to a draft, or to a copy named draft.toml without the opening comment"
+                "{path} is a complete genesis and not a draft, so a change would make it another cluster's. To add a client to its \
+                 cluster, use pbft client add. For a new cluster, add to a copy named draft.toml without the opening comment"
             );
             return Err(Failure::new(ExitCode::Configuration, "Finalised", message));
         }

@@ -34,11 +34,12 @@ fn with_header(header: &str, genesis: &Genesis) -> Result<String, Failure> {
     Ok(format!("{header}\n{}", toml::to_string_pretty(genesis).map_err(Failure::configuration)?))
 }
 
-/// Whether a cluster may depend on this file. Test networks and earlier releases write no header, so a valid `genesis.toml` counts
-/// too, unless it is marked as a draft and is outside a home.
+/// Whether a cluster may depend on this file. Test networks and earlier releases write no header, so any valid genesis counts,
+/// unless it is named `draft.toml`, or is marked as a draft and is not a home's genesis.
 pub fn is_finalised(path: &Path, text: &str, genesis: &Genesis) -> bool {
-    let is_draft = text.contains(DRAFT_HEADER) && !path.with_file_name("config.toml").exists();
-    text.contains(FINAL_HEADER) || (path.ends_with("genesis.toml") && !is_draft && genesis.check().is_ok())
+    let is_of_home = path.ends_with("genesis.toml") && path.with_file_name("config.toml").exists();
+    let is_draft = path.ends_with("draft.toml") || (text.contains(DRAFT_HEADER) && !is_of_home);
+    text.contains(FINAL_HEADER) || (!is_draft && genesis.check().is_ok())
 }
 
 /// Whether the text is a valid genesis that is not marked as a draft. Release 0.1.0 marks neither drafts nor finalised files.
