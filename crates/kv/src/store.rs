@@ -6,8 +6,8 @@ use crate::sealing::Sealing;
 use crate::{Error, Retries};
 use pbft_client::{Client, Receipt};
 use pbft_services::kv::{
-    ACCESS_STORE_VERSION, Action, ActionResult, Command, Denial, Entry, KeyRange, LeaseId, LeaseInfo, Login, Put, Range, RangeEnd,
-    RangeResult, Response, ResponseBody, StoreError,
+    ACCESS_STORE_VERSION, Action, ActionResult, Command, Denial, Entry, Invocation, KeyRange, LeaseId, LeaseInfo, Login, Put,
+    Range, RangeEnd, RangeResult, Response, ResponseBody, StoreError,
 };
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -116,7 +116,10 @@ impl Store {
     }
 
     fn encode(&self, command: &Command) -> Vec<u8> {
-        command.encode_as(self.login())
+        match self.login() {
+            Some(login) => Invocation { login: Some(login.clone()), command: command.clone() }.encode(),
+            None => command.encode(),
+        }
     }
 
     /// The underlying client.
@@ -287,7 +290,9 @@ impl Store {
 }
 
 fn holds_in_between(operation: &[u8], result: &[u8]) -> bool {
-    let Some((_, Command::Action(Action::Range(range)))) = Command::decode_as(operation) else { return false };
+    let Some(Invocation { command: Command::Action(Action::Range(range)), .. }) = Invocation::decode(operation) else {
+        return false;
+    };
     let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(result) else { return false };
     matches!(results.first(), Some(ActionResult::Range(result)) if range.holds_in_between(result))
 }

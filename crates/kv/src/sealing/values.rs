@@ -2,8 +2,8 @@
 
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Entry, Event, Expected, Interval, KeyRange, KvResult, Operand, Operation, Put, Range, Response,
-    ResponseBody, SecretId, SortField, Step, StepResult, Target, Transaction,
+    Action, ActionResult, Command, Entry, Event, Expected, Interval, Invocation, KeyRange, KvResult, Operand, Operation, Put,
+    Range, Response, ResponseBody, SecretId, SortField, Step, StepResult, Target, Transaction,
 };
 
 /// A value and its key.
@@ -219,7 +219,7 @@ pub fn sealed_values(request: &[u8], result: &[u8]) -> Vec<(Blob, Blob)> {
         let sealed = slots.into_iter().filter(|slot| SecretId::of_value(slot.value).is_some());
         found.extend(sealed.map(|slot| (slot.key.clone(), slot.value.clone())));
     };
-    if let Some((_, mut command)) = Command::decode_as(request) {
+    if let Some(Invocation { mut command, .. }) = Invocation::decode(request) {
         add(Sent::of_command(&mut command).written);
         Response::decode(result).into_iter().for_each(|mut response| add(in_response(&mut response.body)));
     } else if let Ok(mut operation) = Operation::decode(request) {

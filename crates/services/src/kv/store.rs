@@ -29,7 +29,7 @@ use super::state::{FIRST_REVISION, State};
 use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, Storage, framed_size};
 use super::version::{NEWEST_STORE_VERSION, StoreVersion};
 use super::work::{BatchBudget, Work};
-use super::{Command, KvResult, Login, Operation, Policy, Purge, Query, StoreError};
+use super::{Command, Invocation, KvResult, Login, Operation, Policy, Purge, Query, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
 use pbft_invariant::Checked;
 use pbft_message::{AccessEvent, Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
@@ -135,7 +135,7 @@ impl KeyValueStore {
 
     /// Decodes a command, if the store's version has it.
     fn command(&self, bytes: &[u8]) -> Option<(Option<Login>, Command)> {
-        let (login, command) = self.state.rules().has_commands.then(|| Command::decode_as(bytes))??;
+        let Invocation { login, command } = self.state.rules().has_commands.then(|| Invocation::decode(bytes))??;
         let is_known = command.first_version() <= self.state.version && (login.is_none() || self.state.rules().has_access_control);
         is_known.then_some((login, command))
     }

@@ -5,9 +5,9 @@ use super::register_text::entry_lines;
 use super::registered_versions::{OlderVersion, versions_before};
 use super::text::{author_text, lease_hex, quote, time_text};
 use pbft_services::kv::{
-    Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, JointState, JointWrite, KeyVersion, KvResult,
-    Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField,
-    Step, StepResult, Target, TimedHistory, Transaction,
+    Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, Invocation, JointState, JointWrite, KeyVersion,
+    KvResult, Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody,
+    SortField, Step, StepResult, Target, TimedHistory, Transaction,
 };
 use pbft_toolkit::ceremony::Names;
 
@@ -16,7 +16,7 @@ pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, Str
     let as_operation = || Some((operation_text(&Operation::decode(operation).ok()?), result_text(&KvResult::decode(result).ok()?)));
     let as_command = || {
         let outcome = Response::decode(result).map_or_else(refusal, |response| response_text(&response));
-        let (login, command) = Command::decode_as(operation)?;
+        let Invocation { login, command } = Invocation::decode(operation)?;
         let user = login.map(|login| format!(", for the user {:?}", login.user));
         Some((command_text(&command) + &user.unwrap_or_default(), outcome))
     };

@@ -10,7 +10,7 @@ use pbft_files::{ReadError, decode_text};
 use pbft_kv::{ValueKey, sealed_values};
 use pbft_message::{Blob, ClientId, InvalidReceipt, Receipt, Verified};
 use pbft_node::{ExitCode, escape};
-use pbft_services::kv::Command;
+use pbft_services::kv::Invocation;
 use pbft_toolkit::evidence::file::is_evidence;
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{input_name, read_input};
@@ -126,7 +126,7 @@ impl Proven {
     fn new(receipt: &Verified<Receipt>, is_store: bool) -> Self {
         let operation = |(operation, result): (&[u8], &[u8])| {
             let (request, outcome) = describe(operation, result, is_store);
-            let result = match Command::decode_as(operation) {
+            let result = match Invocation::decode(operation) {
                 _ if !is_store => json!({ "base64": BASE64.encode(result) }),
                 Some(_) => command_result_json(result),
                 None => result_json(result),

@@ -15,8 +15,9 @@ use pbft_protocol::execution::saved_hand_offs;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Compare, Condition, Entry, Interval, KeyRange, KeyValueStore, KvResult, Login, Operand,
-    Operation, Put, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target, Transaction,
+    Action, ActionResult, Command, Compare, Condition, Entry, Interval, Invocation, KeyRange, KeyValueStore, KvResult, Login,
+    Operand, Operation, Put, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target,
+    Transaction,
 };
 use pbft_storage::ChunkFiles;
 use pbft_toolkit::client_home::{ClientOptions, Cluster};
@@ -263,8 +264,9 @@ fn put_if_absent(key: &[u8], value: &[u8], store_version: u32, login: Option<&Lo
         return Operation::Transaction { compare, success: vec![Step::put(key, value)], failure: vec![] }.encode();
     }
     let conditions = vec![Condition { keys: KeyRange::key(key), relation: Relation::Equal, operand: Operand::Version(0) }];
-    Command::Transaction(vec![Transaction { conditions, success: vec![Action::Put(Put::new(key, value))], failure: vec![] }])
-        .encode_as(login)
+    let command =
+        Command::Transaction(vec![Transaction { conditions, success: vec![Action::Put(Put::new(key, value))], failure: vec![] }]);
+    Invocation { login: login.cloned(), command }.encode()
 }
 
 /// Sends the requests, and repeats the operations that find the store busy for as long as some of them run.

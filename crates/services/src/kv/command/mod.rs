@@ -6,6 +6,7 @@ mod check;
 mod denial;
 mod error;
 mod import;
+mod invocation;
 mod purge;
 mod query;
 mod register;
@@ -18,6 +19,7 @@ pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, Role
 pub use denial::Denial;
 pub use error::{JointError, StoreError};
 pub use import::{ImportPage, MAX_IMPORTED_REVISION};
+pub use invocation::Invocation;
 pub(super) use purge::Stage;
 pub use purge::{Purge, PurgeCursor, PurgeProgress};
 pub use query::{Cursor, Event, EventPage, Query, RightsVersion};

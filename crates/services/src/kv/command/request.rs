@@ -1,6 +1,6 @@
 //! The commands that clients send to a store of version 2.
 
-use super::{AuthCommand, ImportPage, Login, Purge, RegisterQuery, RegisterScope, Reseal};
+use super::{AuthCommand, ImportPage, Purge, RegisterQuery, RegisterScope, Reseal};
 use crate::kv::version::StoreVersion;
 use crate::kv::{RangeEnd, Relation};
 use pbft_crypto::Digest;
@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 
 /// The first bytes of an encoded command. No [`Operation`](crate::kv::Operation) starts with them.
 const PREFIX: &[u8] = b"\xfe\xff\xff\xff";
-/// The same for a command with a [`Login`].
-const LOGIN_PREFIX: &[u8] = b"\xfd\xff\xff\xff";
 
 /// The id of a lease. 0 means none.
 pub type LeaseId = u64;
@@ -263,22 +261,9 @@ impl Command {
         [PREFIX, &codec::encode(self)].concat()
     }
 
-    /// Decodes a command, or returns `None` for any other bytes.
+    /// Decodes a command, or returns `None` for any other bytes. [`Invocation`](super::Invocation) also decodes one with a login.
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes.strip_prefix(PREFIX)?).ok()
-    }
-
-    /// The bytes with which a gateway sends the command for one of its users. A login needs store version 3.
-    pub fn encode_as(&self, login: Option<&Login>) -> Vec<u8> {
-        login.map_or_else(|| self.encode(), |login| [LOGIN_PREFIX, &codec::encode(&(login, self))].concat())
-    }
-
-    /// Decodes a command with or without a login.
-    pub fn decode_as(bytes: &[u8]) -> Option<(Option<Login>, Self)> {
-        match bytes.strip_prefix(LOGIN_PREFIX) {
-            Some(rest) => codec::decode(rest).ok().map(|(login, command)| (Some(login), command)),
-            None => Some((None, Self::decode(bytes)?)),
-        }
     }
 
     /// The first version of the store that has the command. An earlier one must treat it as its released builds do.

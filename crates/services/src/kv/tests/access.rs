@@ -210,7 +210,9 @@ fn r28_released_programs_can_decode_a_denial() {
 #[test]
 fn r28_version_2_treats_the_new_commands_as_its_release_does() {
     let (mut fixture, login) = (Fixture::of_version(2), Login { user: ROOT.to_owned(), generation: None });
-    for bytes in [Command::Rights.encode(), proposal(b"").encode(), Command::Status.encode_as(Some(&login))] {
+    for bytes in
+        [Command::Rights.encode(), proposal(b"").encode(), Invocation { login: Some(login), command: Command::Status }.encode()]
+    {
         assert_eq!(fixture.store.execute(&fixture.context, &bytes), KvResult::Error(KvError::Malformed).encode());
         assert!(!fixture.store.is_read(&bytes));
     }

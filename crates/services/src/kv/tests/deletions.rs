@@ -123,7 +123,7 @@ fn r25_a_users_renewals_are_cheap_however_many_keys_the_lease_has() {
     commands.into_iter().chain([AuthCommand::Enable]).for_each(|command| _ = fixture.run(Command::Auth(command)).unwrap());
     let mut run_as = |user: &str, command: Command| {
         let login = Login { user: user.into(), generation: None };
-        Response::decode(&fixture.store.execute(&fixture.context, &command.encode_as(Some(&login)))).map(drop)
+        Response::decode(&fixture.store.execute(&fixture.context, &Invocation { login: Some(login), command }.encode())).map(drop)
     };
     // Costly commands would be refused long before the last.
     (0..3000).for_each(|_| assert_eq!(run_as("app", Command::Renew { id: 1, sent: 0 }), Ok(())));

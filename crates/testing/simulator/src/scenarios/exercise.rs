@@ -14,7 +14,7 @@ use pbft_crypto::Digest;
 use pbft_message::{ClientId, Epoch, PolicyChange, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context};
 use pbft_random::Rng;
-use pbft_services::kv::{Action, Command, ImportPage, KeyRange, NEWEST_STORE_VERSION, Put};
+use pbft_services::kv::{Action, Command, ImportPage, Invocation, KeyRange, NEWEST_STORE_VERSION, Put};
 
 const BATCHES: u64 = 150;
 const CLIENTS: u32 = 5;
@@ -243,7 +243,7 @@ impl Exercise<'_> {
             _ => draw_hostile_commands(&mut self.rng, model, client, self.clock),
         };
         for command in commands {
-            self.oracle.execute(&self.context, &command.encode_as(login.as_ref()));
+            self.oracle.execute(&self.context, &Invocation { login: login.clone(), command }.encode());
         }
     }
 

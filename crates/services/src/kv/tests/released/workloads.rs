@@ -62,7 +62,7 @@ pub fn run_random(recorder: &mut Recorder, rng: &mut Rng, requests: usize, acces
             } else {
                 data::operation(rng, recorder.revision, recorder.time)
             };
-            Command::decode(&bytes).map_or(bytes, |command| command.encode_as(login.as_ref()))
+            Command::decode(&bytes).map_or(bytes, |command| Invocation { login: login.clone(), command }.encode())
         };
         let operations: Vec<Vec<u8>> = (0..20).map(draw).collect();
         for body in recorder.run(client, &operations) {

@@ -8,6 +8,7 @@ pub use commands::{draw as draw_hostile_commands, draw_login};
 
 use super::Purpose;
 use crate::world::World;
+use pbft_services::kv::Invocation;
 
 /// The number of times that each client sends commands.
 pub const ROUNDS: u64 = 24;
@@ -31,7 +32,7 @@ impl World {
             let (clock, model) = (self.client_clock(), &self.history.reference.store.model);
             let login = commands::draw_login(&mut self.rng, &model.access, name);
             for command in commands::draw(&mut self.rng, model, name, clock) {
-                self.call(id, command.encode_as(login.as_ref()).into(), Purpose::Workload);
+                self.call(id, Invocation { login: login.clone(), command }.encode().into(), Purpose::Workload);
             }
         }
         self.use_stolen_key(id);

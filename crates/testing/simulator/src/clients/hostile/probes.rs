@@ -11,8 +11,8 @@ use pbft_protocol::service::FetchStep;
 use pbft_random::Rng;
 use pbft_replica::{ArrivedRead, Reads};
 use pbft_services::kv::{
-    Action, Command, Cursor, EventPage, FetchQuestion, Interval, KeyRange, Operation, Query, Range, RightsVersion, Selection, Wait,
-    WatchAnswer, WatchQuestion,
+    Action, Command, Cursor, EventPage, FetchQuestion, Interval, Invocation, KeyRange, Operation, Query, Range, RightsVersion,
+    Selection, Wait, WatchAnswer, WatchQuestion,
 };
 
 impl World {
@@ -45,7 +45,7 @@ impl World {
             format!("client {} fetches {question:?} without the right", client.signing_key)
         });
         let operation = if login.is_some() {
-            Command::Action(action).encode_as(login.as_ref())
+            Invocation { login: login.clone(), command: Command::Action(action) }.encode()
         } else {
             Operation::range(start, end, 0).encode()
         };

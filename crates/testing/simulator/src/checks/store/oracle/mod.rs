@@ -17,7 +17,7 @@ use crate::genesis::{AUDITOR, client_entry};
 use pbft_message::{ClientId, Configuration, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context, Service};
 use pbft_services::kv::{
-    Command, Cursor, KvError, KvResult, LeaseId, Operation, Query, Refusal, Response, ResponseBody, StoreError,
+    Command, Cursor, Invocation, KvError, KvResult, LeaseId, Operation, Query, Refusal, Response, ResponseBody, StoreError,
 };
 use std::collections::BTreeMap;
 
@@ -158,10 +158,12 @@ impl Oracle {
     pub fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let result = self.stores.call(|store| store.execute(context, operation));
         self.model.time = context.time;
-        match Command::decode_as(operation).filter(|_| self.model.version() >= 2) {
+        match Invocation::decode(operation).filter(|_| self.model.version() >= 2) {
             Some(_) if self.may_be_busy && Response::decode(&result) == Err(StoreError::Busy) => {}
             None if self.may_be_busy && matches!(KvResult::decode(&result), Ok(KvResult::Error(error)) if error.is_busy()) => {}
-            Some((login, command)) => self.follow_if_allowed((context.client, login), &command, Response::decode(&result)),
+            Some(Invocation { login, command }) => {
+                self.follow_if_allowed((context.client, login), &command, Response::decode(&result))
+            }
             None if !self.is_operation_allowed(context.client, operation, &result) => {}
             None => self.follow_operation(operation, &result),
         }
