@@ -58,7 +58,7 @@ pub use needed_snapshot::NeededSnapshot;
 pub use operator::{RejoinError, RepairError, create_learner, repair};
 pub use reads::{ArrivedRead, MAX_WAITING_READS, Reads};
 pub use reclaim::ReclaimPolicy;
-pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_successor, recover_with};
+pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_successor};
 pub use replay::ReplayError;
 pub use routing::{Route, route};
 pub use service_queries::{MAX_QUESTION_BYTES, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};

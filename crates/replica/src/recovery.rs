@@ -5,7 +5,7 @@ use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord, verify_records};
+use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord};
 use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{
@@ -103,26 +103,11 @@ pub struct Recovered<D, S> {
 ///
 /// The three disks are handles to the same directory. `service` must be in its initial state. `verify` checks the records'
 /// signatures again, which is most of the work for a long journal.
-pub fn recover<D: Disk, S: Service>(
-    disks: (D, D, D),
-    identity: &Identity,
-    service: S,
-    config: Config,
-    signer: Signer,
-    now: Now,
-    verify: impl FnOnce(Vec<Record>) -> Result<Vec<VerifiedRecord>, RecoverError>,
-) -> Result<Recovered<D, S>, RecoveryError> {
-    let given = config.authenticator.clone();
-    // The caller's function knows only the epoch of `config`.
-    let verify = |found: &Authenticator, records| if *found == given { verify(records) } else { verify_records(found, records) };
-    recover_with(disks, identity, service, config, signer, now, verify)
-}
-
-/// Like [`recover`], but `verify` gets the authenticator of the epoch in which the replica resumes (R22).
 ///
-/// That is the newest epoch that the journal, the snapshot or `config` proves. The signer's id and domain are adjusted to it. If
-/// its key has been removed by then, the replica is [retired](Replica::retirement).
-pub fn recover_with<D: Disk, S: Service>(
+/// `verify` gets the authenticator of the epoch in which the replica resumes (R22). That is the newest epoch that the journal, the
+/// snapshot or `config` proves. The signer's id and domain are adjusted to it. If its key has been removed by then, the replica is
+/// [retired](Replica::retirement).
+pub fn recover<D: Disk, S: Service>(
     disks: (D, D, D),
     identity: &Identity,
     service: S,
@@ -134,7 +119,7 @@ pub fn recover_with<D: Disk, S: Service>(
     recover_successor(disks, identity, (service, |_: &mut S, _: Option<&ChunkFiles>| Ok(())), config, signer, now, verify)
 }
 
-/// Like [`recover_with`], for a service whose initial state is costly to load. `load_initial` is called only if no snapshot is usable.
+/// Like [`recover`], for a service whose initial state is costly to load. `load_initial` is called only if no snapshot is usable.
 /// It gets the chunk files if the service keeps its state in them.
 pub fn recover_successor<D: Disk, S: Service, E: From<RecoveryError>>(
     (journal_disk, snapshot_disk, fetched_disk): (D, D, D),

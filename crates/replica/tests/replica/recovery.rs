@@ -216,9 +216,7 @@ pub fn recovered(disk: &MemoryDisk, key: SecretKey, service: Salted) -> Result<R
     let signer = authenticator.signer(ReplicaId(0), key);
     let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
     let disks = (disk.clone(), disk.clone(), disk.clone());
-    let authenticator = config.authenticator.clone();
-    let verify = |records| verify_records(&authenticator, records);
-    recover(disks, &identity(), service, config, signer, Now::default(), verify)
+    recover(disks, &identity(), service, config, signer, Now::default(), verify_records)
 }
 
 #[test]

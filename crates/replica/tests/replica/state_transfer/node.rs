@@ -45,8 +45,8 @@ impl Node {
         let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };
         let now = Now { monotonic: Duration::from_secs(1), wall: 1 };
         let disks = (disk.clone(), disk.clone(), disk.clone());
-        let verify = |records| verify_records(&source.authenticator, records);
-        let recovered = recover(disks, &identity(), Chunks::default(), config, source.signer(), now, verify).map_err(|_| Died)?;
+        let recovered =
+            recover(disks, &identity(), Chunks::default(), config, source.signer(), now, verify_records).map_err(|_| Died)?;
         let others = (0..3).map(ReplicaId).collect();
         let state = recovered.executor.local().state.digest();
         let authorised = recovered.executor.authorised();

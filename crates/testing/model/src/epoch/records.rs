@@ -5,7 +5,7 @@ use super::votes::{Vote, Votes};
 use crate::world::World;
 use pbft_message::codec;
 use pbft_protocol::agreement::{Record, verify_records};
-use pbft_replica::{Recovered, recover_with};
+use pbft_replica::{Recovered, recover};
 use pbft_storage::{Identity, Journal, MemoryDisk};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -39,15 +39,7 @@ impl Records {
             journal.commit(&records.iter().map(|id| codec::encode(&self.get(*id).0)).collect::<Vec<_>>()).unwrap();
         }
         let disks = (journal.into_disk(), MemoryDisk::default(), MemoryDisk::default());
-        recover_with(
-            disks,
-            &identity,
-            AppendLog::default(),
-            cluster.config.clone(),
-            cluster.signer(),
-            World::now(0),
-            verify_records,
-        )
-        .expect("every prefix of the journal must recover")
+        recover(disks, &identity, AppendLog::default(), cluster.config.clone(), cluster.signer(), World::now(0), verify_records)
+            .expect("every prefix of the journal must recover")
     }
 }

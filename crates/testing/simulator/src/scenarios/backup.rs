@@ -89,7 +89,7 @@ fn recovered(world: &World, id: usize, disk: MemoryDisk) -> Recovered<SharedDisk
         process.config.clone(),
         world.authenticator.signer(ReplicaId(process.index), process.secret.clone()),
         now,
-        |records| verify_records(&world.authenticator, records),
+        verify_records,
     )
     .unwrap()
 }

@@ -16,7 +16,7 @@ use pbft_protocol::{Now, Outbound};
 use pbft_random::Rng;
 use pbft_replica::{
     Attester, ExecutionStage, ExecutorCommand, Fetches, JournalWriter, Reads, Recovered, RecoveryError, ServiceQueries, Throttle,
-    recover_with,
+    recover,
 };
 use pbft_storage::{DEFAULT_CACHE_BYTES, Identity, Journal, MemoryDisk, Snapshots};
 use std::collections::{BTreeMap, VecDeque};
@@ -272,7 +272,7 @@ impl Process {
         let disks = (self.disk.clone(), self.disk.clone(), self.disk.clone());
         // Recovery finds the id of the key.
         let signer = authenticator.signer(ReplicaId(0), self.secret.clone());
-        let recovered = recover_with(disks, &self.identity, service, self.config.clone(), signer, self.now(at), verify_records)?;
+        let recovered = recover(disks, &self.identity, service, self.config.clone(), signer, self.now(at), verify_records)?;
         let Recovered { journal, snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
         // No crash or full disk may look like a damaged or missing snapshot.
         if let Some(error) = damaged.filter(|_| self.correct && !self.has_rotten_chunks) {
