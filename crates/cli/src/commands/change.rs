@@ -3,8 +3,9 @@
 use crate::membership::propose::ProposeOptions;
 use pbft_message::{Amendment, Configuration, Parameters};
 use pbft_node::ExitCode;
+use pbft_services::kv::NEWEST_STORE_VERSION;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::service_options::{STORE_VERSION, parse_quota};
+use pbft_toolkit::service_options::{STORE_VERSION, parse_quota, quota_range};
 use toml::{Table, Value};
 
 /// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.
@@ -28,7 +29,7 @@ enum ChangeSubcommand {
         options: ProposeOptions,
     },
     /// Raise the protocol version or the service version, once the replicas run a build that has it.
-    #[command(after_help = "Example:\n  pbft change version --service-version 6 --post --home net/operator")]
+    #[command(after_help = format!("Example:\n  pbft change version --service-version {NEWEST_STORE_VERSION} --post --home net/operator"))]
     Version {
         /// The new protocol version.
         #[arg(long = "protocol-version", value_name = "NUMBER", required_unless_present = "service")]
@@ -44,7 +45,7 @@ enum ChangeSubcommand {
     /// A quota below the present usage deletes nothing: writes that grow the store are refused until it fits.
     #[command(after_help = "Example:\n  pbft change quota 4GiB --post --home net/operator")]
     Quota {
-        /// The new quota, such as 512MiB: from 1 KiB to 1 TiB.
+        #[arg(help = format!("The new quota, such as 512MiB: {}", quota_range()))]
         #[arg(value_name = "SIZE", value_parser = parse_quota)]
         bytes: u64,
         #[command(flatten)]

@@ -15,7 +15,7 @@ pub use secret_reuse::past_seals;
 use arguments::{Keys, Rights};
 use pbft_crypto::PublicKey;
 use pbft_files::size;
-use pbft_message::ClientId;
+use pbft_message::{ClientId, MAX_NAME_BYTES};
 use pbft_node::ExitCode;
 use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit, SealedRange, SecretId};
 use pbft_toolkit::client_home::ClientOptions;
@@ -72,7 +72,7 @@ struct Create {
         \n  pbft account grant alpha --read beta/public/ --post --home net/operator\
         \n  pbft account grant alpha --key admin.toml --user root --post --home net/operator")]
 struct Grant {
-    /// The account: up to 64 ASCII letters, digits and characters from -_.@
+    #[arg(help = format!("The account: up to {MAX_NAME_BYTES} ASCII letters, digits and characters from -_.@"))]
     name: String,
     #[command(flatten)]
     keys: Keys,

@@ -8,7 +8,7 @@ use crate::replica_key::{ReplicaKey, used_before};
 use pbft_crypto::{SecretKey, write_secret_key};
 use pbft_files::Kind;
 use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Card, Role, parse_name};
+use pbft_toolkit::ceremony::{Card, MAX_NAME_BYTES, Role, parse_name};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::files::{copy_file, rename, temporary_directory};
 use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
@@ -31,7 +31,7 @@ const KEY: Kind = Kind { name: "a key", private: true, replaces: None };
         \n  pbft ceremony card shop --roles client")]
 #[command(mut_arg("replica_key", |key| key.requires("address")))]
 pub struct MakeCard {
-    /// The organisation's name: up to 32 lower-case letters, digits and hyphens.
+    #[arg(help = format!("The organisation's name: up to {MAX_NAME_BYTES} lower-case letters, digits and hyphens"))]
     #[arg(value_parser = parse_name)]
     name: String,
     /// The address at which the others reach the replica.

@@ -49,7 +49,9 @@ pub struct Sim {
     /// Run one seed, twice, to check that it is deterministic.
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "seed_start", "time"])]
     seed: Option<u64>,
-    /// Number of seeds; defaults to 100 unless --seed or --duration is given. Every 16th seed is run twice.
+    #[arg(help = format!(
+        "Number of seeds; defaults to {DEFAULT_SEEDS} unless --seed or --duration is given. Every 16th seed is run twice"
+    ))]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     seeds: Option<u64>,
     /// The first seed.

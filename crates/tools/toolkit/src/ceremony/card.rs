@@ -20,7 +20,7 @@ const LIMIT: Limit = Limit { name: "a card", bytes: Limit::KEY.bytes };
 const HEADER: &str = "# pbft card. It holds no secrets. An edit voids its signatures.";
 const KIND: Kind =
     Kind { name: LIMIT.name, private: false, replaces: Some(|start| String::from_utf8_lossy(start).contains(HEADER)) };
-const MAX_NAME_BYTES: usize = 32;
+pub const MAX_NAME_BYTES: usize = 32;
 /// The longest host name, with a port.
 const MAX_ADDRESS_BYTES: usize = 259;
 

@@ -4,6 +4,6 @@ mod card;
 mod cluster_file;
 mod names;
 
-pub use card::{Card, PublicKeys, Role, parse_name};
+pub use card::{Card, MAX_NAME_BYTES, PublicKeys, Role, parse_name};
 pub use cluster_file::{Addresses, ClusterFile};
 pub use names::{Names, with_name};
