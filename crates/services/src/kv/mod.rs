@@ -74,6 +74,7 @@ pub use feed::{Revision, RevisionAssembler, agreed_page};
 pub use fetch::{EventsQuestion, FetchQuestion, Outline, RangeEvents, Rank};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
+pub use leases::MIN_TTL;
 pub use limits::MAX_TRANSACTION_STEPS;
 #[doc(hidden)]
 pub use limits::max_command_value_bytes;

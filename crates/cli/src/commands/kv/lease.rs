@@ -5,7 +5,7 @@ use super::stream::Lines;
 use super::text::{KeyJson, lease_hex, parse_lease, word};
 use pbft_kv::{Error, Lease, Loss, Store};
 use pbft_node::ExitCode;
-use pbft_services::kv::{Command, LeaseId, LeaseInfo, ResponseBody, StoreError};
+use pbft_services::kv::{Command, LeaseId, LeaseInfo, MIN_TTL, ResponseBody, StoreError};
 use pbft_toolkit::failure::Failure;
 use pbft_toolkit::output::{Format, print_text, print_warning};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ enum LeaseSubcommand {
     /// Create a lease, and print its ID.
     #[command(after_help = "Examples:\n  pbft lease grant --home net/client-0 60\n  pbft lease grant -o json 60")]
     Grant {
-        /// The time to live in seconds; less than 2 becomes 2.
+        #[arg(help = format!("The time to live in seconds; less than {MIN_TTL} becomes {MIN_TTL}"))]
         ttl: u64,
         #[command(flatten)]
         options: StoreOptions,

@@ -23,7 +23,8 @@ use clock::{MAX_CLOCK_LEAD, SECOND};
 use pbft_crypto::Digest;
 use table::Lease;
 
-const MIN_TTL: u64 = 2;
+/// The shortest time to live of a lease, in seconds.
+pub const MIN_TTL: u64 = 2;
 const MAX_TTL: u64 = 9_000_000_000;
 /// The most keys of one lease, which bounds the work of its expiry.
 const MAX_LEASE_KEYS: usize = 100_000;
