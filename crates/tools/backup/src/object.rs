@@ -9,12 +9,12 @@ use std::io::{self, Write};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct Object {
+pub(crate) struct Object {
     /// Identifies the plain text and its recipients.
-    pub source: [u8; 32],
+    pub(crate) source: [u8; 32],
     /// The SHA-256 of the stored bytes.
     checksum: [u8; 32],
-    pub bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl fmt::Display for Object {

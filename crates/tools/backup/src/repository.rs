@@ -33,7 +33,7 @@ pub struct Repository(Storage);
 
 impl Repository {
     /// Whether a location is a URL or a repository's directory.
-    pub fn is_at(location: &Path) -> bool {
+    pub(crate) fn is_at(location: &Path) -> bool {
         as_url(location).is_some() || [MANIFESTS, OBJECTS].iter().all(|name| location.join(name).is_dir())
     }
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex};
 use tokio::sync::{broadcast, watch};
 
 /// Maximum number of open streams.
-pub const MAX_STREAMS: usize = 8;
+pub(crate) const MAX_STREAMS: usize = 8;
 /// Number of lines by which a stream may fall behind. All streams share these lines.
 const BACKLOG: usize = 256;
 
@@ -23,8 +23,8 @@ pub struct Hub {
 }
 
 /// An open stream.
-pub struct Subscription {
-    pub lines: broadcast::Receiver<Bytes>,
+pub(crate) struct Subscription {
+    pub(crate) lines: broadcast::Receiver<Bytes>,
     hub: Arc<Hub>,
 }
 
@@ -40,7 +40,7 @@ impl Hub {
     }
 
     /// Opens a stream, unless [`MAX_STREAMS`] are open.
-    pub fn subscribe(self: &Arc<Self>) -> Option<Subscription> {
+    pub(crate) fn subscribe(self: &Arc<Self>) -> Option<Subscription> {
         let lines = self.lines.subscribe();
         let is_admitted = self.streams.send_if_modified(|streams| {
             let is_admitted = *streams < MAX_STREAMS;
@@ -51,7 +51,7 @@ impl Hub {
     }
 
     /// Starts `work` whenever the first stream opens, and drops it when the last one closes. Never returns.
-    pub async fn while_watched<F: Future<Output = ()>>(&self, mut work: impl FnMut() -> F) {
+    pub(crate) async fn while_watched<F: Future<Output = ()>>(&self, mut work: impl FnMut() -> F) {
         let mut streams = self.streams.subscribe();
         while streams.wait_for(|streams| *streams > 0).await.is_ok() {
             let unwatched = async { streams.wait_for(|streams| *streams == 0).await.is_ok() };
@@ -62,22 +62,22 @@ impl Hub {
         }
     }
 
-    pub fn publish(&self, line: &impl Serialize) {
+    pub(crate) fn publish(&self, line: &impl Serialize) {
         let Ok(mut line) = serde_json::to_value(line) else { return };
         escape_strings(&mut line);
         let _ = self.lines.send(format!("{line}\n").into()); // fails if no stream is open
     }
 
     /// Publishes an entry of the page's event log.
-    pub fn event(&self, time: u64, kind: &str, replica: Option<ReplicaId>, view: Option<View>, text: &str) {
+    pub(crate) fn event(&self, time: u64, kind: &str, replica: Option<ReplicaId>, view: Option<View>, text: &str) {
         self.publish(&json!({ "type": "event", "time": time, "kind": kind, "replica": replica, "view": view, "text": text }));
     }
 
-    pub fn offer_evidence(&self, id: String, file: Bytes) {
+    pub(crate) fn offer_evidence(&self, id: String, file: Bytes) {
         lock(&self.evidence).insert(id, file);
     }
 
-    pub fn evidence(&self, id: &str) -> Option<Bytes> {
+    pub(crate) fn evidence(&self, id: &str) -> Option<Bytes> {
         lock(&self.evidence).get(id).cloned()
     }
 }

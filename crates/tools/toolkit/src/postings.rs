@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub struct Postings(BTreeMap<ReplicaId, Vec<Posting>>);
 
 impl Postings {
-    pub async fn fetch(client: &Client, time: Duration) -> Self {
+    pub(crate) async fn fetch(client: &Client, time: Duration) -> Self {
         Self(client.postings(None, time).await)
     }
 
@@ -103,7 +103,7 @@ fn check(posting: &Posting, configuration: &Configuration) -> Result<(), Failure
 }
 
 /// This machine's clock, in microseconds since 1970.
-pub fn wall_clock() -> u64 {
+pub(crate) fn wall_clock() -> u64 {
     u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }
 

@@ -23,7 +23,7 @@ pub struct ServiceOptions {
 
 impl ServiceOptions {
     /// The defaults, apart from the protocol version.
-    pub const fn with_protocol(protocol_version: Option<u16>) -> Self {
+    pub(crate) const fn with_protocol(protocol_version: Option<u16>) -> Self {
         Self { quota_bytes: None, protocol_version }
     }
 

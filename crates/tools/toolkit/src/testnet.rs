@@ -67,9 +67,9 @@ pub struct Network {
 
 /// A client's `config.toml`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct ClientConfig {
+struct ClientConfig {
     /// The `host:port` of each replica, indexed by replica ID.
-    pub replicas: Vec<String>,
+    replicas: Vec<String>,
 }
 
 /// A `config.toml`: the settings of a replica or a client, and the table that both have.

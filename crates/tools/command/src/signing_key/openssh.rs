@@ -57,7 +57,7 @@ impl OpenSshKey {
         self.secret().map(drop)
     }
 
-    pub fn sign(&self, digest: &Digest) -> Result<Signature, Failure> {
+    pub(crate) fn sign(&self, digest: &Digest) -> Result<Signature, Failure> {
         match self.secret()? {
             Some(key) => Ok(key.sign(digest)),
             None => Agent::from_environment(SIGN_TIMEOUT).sign(self.public, digest).map_err(|problem| self.unavailable(problem)),

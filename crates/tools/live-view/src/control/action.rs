@@ -6,7 +6,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
-pub enum Action {
+pub(crate) enum Action {
     Request(RequestAction),
     Cluster(ClusterAction),
 }
@@ -14,7 +14,7 @@ pub enum Action {
 /// An action of the devnet's clients.
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "lowercase")]
-pub enum RequestAction {
+pub(crate) enum RequestAction {
     Put { key: String, value: String },
     Get { key: String },
     Load { on: bool },
@@ -23,7 +23,7 @@ pub enum RequestAction {
 /// An action on processes, links or members. The ids are those of the current epoch.
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "lowercase")]
-pub enum ClusterAction {
+pub(crate) enum ClusterAction {
     Kill { replica: ReplicaId },
     Pause { replica: ReplicaId },
     Resume { replica: ReplicaId },
@@ -51,20 +51,20 @@ impl<'de> Deserialize<'de> for Action {
 
 /// The result of an action. Only `put` and `get` have more than a text.
 #[derive(Serialize)]
-pub struct Outcome {
-    pub text: String,
-    pub sequence: Option<SequenceNumber>,
-    pub value: Option<String>,
-    pub latency_ms: Option<f64>,
+pub(crate) struct Outcome {
+    pub(crate) text: String,
+    pub(crate) sequence: Option<SequenceNumber>,
+    pub(crate) value: Option<String>,
+    pub(crate) latency_ms: Option<f64>,
 }
 
 impl Outcome {
-    pub const fn text(text: String) -> Self {
+    pub(crate) const fn text(text: String) -> Self {
         Self { text, sequence: None, value: None, latency_ms: None }
     }
 }
 
-pub enum ControlError {
+pub(crate) enum ControlError {
     /// The action makes no sense, and nothing was done.
     Invalid(String),
     /// The action did not succeed, but may later.

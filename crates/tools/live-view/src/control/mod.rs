@@ -7,7 +7,7 @@ mod members;
 mod requests;
 mod testbed;
 
-pub use action::ControlError;
+pub(crate) use action::ControlError;
 pub use testbed::{MAX_REPLICAS, Spare, Testbed};
 
 use action::{Action, ClusterAction, Outcome};
@@ -27,7 +27,7 @@ pub struct Controls {
 }
 
 impl Controls {
-    pub async fn perform(&self, action: Action) -> Result<Outcome, ControlError> {
+    pub(crate) async fn perform(&self, action: Action) -> Result<Outcome, ControlError> {
         let action = match action {
             Action::Request(action) => return self.requests.perform(action).await,
             Action::Cluster(action) => action,

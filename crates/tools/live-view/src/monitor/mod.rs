@@ -5,8 +5,9 @@ mod state;
 mod supervisor;
 mod throughput;
 
-pub use state::never_votes;
-pub use supervisor::{Local, LocalReplica, ProcessState, Supervisor};
+pub(crate) use state::never_votes;
+pub use supervisor::{Local, Supervisor};
+pub(crate) use supervisor::{LocalReplica, ProcessState};
 
 use super::hub::Hub;
 use super::{now, shorten};

@@ -89,7 +89,7 @@ pub fn line(
 }
 
 /// Whether a replica reports that it has stopped voting for good.
-pub fn never_votes(report: &ReplicaReport) -> bool {
+pub(crate) fn never_votes(report: &ReplicaReport) -> bool {
     matches!(report.condition.silence.as_deref(), Some("learner" | "halted"))
 }
 

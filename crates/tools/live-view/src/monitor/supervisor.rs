@@ -20,21 +20,21 @@ pub trait Supervisor {
 /// The state of a devnet's processes and links, with the ids of the current epoch.
 pub struct Local {
     /// The members that the devnet started.
-    pub replicas: BTreeMap<ReplicaId, LocalReplica>,
-    pub cut: BTreeSet<(ReplicaId, ReplicaId)>,
-    pub load: bool,
-    pub busy: Option<String>,
+    pub(crate) replicas: BTreeMap<ReplicaId, LocalReplica>,
+    pub(crate) cut: BTreeSet<(ReplicaId, ReplicaId)>,
+    pub(crate) load: bool,
+    pub(crate) busy: Option<String>,
 }
 
-pub struct LocalReplica {
-    pub process: ProcessState,
-    pub lie: Option<Lie>,
-    pub is_traced: bool,
+pub(crate) struct LocalReplica {
+    pub(crate) process: ProcessState,
+    pub(crate) lie: Option<Lie>,
+    pub(crate) is_traced: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum ProcessState {
+pub(crate) enum ProcessState {
     Running,
     Paused,
     Killed,

@@ -66,7 +66,7 @@ impl Collector {
     }
 
     /// Serves the taps, and traces while the hub is watched. Never returns.
-    pub async fn run(self: Arc<Self>, hub: Arc<Hub>) {
+    pub(crate) async fn run(self: Arc<Self>, hub: Arc<Hub>) {
         let accept = async {
             loop {
                 match self.listener.accept().await {
@@ -145,7 +145,7 @@ impl Collector {
     }
 
     /// Traces a request of the page. Under load, it appears only if its batch is sampled.
-    pub fn submitted(&self, client: ClientId, operation: String) {
+    pub(crate) fn submitted(&self, client: ClientId, operation: String) {
         let orders = self.orders.borrow();
         if orders.sampling == Some(Sampling::ALL) {
             lock(&self.timeline).submitted(client, operation, now(), &orders.chain);
@@ -153,14 +153,14 @@ impl Collector {
     }
 
     /// Adapts the sampling to `rate` batches a second.
-    pub fn set_rate(&self, rate: u64, executed: u64) {
+    pub(crate) fn set_rate(&self, rate: u64, executed: u64) {
         if lock(&self.load_switched).is_none_or(|time| time.elapsed() >= SETTLING_TIME) {
             self.resample(|sampling| sampling.adapted(rate, executed));
         }
     }
 
     /// Adapts the sampling to the page's load without waiting for a measurement.
-    pub fn set_load(&self, is_on: bool) {
+    pub(crate) fn set_load(&self, is_on: bool) {
         *lock(&self.load_switched) = Some(Instant::now());
         self.resample(|_| if is_on { Sampling::every(LOAD_STRIDE) } else { Sampling::ALL });
     }
@@ -172,32 +172,32 @@ impl Collector {
         });
     }
 
-    pub fn set_chain(&self, chain: Chain) {
+    pub(crate) fn set_chain(&self, chain: Chain) {
         self.orders.send_modify(|orders| orders.chain = chain);
     }
 
-    pub fn set_lie(&self, key: PublicKey, lie: Option<Lie>) {
+    pub(crate) fn set_lie(&self, key: PublicKey, lie: Option<Lie>) {
         self.orders.send_modify(|orders| {
             orders.lies.remove(&key);
             orders.lies.extend(lie.map(|lie| (key, lie)));
         });
     }
 
-    pub fn lie(&self, key: PublicKey) -> Option<Lie> {
+    pub(crate) fn lie(&self, key: PublicKey) -> Option<Lie> {
         self.orders.borrow().lies.get(&key).copied()
     }
 
     /// Whether the replica has confirmed its current strategy, or that it has none.
-    pub fn has_confirmed_lie(&self, key: PublicKey) -> bool {
+    pub(crate) fn has_confirmed_lie(&self, key: PublicKey) -> bool {
         let wanted = self.lie(key).map(|lie| lie.to_string());
         lock(&self.applied).get(&key).is_some_and(|applied| applied.lie == wanted)
     }
 
-    pub fn is_tracing(&self, key: PublicKey) -> bool {
+    pub(crate) fn is_tracing(&self, key: PublicKey) -> bool {
         lock(&self.applied).get(&key).is_some_and(|applied| applied.is_tracing)
     }
 
-    pub fn recipients(&self, signature: &str) -> BTreeSet<ReplicaId> {
+    pub(crate) fn recipients(&self, signature: &str) -> BTreeSet<ReplicaId> {
         lock(&self.timeline).recipients(signature)
     }
 }

@@ -65,7 +65,7 @@ fn batched(request: &Signed<Request>) -> BatchedRequest {
 }
 
 /// Describes an encoded operation, as in `put colour = blue`.
-pub fn describe_operation(bytes: &[u8]) -> String {
+pub(crate) fn describe_operation(bytes: &[u8]) -> String {
     if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(bytes) {
         return describe_change(&signed.change.amendment);
     }

@@ -8,5 +8,5 @@ pub mod tap;
 mod timeline;
 
 pub use collector::Collector;
-pub use describe::describe_operation;
-pub use record::Summary;
+pub(crate) use describe::describe_operation;
+pub(crate) use record::Summary;

@@ -66,7 +66,7 @@ pub struct BatchedRequest {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub enum Kind {
+pub(crate) enum Kind {
     Request,
     PrePrepare,
     Prepare,
@@ -81,22 +81,22 @@ pub enum Kind {
 
 /// The fields that identify a message to both its sender and its receiver.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Summary {
-    pub kind: Kind,
-    pub view: Option<View>,
-    pub sequence: Option<SequenceNumber>,
-    pub digest: Option<Digest>,
-    pub signer: Option<ReplicaId>,
-    pub signature: Option<String>,
+pub(crate) struct Summary {
+    pub(crate) kind: Kind,
+    pub(crate) view: Option<View>,
+    pub(crate) sequence: Option<SequenceNumber>,
+    pub(crate) digest: Option<Digest>,
+    pub(crate) signer: Option<ReplicaId>,
+    pub(crate) signature: Option<String>,
 }
 
 impl Summary {
-    pub const fn new(kind: Kind) -> Self {
+    pub(crate) const fn new(kind: Kind) -> Self {
         Self { kind, view: None, sequence: None, digest: None, signer: None, signature: None }
     }
 
     /// Returns `None` for the kinds of message that are not traced.
-    pub fn of_message(message: &Message) -> Option<Self> {
+    pub(crate) fn of_message(message: &Message) -> Option<Self> {
         Some(Self::of_statement(&match message {
             Message::PrePrepare { header, .. } => Statement::PrePrepare(header.clone()),
             Message::Prepare { prepare, .. } => Statement::Prepare(prepare.clone()),
@@ -113,7 +113,7 @@ impl Summary {
         }))
     }
 
-    pub fn of_statement(statement: &Statement) -> Self {
+    pub(crate) fn of_statement(statement: &Statement) -> Self {
         let (kind, digest, signature) = match statement {
             Statement::PrePrepare(header) => (Kind::PrePrepare, Some(header.digest), header.signature()),
             Statement::Prepare(prepare) => (Kind::Prepare, Some(prepare.digest), prepare.signature()),

@@ -23,7 +23,7 @@ pub struct Finding {
     /// Stable identifier for scripts.
     pub code: &'static str,
     /// The affected replica, if the finding concerns a single one.
-    pub replica: Option<u32>,
+    pub(crate) replica: Option<u32>,
     /// Description of the problem.
     pub message: String,
     /// Recommended action.
@@ -66,7 +66,7 @@ impl Finding {
 pub struct Diagnosis {
     /// True if there are no warnings or critical findings.
     pub ok: bool,
-    pub severity: Severity,
+    pub(crate) severity: Severity,
     /// Sorted by severity, most severe first.
     pub findings: Vec<Finding>,
 }

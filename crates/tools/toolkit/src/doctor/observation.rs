@@ -18,44 +18,44 @@ pub(super) const FORK_ADVICE: &str = "Change no replica's data yet. Keep a copy 
 pub struct Observation {
     pub genesis: Arc<Genesis>,
     /// This client's address for each replica, indexed by replica id.
-    pub addresses: Vec<String>,
+    pub(crate) addresses: Vec<String>,
     /// Reports of the replicas that answered.
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
     /// Link reports of the replicas that gave one.
-    pub links: BTreeMap<ReplicaId, LinkReport>,
-    pub raised_timeouts: RaisedTimeouts,
+    pub(crate) links: BTreeMap<ReplicaId, LinkReport>,
+    pub(crate) raised_timeouts: RaisedTimeouts,
     /// The quota of the current epoch, if the service has one.
-    pub quota: Option<u64>,
+    pub(crate) quota: Option<u64>,
     /// The bytes that count towards it, according to each replica that answered.
-    pub used_bytes: BTreeMap<ReplicaId, u64>,
+    pub(crate) used_bytes: BTreeMap<ReplicaId, u64>,
     /// The number of accounts that may write every key, according to each replica that answered.
-    pub unrestricted_accounts: BTreeMap<ReplicaId, u64>,
+    pub(crate) unrestricted_accounts: BTreeMap<ReplicaId, u64>,
     /// The accounts, according to each replica that answered.
-    pub accounts: BTreeMap<ReplicaId, Vec<AccountStatus>>,
+    pub(crate) accounts: BTreeMap<ReplicaId, Vec<AccountStatus>>,
     /// Whether the home is a client's, and not an operator's or a replica's.
-    pub uses_data: bool,
+    pub(crate) uses_data: bool,
     /// The ids of the posted proposals.
-    pub pending_proposals: Vec<Digest>,
+    pub(crate) pending_proposals: Vec<Digest>,
     /// This machine's clock, in microseconds since 1970.
-    pub own_clock: u64,
-    pub epoch: Epoch,
-    pub store_version: u32,
+    pub(crate) own_clock: u64,
+    pub(crate) epoch: Epoch,
+    pub(crate) store_version: u32,
     /// The agreed time of the last batch, according to each replica that answered.
-    pub agreed_times: BTreeMap<ReplicaId, u64>,
+    pub(crate) agreed_times: BTreeMap<ReplicaId, u64>,
     /// The reason for each failed connection from this client.
-    pub problems: BTreeMap<ReplicaId, DialProblem>,
+    pub(crate) problems: BTreeMap<ReplicaId, DialProblem>,
     /// The way to each replica that this client is not connected to.
     pub(super) paths: BTreeMap<ReplicaId, Path>,
     /// A sentence for each of this client's routes that has no effect.
-    pub unused_routes: Vec<String>,
+    pub(crate) unused_routes: Vec<String>,
     /// The faults that verified evidence proves.
-    pub lies: BTreeSet<Lie>,
+    pub(crate) lies: BTreeSet<Lie>,
     /// The keys that have lied and left.
-    pub earlier_liars: Vec<EarlierLiar>,
+    pub(crate) earlier_liars: Vec<EarlierLiar>,
     /// The replicas that answered from an earlier epoch.
-    pub outdated: BTreeSet<ReplicaId>,
+    pub(crate) outdated: BTreeSet<ReplicaId>,
     /// The replica whose view this is, if it is not a client's.
-    pub seen_by: Option<ReplicaId>,
+    pub(crate) seen_by: Option<ReplicaId>,
 }
 
 impl Observation {
@@ -74,7 +74,7 @@ impl Observation {
     }
 
     /// The address at which a replica is dialled, with the protocol if this client has no connection to it.
-    pub fn address(&self, replica: ReplicaId) -> String {
+    pub(crate) fn address(&self, replica: ReplicaId) -> String {
         match self.paths.get(&replica) {
             Some(path) => path.link.route.to_string(),
             None => self.addresses.get(replica.0 as usize).cloned().unwrap_or_default(),
@@ -82,7 +82,7 @@ impl Observation {
     }
 
     /// The highest value that f + 1 replicas claim, so that a correct one does. A replica's home trusts its own replica.
-    pub fn supported(&self, claims: &BTreeMap<ReplicaId, u64>) -> Option<u64> {
+    pub(crate) fn supported(&self, claims: &BTreeMap<ReplicaId, u64>) -> Option<u64> {
         let mut claims: Vec<u64> = claims.values().copied().collect();
         claims.sort_unstable();
         let untrusted = if self.seen_by.is_some() { 0 } else { self.genesis.max_faulty() };
@@ -90,25 +90,25 @@ impl Observation {
     }
 
     /// The replicas that gave no report.
-    pub fn missing(&self) -> impl Iterator<Item = ReplicaId> {
+    pub(crate) fn missing(&self) -> impl Iterator<Item = ReplicaId> {
         self.genesis.replica_ids().filter(|id| !self.reports.contains_key(id))
     }
 
     /// The replicas that report that they vote.
-    pub fn voters(&self) -> BTreeSet<ReplicaId> {
+    pub(crate) fn voters(&self) -> BTreeSet<ReplicaId> {
         let current = self.reports.iter().filter(|(id, _)| !self.outdated.contains(id));
         current.filter(|(_, report)| is_voting(report)).map(|(id, _)| *id).collect()
     }
 
     /// The replicas that will vote once a quorum has reported their earlier votes.
-    pub fn recovering(&self) -> BTreeSet<ReplicaId> {
+    pub(crate) fn recovering(&self) -> BTreeSet<ReplicaId> {
         let current = self.reports.iter().filter(|(id, _)| !self.outdated.contains(id));
         current.filter(|(_, report)| non_voting_reason(report) == "recovering").map(|(id, _)| *id).collect()
     }
 
     /// The replicas that gave no report but may still be voting: other replicas hear from them, or the connection problem may be
     /// on the side of the observing client or replica.
-    pub fn undetermined(&self) -> BTreeSet<ReplicaId> {
+    pub(crate) fn undetermined(&self) -> BTreeSet<ReplicaId> {
         self.missing()
             .filter(|id| {
                 let may_be_local = self.problems.get(id).is_some_and(may_be_client_side) || self.may_be_blocked(*id);
@@ -167,12 +167,12 @@ impl Observation {
     }
 
     /// The observing replica, if it hears from too few peers to form a quorum with them.
-    pub fn cut_off_observer(&self) -> Option<ReplicaId> {
+    pub(crate) fn cut_off_observer(&self) -> Option<ReplicaId> {
         self.seen_by.filter(|_| self.reports.len() < self.genesis.quorum())
     }
 
     /// The replicas that are connected to `replica` and have heard from it recently.
-    pub fn heard_by(&self, replica: ReplicaId) -> Vec<ReplicaId> {
+    pub(crate) fn heard_by(&self, replica: ReplicaId) -> Vec<ReplicaId> {
         let hears_it =
             |peer: &PeerReport| peer.replica == replica && peer.up && peer.silent.is_some_and(|silent| silent < MAX_SILENCE_MS);
         let hearing = self.reports.values().filter(|report| report.condition.peers.iter().any(hears_it));
@@ -180,24 +180,24 @@ impl Observation {
     }
 
     /// Whether neither this client nor any reporting replica hears from `replica`.
-    pub fn is_down(&self, replica: ReplicaId) -> bool {
+    pub(crate) fn is_down(&self, replica: ReplicaId) -> bool {
         !self.reports.contains_key(&replica) && self.heard_by(replica).is_empty()
     }
 
     /// The replicas accused by verified evidence.
-    pub fn proven_faulty(&self) -> BTreeSet<ReplicaId> {
+    pub(crate) fn proven_faulty(&self) -> BTreeSet<ReplicaId> {
         accused(&self.lies)
     }
 
     /// Whether the replica is a learner or has halted, so that neither a restart nor a repair restores its vote.
-    pub fn never_votes_again(&self, replica: ReplicaId) -> bool {
+    pub(crate) fn never_votes_again(&self, replica: ReplicaId) -> bool {
         self.reports
             .get(&replica)
             .is_some_and(|report| matches!(non_voting_reason(report), "learner" | "halted") && !is_repairable(report))
     }
 
     /// A note in parentheses to print after the id of an unhealthy replica. Empty for a healthy one.
-    pub fn status_suffix(&self, replica: ReplicaId) -> &'static str {
+    pub(crate) fn status_suffix(&self, replica: ReplicaId) -> &'static str {
         match self.reports.get(&replica) {
             None => " (does not answer)",
             Some(report) if non_voting_reason(report) == "learner" => " (a learner)",
@@ -234,12 +234,12 @@ const fn may_be_client_side(problem: &DialProblem) -> bool {
 }
 
 /// The name of the reason why a replica is not ready. Empty if it is ready.
-pub fn unready_reason(report: &ReplicaReport) -> &str {
+pub(crate) fn unready_reason(report: &ReplicaReport) -> &str {
     report.condition.unready.as_ref().map_or("", |(name, _)| name)
 }
 
 /// The replica's explanation of why it is not ready, escaped because it is untrusted.
-pub fn unready_message(report: &ReplicaReport) -> String {
+pub(crate) fn unready_message(report: &ReplicaReport) -> String {
     report.condition.unready.as_ref().map(|(_, words)| words.escape_debug().to_string()).unwrap_or_default()
 }
 
@@ -249,7 +249,7 @@ pub fn is_voting(report: &ReplicaReport) -> bool {
 }
 
 /// Whether a replica reports that it reaches no quorum of voting peers.
-pub fn is_cut_off(report: &ReplicaReport) -> bool {
+pub(crate) fn is_cut_off(report: &ReplicaReport) -> bool {
     unready_reason(report) == "no_quorum"
 }
 
@@ -284,6 +284,6 @@ pub fn name_replicas(ids: impl IntoIterator<Item = ReplicaId>) -> String {
 }
 
 /// Formats milliseconds as seconds with one decimal, such as "1.2 s".
-pub fn format_seconds(milliseconds: u64) -> String {
+pub(crate) fn format_seconds(milliseconds: u64) -> String {
     format!("{}.{} s", milliseconds / 1000, milliseconds % 1000 / 100)
 }

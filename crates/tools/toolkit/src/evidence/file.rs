@@ -67,7 +67,7 @@ fn check_replaceable(path: &Path, proof: &Proof) -> Result<(), Failure> {
 }
 
 /// A proof as text that can be pasted and quoted.
-pub fn to_text(proof: &Proof) -> String {
+fn to_text(proof: &Proof) -> String {
     armor::encode(LABEL, &encode_proof(proof))
 }
 

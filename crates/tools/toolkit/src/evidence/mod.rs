@@ -3,4 +3,4 @@
 pub mod file;
 mod proof;
 
-pub use proof::{Proof, describe, describe_kind};
+pub use proof::{Proof, describe_kind};

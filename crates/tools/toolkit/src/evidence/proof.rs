@@ -40,7 +40,7 @@ impl Proof {
 }
 
 /// Describes the proven offence in one sentence.
-pub fn describe(evidence: &Evidence) -> String {
+fn describe(evidence: &Evidence) -> String {
     let (accused, view, sequence) = evidence.accused();
     let place = match sequence {
         Some(sequence) => format!("view {view}, sequence number {sequence}"),

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 pub const NOT_VOTING: &str = "not voting";
 
 /// A peer that has been silent for this long is considered down.
-pub const MAX_SILENCE_MS: u64 = 3_000;
+pub(crate) const MAX_SILENCE_MS: u64 = 3_000;
 
 /// The replica that a home belongs to. Its secret keys are not read.
 pub struct LocalReplica {
@@ -41,7 +41,7 @@ impl LocalReplica {
     }
 
     /// Extends the chain by the hand-offs in the journal.
-    pub fn read_journal(&self) -> Result<(), Failure> {
+    pub(crate) fn read_journal(&self) -> Result<(), Failure> {
         if let Ok(longer) = self.chain().extend(local_chain(&self.home)?.hand_offs()) {
             self.place.borrow_mut().0 = longer;
         }
@@ -57,7 +57,7 @@ impl LocalReplica {
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.
-    pub async fn fetch(&self) -> Result<LocalReport, Failure> {
+    pub(crate) async fn fetch(&self) -> Result<LocalReport, Failure> {
         let (id, address) = (self.id(), self.config.http_address());
         let problem = match tokio::task::spawn_blocking(move || local_report(address)).await.map_err(Failure::io)? {
             Ok(local) if self.adopt(&local) => return Ok(local),

@@ -3,7 +3,8 @@
 mod local_replica;
 mod raised_timeout;
 
-pub use local_replica::{LocalReplica, MAX_SILENCE_MS, NOT_VOTING, Reports};
+pub(crate) use local_replica::MAX_SILENCE_MS;
+pub use local_replica::{LocalReplica, NOT_VOTING, Reports};
 pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
 use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
@@ -110,7 +111,7 @@ impl Observer {
     }
 
     /// Brings the chain up to date.
-    pub async fn refresh(&self) -> Result<(), Failure> {
+    async fn refresh(&self) -> Result<(), Failure> {
         match &self.source {
             Source::Client(client) => drop(client.refresh_chain(self.timeout).await),
             Source::Replica(replica) => drop(replica.fetch().await?),
@@ -180,7 +181,7 @@ impl Observer {
     }
 
     /// The reason for each failed connection of a client.
-    pub fn dial_problems(&self) -> BTreeMap<ReplicaId, DialProblem> {
+    pub(crate) fn dial_problems(&self) -> BTreeMap<ReplicaId, DialProblem> {
         match &self.source {
             Source::Client(client) => client.dial_problems(),
             Source::Replica(_) => BTreeMap::new(),
@@ -211,7 +212,7 @@ impl Observer {
     }
 
     /// Collects the link reports.
-    pub async fn link_reports(&self, time: Duration) -> BTreeMap<ReplicaId, LinkReport> {
+    pub(crate) async fn link_reports(&self, time: Duration) -> BTreeMap<ReplicaId, LinkReport> {
         match &self.source {
             Source::Client(client) => client.link_reports(time).await,
             Source::Replica(replica) => {
@@ -245,7 +246,7 @@ impl Observer {
     }
 
     /// Collects the ids of the posted proposals.
-    pub async fn pending_proposals(&self, time: Duration) -> Vec<Digest> {
+    pub(crate) async fn pending_proposals(&self, time: Duration) -> Vec<Digest> {
         match &self.source {
             Source::Client(client) => Postings::fetch(client, time).await.confirmed(client.chain().head()),
             Source::Replica(replica) => replica.fetch().await.map(|local| local.pending_proposals).unwrap_or_default(),
@@ -253,7 +254,7 @@ impl Observer {
     }
 
     /// Collects the replicas' claims of the key-value store's size, until a quorum has answered.
-    pub async fn used_bytes(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+    pub(crate) async fn used_bytes(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         let client = match &self.source {
             Source::Client(client) => client,
             Source::Replica(replica) => {
@@ -270,7 +271,7 @@ impl Observer {
     }
 
     /// Collects the replicas' claims of the agreed time (R3), which only a client can ask the key-value store for.
-    pub async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+    pub(crate) async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         match &self.source {
             Source::Client(client) => self.ask_store(client, Query::AgreedTime, time).await,
             Source::Replica(_) => BTreeMap::new(),
@@ -278,7 +279,7 @@ impl Observer {
     }
 
     /// Collects the replicas' counts of the accounts that may write every key. A store without accounts counts as having one.
-    pub async fn unrestricted_accounts(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
+    pub(crate) async fn unrestricted_accounts(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         match &self.source {
             _ if self.members().service.name != "kv" => BTreeMap::new(),
             _ if self.chain().head().service_version() < ACCESS_STORE_VERSION => {
@@ -298,7 +299,7 @@ impl Observer {
     }
 
     /// Whether the home is a client's, and not an operator's or a replica's.
-    pub fn uses_data(&self) -> bool {
+    pub(crate) fn uses_data(&self) -> bool {
         matches!(&self.source, Source::Client(client) if !client.chain().head().is_operator(client.id()))
     }
 
@@ -395,7 +396,7 @@ pub struct EarlierLiar {
     /// The epoch in which it lied.
     pub epoch: Epoch,
     /// The replica whose keys have replaced it, unless it was removed.
-    pub seat: Option<ReplicaId>,
+    pub(crate) seat: Option<ReplicaId>,
 }
 
 /// The replicas that are proven to have lied.

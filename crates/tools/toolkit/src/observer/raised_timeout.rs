@@ -15,15 +15,15 @@ pub struct RaisedTimeout {
     timeout_ms: u64,
     base_timeout_ms: u64,
     max_timeout_ms: u64,
-    pub above_max: bool,
+    pub(crate) above_max: bool,
     /// At most one of each kind, so that a liar cannot flood the output.
     #[serde(serialize_with = "serialize_causes")]
-    pub causes: Vec<TimeoutCause>,
+    pub(crate) causes: Vec<TimeoutCause>,
 }
 
 impl RaisedTimeout {
     /// `None` if the timeout is not raised.
-    pub fn of(report: &TimeoutReport) -> Option<Self> {
+    pub(crate) fn of(report: &TimeoutReport) -> Option<Self> {
         if !report.is_raised() {
             return None;
         }
