@@ -23,7 +23,7 @@ pub struct Agreement {
     /// The last executed sequence number, which is also a stable checkpoint.
     pub sequence: SequenceNumber,
     /// The state root at that checkpoint.
-    pub state_root: Digest,
+    state_root: Digest,
 }
 
 impl Network {

@@ -74,7 +74,7 @@ impl RawPeer {
     }
 
     /// Opens a stream and writes `bytes` to it.
-    pub async fn open(&self, bytes: &[u8]) -> SendStream {
+    async fn open(&self, bytes: &[u8]) -> SendStream {
         let mut stream = self.connection.open_uni().await.expect("cannot open a stream");
         stream.write_all(bytes).await.expect("cannot write to the stream");
         stream

@@ -6,7 +6,7 @@ use peak_alloc::PeakAlloc;
 static ALLOCATOR: PeakAlloc = PeakAlloc;
 
 /// Runs `action` and panics if it allocates more than `bytes` at its peak. The count is process-wide: do not run two at once.
-pub fn within<R>(bytes: usize, action: impl FnOnce() -> R) -> R {
+pub(crate) fn within<R>(bytes: usize, action: impl FnOnce() -> R) -> R {
     let before = ALLOCATOR.current_usage();
     ALLOCATOR.reset_peak_usage();
     let result = action();

@@ -12,15 +12,15 @@ use pbft_services::kv::KeyValueStore;
 use std::sync::{Arc, LazyLock};
 
 /// The checkpoint interval, K.
-pub const CHECKPOINT_INTERVAL: u64 = 4;
+pub(crate) const CHECKPOINT_INTERVAL: u64 = 4;
 /// The distance between the low and high watermarks.
-pub const LOG_WINDOW: u64 = 16;
+pub(crate) const LOG_WINDOW: u64 = 16;
 
 /// Four replicas and three clients.
 pub struct Cluster {
     pub genesis: Arc<Genesis>,
-    pub authenticator: Authenticator,
-    pub signers: Vec<Signer>,
+    pub(crate) authenticator: Authenticator,
+    signers: Vec<Signer>,
     /// Nine valid batches. They are choices 1 to 9 of [`Cluster::digest`].
     batches: Vec<Verified<Batch>>,
 }
@@ -32,13 +32,13 @@ pub fn cluster() -> &'static Cluster {
     &CLUSTER
 }
 
-pub fn key(number: u64) -> SecretKey {
+pub(crate) fn key(number: u64) -> SecretKey {
     let mut seed = [0; 32];
     seed[..8].copy_from_slice(&number.to_le_bytes());
     SecretKey::from_seed(&seed)
 }
 
-pub fn client_key(number: u64) -> SecretKey {
+fn client_key(number: u64) -> SecretKey {
     key(200 + number)
 }
 
@@ -78,7 +78,7 @@ impl Cluster {
         &self.signers[replica.0 as usize % self.signers.len()]
     }
 
-    pub fn primary(&self, view: View) -> ReplicaId {
+    pub(crate) fn primary(&self, view: View) -> ReplicaId {
         self.genesis.primary(view)
     }
 
@@ -90,7 +90,7 @@ impl Cluster {
     }
 
     /// A batch of `(client, timestamp, length)` requests. `number` is added to each operation's length.
-    pub fn batch(&self, time: u64, number: u64, requests: &[(u64, u64, usize)]) -> Verified<Batch> {
+    pub(crate) fn batch(&self, time: u64, number: u64, requests: &[(u64, u64, usize)]) -> Verified<Batch> {
         let requests =
             requests.iter().map(|(client, timestamp, length)| self.request(*client, *timestamp, *length + number as usize));
         let verified = self.authenticator.verify_requests(requests.collect()).into_iter().map(Result::unwrap).collect();

@@ -10,7 +10,7 @@ use pbft_message::{
 use std::sync::LazyLock;
 
 /// The chain's newest epoch.
-pub const LAST_EPOCH: u64 = 3;
+pub(crate) const LAST_EPOCH: u64 = 3;
 
 static CHAIN: LazyLock<Chain> = LazyLock::new(|| {
     let operator = ClientEntry { signing_key: ClientId(key(402).public()), transport_key: key(403).public() };
@@ -33,27 +33,27 @@ pub fn chain() -> &'static Chain {
 }
 
 /// The numbers of the operators' keys. All of them must sign a change.
-pub const fn operators(epoch: Epoch) -> &'static [u64] {
+pub(crate) const fn operators(epoch: Epoch) -> &'static [u64] {
     if epoch.0 == 0 { &[400] } else { &[400, 402] }
 }
 
 /// A party that signs in the name of `replica`, with any key and for any epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Signatory {
-    pub replica: ReplicaId,
+pub(crate) struct Signatory {
+    pub(crate) replica: ReplicaId,
     key: u64,
     epoch: Epoch,
 }
 
 impl Signatory {
     /// The replica itself, with the key that it has in `epoch`.
-    pub fn member(replica: u32, epoch: Epoch) -> Self {
+    pub(crate) fn member(replica: u32, epoch: Epoch) -> Self {
         let key = if replica == 3 && epoch.0 >= 2 { 4 } else { replica.into() };
         Self { replica: ReplicaId(replica), key, epoch }
     }
 
     /// Up to five signatories. Most are members, but some have another id, key or epoch.
-    pub fn choose(input: &mut Input<'_>, epoch: Epoch) -> Vec<Self> {
+    pub(crate) fn choose(input: &mut Input<'_>, epoch: Epoch) -> Vec<Self> {
         let count = input.below(6);
         let one = |_| {
             let member = Self::member(input.below(5) as u32, epoch);
@@ -66,17 +66,17 @@ impl Signatory {
         (0..count).map(one).collect()
     }
 
-    pub fn is_member(&self, epoch: Epoch) -> bool {
+    pub(crate) fn is_member(&self, epoch: Epoch) -> bool {
         self.replica.0 < 4 && *self == Self::member(self.replica.0, epoch)
     }
 
-    pub fn signer(&self) -> Signer {
+    pub(crate) fn signer(&self) -> Signer {
         Signer::new(self.replica, Domain { epoch: self.epoch, ..*cluster().authenticator.domain() }, key(self.key))
     }
 }
 
 /// A hand-off that ends the newest epoch of `chain`, signed by the given operators' keys and signatories.
-pub fn hand_off(chain: &Chain, amendment: Amendment, operators: &[u64], signatories: &[Signatory]) -> HandOff {
+pub(crate) fn hand_off(chain: &Chain, amendment: Amendment, operators: &[u64], signatories: &[Signatory]) -> HandOff {
     let (epoch, change) = (chain.epoch(), chain.head().propose(amendment));
     let (sequence, first_view) = (SequenceNumber((epoch.0 + 1) * CHECKPOINT_INTERVAL), View(epoch.0 + 1));
     let configuration = HandOff::configuration_digest(&change, first_view);
@@ -90,7 +90,7 @@ pub fn hand_off(chain: &Chain, amendment: Amendment, operators: &[u64], signator
 }
 
 /// Panics unless `hand_offs` state what the chain's first ones do. The order of the operators' signatures is free.
-pub fn assert_genuine(hand_offs: &[HandOff]) {
+pub(crate) fn assert_genuine(hand_offs: &[HandOff]) {
     for (index, found) in hand_offs.iter().enumerate() {
         let genuine = chain().hand_offs().get(index).expect("a hand-off that nobody signed was accepted");
         let mut found = found.clone();

@@ -1,7 +1,7 @@
 //! The fuzz targets, one per module. Each has a `run` function that takes arbitrary bytes and panics if a property is violated.
 //!
 //! `tests/smoke.rs` runs them over their corpus and mutations of it; `fuzz/fuzz_targets/` runs them under libFuzzer.
-//! Targets read their bytes through [`input`], which accepts input of any length.
+//! Targets read their bytes through `Input`, which accepts input of any length.
 
 // Fuzz targets report failures by panicking.
 #![allow(
@@ -13,11 +13,11 @@
     missing_docs
 )]
 
-pub mod allocation;
+mod allocation;
 pub mod cluster;
 pub mod epochs;
-pub mod input;
-pub mod model;
+mod input;
+mod model;
 
 pub mod authenticate;
 pub mod certificates;

@@ -10,7 +10,7 @@ use pbft_message::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether `signature` is the replica's signature on `body`.
-pub fn signed_by<T: Body>(replica: ReplicaId, body: &T, signature: Signature) -> bool {
+fn signed_by<T: Body>(replica: ReplicaId, body: &T, signature: Signature) -> bool {
     let domain = cluster().authenticator.domain();
     let Some(entry) = cluster().genesis.replica(replica) else { return false };
     let digest = domain.digest(T::TYPE, &codec::encode(body));
@@ -23,7 +23,7 @@ fn list_holds(list: &SignatureList, count: usize, signed: impl Fn(ReplicaId, Sig
     signers == distinct && signers.len() == count && list.iter().all(|(replica, signature)| signed(*replica, *signature))
 }
 
-pub fn prepared(certificate: &PreparedCertificate) -> bool {
+pub(crate) fn prepared(certificate: &PreparedCertificate) -> bool {
     let PreparedCertificate { view, sequence, digest, pre_prepare, .. } = *certificate;
     let primary = ReplicaId((view.0 % 4) as u32);
     let backup_signed =
@@ -32,20 +32,20 @@ pub fn prepared(certificate: &PreparedCertificate) -> bool {
         && list_holds(&certificate.prepares, 2, backup_signed)
 }
 
-pub fn committed(certificate: &CommitCertificate) -> bool {
+pub(crate) fn committed(certificate: &CommitCertificate) -> bool {
     let CommitCertificate { view, sequence, digest, .. } = *certificate;
     let signed = |replica, signature| signed_by(replica, &Commit { view, sequence, digest, replica }, signature);
     let voted = |replica, signature| signed_by(replica, &Prepare { view, sequence, digest, replica }, signature);
     list_holds(&certificate.commits, 3, signed) || list_holds(&certificate.commits, 4, voted)
 }
 
-pub fn stable(certificate: &StableCertificate) -> bool {
+pub(crate) fn stable(certificate: &StableCertificate) -> bool {
     let StableCertificate { sequence, digest, .. } = *certificate;
     let signed = |replica, signature| signed_by(replica, &Checkpoint { sequence, digest, replica }, signature);
     list_holds(&certificate.checkpoints, 3, signed)
 }
 
-pub fn view_change(change: &Signed<ViewChange>) -> bool {
+pub(crate) fn view_change(change: &Signed<ViewChange>) -> bool {
     let low = change.stable.as_ref().map_or(0, |stable| stable.sequence.0);
     let ascending =
         change.prepared.windows(2).all(|pair| (pair[0].sequence, pair[0].is_vote()) < (pair[1].sequence, pair[1].is_vote()));
@@ -59,7 +59,7 @@ pub fn view_change(change: &Signed<ViewChange>) -> bool {
 }
 
 /// Checks all of R12 except that the pre-prepares follow from the view changes.
-pub fn new_view(new_view: &Signed<NewView>) -> bool {
+pub(crate) fn new_view(new_view: &Signed<NewView>) -> bool {
     let view = new_view.view;
     let primary = ReplicaId((view.0 % 4) as u32);
     let senders: Vec<ReplicaId> = new_view.view_changes.iter().map(|change| change.replica).collect();
@@ -78,7 +78,7 @@ pub fn new_view(new_view: &Signed<NewView>) -> bool {
 }
 
 /// Whether the pre-prepares (O) follow from the view changes (V). `None` if two certificates of one view conflict.
-pub fn follows(new_view: &NewView) -> Option<bool> {
+pub(crate) fn follows(new_view: &NewView) -> Option<bool> {
     let changes = &new_view.view_changes;
     let min = changes.iter().map(|change| change.low_watermark().0).max().unwrap_or(0);
     let mut best: BTreeMap<u64, (View, Digest)> = BTreeMap::new();

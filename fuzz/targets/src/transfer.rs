@@ -48,7 +48,7 @@ impl Snapshot for Frozen {
 }
 
 /// A correct executor with two stable states and their certificates.
-pub struct Source {
+pub(crate) struct Source {
     executor: BatchExecutor<Chunks>,
     certificates: Vec<Verified<StableCertificate>>,
 }
@@ -56,7 +56,7 @@ pub struct Source {
 static SOURCE: LazyLock<Mutex<Source>> = LazyLock::new(|| Mutex::new(Source::new(cluster())));
 
 /// The shared source, built on first use.
-pub fn source() -> MutexGuard<'static, Source> {
+pub(crate) fn source() -> MutexGuard<'static, Source> {
     SOURCE.lock().expect("an earlier run panicked")
 }
 
@@ -78,7 +78,7 @@ impl Source {
     }
 
     /// The first stable state with its certificate.
-    pub fn frozen(&self) -> (FrozenState, StableCertificate) {
+    pub(crate) fn frozen(&self) -> (FrozenState, StableCertificate) {
         self.executor.frozen(SequenceNumber(CHECKPOINT_INTERVAL)).expect("kept")
     }
 }

@@ -24,7 +24,7 @@ pub struct Answer {
     /// The request's operations. Empty for a request of commands.
     pub operations: Vec<Operation>,
     /// The request's commands. Empty for a request of operations.
-    pub commands: Vec<Command>,
+    commands: Vec<Command>,
     /// The sequence number of the batch that contains the request.
     pub sequence: SequenceNumber,
     /// One encoded result per operation or command.

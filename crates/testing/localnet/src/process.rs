@@ -32,7 +32,7 @@ impl Process {
 
     /// Runs a `pbft replica` or `pbft byzantine` command that cannot outlive this process, even after SIGKILL: its standard
     /// input is a pipe from us, and it exits when the pipe closes. It has its own process group, so Ctrl-C reaches only us.
-    pub fn spawn_supervised(command: &mut Command, log: PathBuf) -> io::Result<Self> {
+    pub(crate) fn spawn_supervised(command: &mut Command, log: PathBuf) -> io::Result<Self> {
         Self::start(command.arg("--end-with-stdin").stdin(Stdio::piped()).process_group(0), log)
     }
 
@@ -42,12 +42,12 @@ impl Process {
     }
 
     /// The process ID.
-    pub fn pid(&self) -> u32 {
+    pub(crate) fn pid(&self) -> u32 {
         self.child.id()
     }
 
     /// The path of the log file.
-    pub fn log_path(&self) -> &Path {
+    pub(crate) fn log_path(&self) -> &Path {
         &self.log
     }
 
@@ -82,12 +82,12 @@ impl Process {
     }
 
     /// Asks a supervised process to exit, by closing its standard input.
-    pub fn request_stop(&mut self) {
+    pub(crate) fn request_stop(&mut self) {
         self.child.stdin = None;
     }
 
     /// Asks a supervised process to exit, and kills it if it has not done so within five seconds.
-    pub async fn stop(mut self) {
+    pub(crate) async fn stop(mut self) {
         self.request_stop();
         wait_until(STOP_TIMEOUT, async || self.exit_status()).await;
     }

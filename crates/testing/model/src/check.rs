@@ -23,13 +23,12 @@ pub struct Outcome {
     /// Number of distinct states examined.
     pub states: usize,
     /// Length of the longest shortest path to an examined state.
-    pub depth: usize,
+    depth: usize,
     /// Number of distinct single-replica states.
-    pub local_states: u32,
+    local_states: u32,
     /// Wall-clock time.
-    pub took: Duration,
+    took: Duration,
     /// The steps that lead to each violated safety property and each satisfied reachability property.
-    pub found: BTreeMap<&'static str, Vec<Step>>,
     words: BTreeMap<&'static str, Vec<String>>,
 }
 
@@ -64,18 +63,12 @@ impl PbftModel {
             local_states: model.local_states(),
             took: started.elapsed(),
             words: words.collect(),
-            found,
         }
     }
 }
 
 impl Outcome {
-    /// The steps to a state that violates a safety property or satisfies a reachability property.
-    pub fn path(&self, property: &str) -> Option<&[Step]> {
-        self.found.get(property).map(Vec::as_slice)
-    }
-
-    /// A summary line, followed by the path length for each property in [`found`](Self::found).
+    /// A summary line, followed by the path length for each property that was violated or reached.
     pub fn report(&self, name: &str) -> String {
         let Self { states, depth, local_states, took, .. } = self;
         let mut report = format!("{name}: {states} states, depth {depth}, {local_states} local states, {took:.1?}\n");
@@ -95,7 +88,7 @@ impl Outcome {
         }
     }
 
-    /// Like [`path`](Self::path), with each step as readable text. Empty if there is no such path.
+    /// The steps, as readable text, to a state that violates or reaches `property`. Empty if there is no such path.
     pub fn words(&self, property: &str) -> &[String] {
         self.words.get(property).map_or(&[], Vec::as_slice)
     }

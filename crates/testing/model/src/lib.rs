@@ -6,7 +6,7 @@
 //! # The model
 //!
 //! There are four replicas. The correct ones run [`Replica`](pbft_protocol::agreement::Replica) with real signatures and
-//! verification. A step applies one [`Event`] to one replica: a message, a timeout, a disk sync, a crash or a restart.
+//! verification. A step applies one `Event` to one replica: a message, a timeout, a disk sync, a crash or a restart.
 //! The core's own effects decide which actions wait for the disk (R15).
 //!
 //! - *Network*: a message that was sent once may be delivered to any replica, at any time, any number of times, or never.
@@ -63,5 +63,4 @@ mod world;
 
 pub use check::Outcome;
 pub use model::{PbftModel, Step};
-pub use node::Event;
 pub use scenario::{Driver, Lies, Scenario};

@@ -29,9 +29,9 @@ pub type State = Vec<InternedNode>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Step {
     /// The replica.
-    pub replica: u32,
+    pub(crate) replica: u32,
     /// The event.
-    pub happening: Event,
+    pub(crate) happening: Event,
 }
 
 /// The model of a scenario.
@@ -55,7 +55,7 @@ struct Cache {
 }
 
 impl InternedNode {
-    pub fn node(&self) -> &Node {
+    pub(crate) fn node(&self) -> &Node {
         &self.node
     }
 }
@@ -153,12 +153,12 @@ impl PbftModel {
     }
 
     /// Number of distinct single-replica states seen so far.
-    pub fn local_states(&self) -> u32 {
+    pub(crate) fn local_states(&self) -> u32 {
         self.cache().count
     }
 
     /// The state after `step`, or `None` if the step is impossible or changes nothing.
-    pub fn after(&self, state: &State, step: Step) -> Option<State> {
+    pub(crate) fn after(&self, state: &State, step: Step) -> Option<State> {
         let position = state.iter().position(|local| local.node.id == step.replica)?;
         let local = &state[position];
         let mut cache = self.cache();
@@ -177,7 +177,7 @@ impl PbftModel {
     }
 
     /// Appends all candidate steps from `state`, in a deterministic order.
-    pub fn steps(&self, state: &State, steps: &mut Vec<Step>) {
+    pub(crate) fn steps(&self, state: &State, steps: &mut Vec<Step>) {
         let (byzantine, sent) = self.network(state);
         for local in state {
             let node = &*local.node;
@@ -233,7 +233,7 @@ impl PbftModel {
     }
 
     /// Describes a step as readable text.
-    pub fn describe(&self, step: Step) -> String {
+    pub(crate) fn describe(&self, step: Step) -> String {
         let Step { replica, happening } = step;
         match happening {
             Event::Deliver(id) => format!("{replica} gets {}", self.cache().table.describe(&self.world, id)),

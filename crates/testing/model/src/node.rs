@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// An event at one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Event {
+pub(crate) enum Event {
     /// The network delivers a message.
     Deliver(MessageId),
     /// A client requests the value with this index.
@@ -30,7 +30,7 @@ pub enum Event {
 
 /// A safety violation that is visible in the history of a single replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Violation {
+pub(crate) enum Violation {
     /// After a restart it executed a different batch, or omitted one that its journal records as committed.
     ReplayDiffers,
     /// It restarted in a view that it had durably left.
@@ -44,35 +44,35 @@ pub type Promise = (&'static str, View, SequenceNumber);
 
 /// One replica's part of a state.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Node {
-    pub id: u32,
+pub(crate) struct Node {
+    pub(crate) id: u32,
     /// `None` between a crash and the restart.
-    pub replica: Option<Replica>,
+    pub(crate) replica: Option<Replica>,
     /// Number of timeouts so far.
-    pub timeouts: u8,
-    pub may_crash: bool,
+    pub(crate) timeouts: u8,
+    pub(crate) may_crash: bool,
     /// Record groups that are not durable yet.
-    pub unpersisted: Vec<Group>,
+    pub(crate) unpersisted: Vec<Group>,
     /// The durable records. Empty once the replica can no longer crash, so that more states are equal.
-    pub journal: Vec<Record>,
+    pub(crate) journal: Vec<Record>,
     /// Every message sent so far. The network may deliver each any number of times.
-    pub sent: BTreeSet<MessageId>,
+    pub(crate) sent: BTreeSet<MessageId>,
     /// Every digest sent or persisted so far, across restarts.
-    pub promises: BTreeMap<Promise, BTreeSet<Digest>>,
+    pub(crate) promises: BTreeMap<Promise, BTreeSet<Digest>>,
     /// Every digest prepared so far.
-    pub prepared: BTreeMap<(View, SequenceNumber), BTreeSet<Digest>>,
+    pub(crate) prepared: BTreeMap<(View, SequenceNumber), BTreeSet<Digest>>,
     /// Every batch executed so far, with the view of its first execution.
-    pub executed: BTreeMap<SequenceNumber, (Digest, View)>,
+    pub(crate) executed: BTreeMap<SequenceNumber, (Digest, View)>,
     /// The highest view for which the replica has sent a VIEW-CHANGE.
-    pub target_view: View,
-    pub crashed: bool,
-    pub violations: BTreeSet<Violation>,
+    target_view: View,
+    pub(crate) crashed: bool,
+    pub(crate) violations: BTreeSet<Violation>,
 }
 
 /// Records that become durable together, and the actions that wait for them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Group {
-    pub records: Vec<Record>,
+pub(crate) struct Group {
+    records: Vec<Record>,
     after: Vec<Action>,
     position: JournalPosition,
 }
@@ -99,14 +99,14 @@ impl Persist for RecordBuffer {
 }
 
 /// The shared data that a node needs to take a step.
-pub struct Context<'a> {
-    pub world: &'a World,
-    pub scenario: &'a Scenario,
-    pub table: &'a mut Table,
+pub(crate) struct Context<'a> {
+    pub(crate) world: &'a World,
+    pub(crate) scenario: &'a Scenario,
+    pub(crate) table: &'a mut Table,
 }
 
 impl Node {
-    pub fn new(id: u32, context: &mut Context<'_>) -> Self {
+    pub(crate) fn new(id: u32, context: &mut Context<'_>) -> Self {
         let replica = Replica::new(context.world.config.clone(), context.world.signer(id), World::now(0));
         let mut node = Self {
             id,
@@ -131,7 +131,7 @@ impl Node {
     }
 
     /// The state after `event`, or `None` if the event is impossible.
-    pub fn step(&self, event: Event, context: &mut Context<'_>) -> Option<Self> {
+    pub(crate) fn step(&self, event: Event, context: &mut Context<'_>) -> Option<Self> {
         let mut next = self.clone();
         let now = World::now(self.timeouts);
         match event {
@@ -161,7 +161,7 @@ impl Node {
     }
 
     /// Number of records that are written but not yet acknowledged as durable.
-    pub fn pending_records(&self) -> usize {
+    pub(crate) fn pending_records(&self) -> usize {
         self.unpersisted.iter().map(|group| group.records.len()).sum()
     }
 
@@ -378,11 +378,11 @@ impl Node {
     }
 
     /// The alarm that stopped the replica from voting permanently. There must be none with at most f Byzantine replicas.
-    pub fn halted(&self) -> Option<Alarm> {
+    pub(crate) fn halted(&self) -> Option<Alarm> {
         self.replica.as_ref().and_then(Replica::halted)
     }
 
-    pub fn view(&self) -> View {
+    pub(crate) fn view(&self) -> View {
         self.replica.as_ref().map_or(self.target_view, Replica::view)
     }
 }

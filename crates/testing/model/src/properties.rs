@@ -13,13 +13,13 @@ pub const AGREEMENT: &str = "agreement";
 /// No correct replica sends or persists two digests for one message type, view and sequence number, across restarts.
 pub const ONE_PROMISE: &str = "one promise";
 /// All prepared certificates that correct replicas hold for one view and sequence number have the same digest.
-pub const ONE_CERTIFICATE: &str = "one certificate";
+pub(crate) const ONE_CERTIFICATE: &str = "one certificate";
 /// A restart never lowers the view or changes or shortens the executed history, and no replica votes in a view it has left.
-pub const NOTHING_GOES_BACK: &str = "nothing goes back";
+pub(crate) const NOTHING_GOES_BACK: &str = "nothing goes back";
 /// Evidence accuses only Byzantine replicas.
-pub const EVIDENCE_IS_TRUE: &str = "evidence is true";
+pub(crate) const EVIDENCE_IS_TRUE: &str = "evidence is true";
 /// No correct replica stops voting permanently.
-pub const NOBODY_HALTS: &str = "nobody halts";
+pub(crate) const NOBODY_HALTS: &str = "nobody halts";
 /// Once a batch can be committed, no correct replica that voted to commit it answers a read from an earlier state (R21). Every
 /// quorum of answers includes one of them.
 pub const READS_ARE_FRESH: &str = "reads are fresh";
@@ -33,7 +33,7 @@ pub const CARRIED_OVER: &str = "carried over";
 /// Reachable: a correct replica holds evidence of misbehaviour.
 pub const LIE_PROVEN: &str = "lie proven";
 /// Reachable: two replicas prepared different values in different views.
-pub const TWO_VALUES_PREPARED: &str = "two values prepared";
+const TWO_VALUES_PREPARED: &str = "two values prepared";
 /// Reachable: a replica that crashed executes afterwards.
 pub const COMMITS_AFTER_CRASH: &str = "commits after a crash";
 /// Reachable: only the barrier keeps such a replica, which has since left that view, from answering a read too early.

@@ -8,7 +8,7 @@ use pbft_message::{Message, SequenceNumber};
 
 impl PbftModel {
     /// The digest of value 0 or 1.
-    pub fn value(&self, index: usize) -> Digest {
+    fn value(&self, index: usize) -> Digest {
         self.world.values[index].digest()
     }
 

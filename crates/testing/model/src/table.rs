@@ -8,29 +8,29 @@ use std::collections::BTreeMap;
 pub type MessageId = u32;
 
 /// A message with its sender and recipient.
-pub struct Entry {
-    pub from: u32,
+pub(crate) struct Entry {
+    pub(crate) from: u32,
     /// `None` if any replica may receive it.
-    pub to: Option<u32>,
-    pub message: Message,
+    pub(crate) to: Option<u32>,
+    pub(crate) message: Message,
     /// Verified only once, because the result depends only on the bytes and the sender.
-    pub verified: VerifiedMessage,
+    pub(crate) verified: VerifiedMessage,
 }
 
 /// All messages seen so far.
 #[derive(Default)]
-pub struct Table {
+pub(crate) struct Table {
     entries: Vec<Entry>,
     index: BTreeMap<(u32, Option<u32>, Vec<u8>), MessageId>,
 }
 
 impl Table {
-    pub fn get(&self, id: MessageId) -> &Entry {
+    pub(crate) fn get(&self, id: MessageId) -> &Entry {
         &self.entries[id as usize]
     }
 
     /// The message's ID, or `None` if it fails verification and so would never reach the core.
-    pub fn intern(&mut self, world: &World, from: u32, to: Option<u32>, message: &Message) -> Option<MessageId> {
+    pub(crate) fn intern(&mut self, world: &World, from: u32, to: Option<u32>, message: &Message) -> Option<MessageId> {
         let key = (from, to, codec::encode(message));
         if let Some(id) = self.index.get(&key) {
             return Some(*id);
@@ -44,7 +44,7 @@ impl Table {
     }
 
     /// Describes a message as readable text.
-    pub fn describe(&self, world: &World, id: MessageId) -> String {
+    pub(crate) fn describe(&self, world: &World, id: MessageId) -> String {
         let Entry { from, message, .. } = self.get(id);
         let what = match message {
             Message::PrePrepare { header, .. } => format!("(v{} s{} {})", header.view, header.sequence, world.name(&header.digest)),

@@ -25,12 +25,12 @@ const START: Duration = Duration::from_secs(1000);
 const WALL: u64 = 1_700_000_000_000_000;
 
 /// The cluster and its client's two requests.
-pub struct World {
-    pub authenticator: Authenticator,
-    pub config: Config,
+pub(crate) struct World {
+    pub(crate) authenticator: Authenticator,
+    pub(crate) config: Config,
     /// The two values: batches of one request each.
-    pub values: [Verified<Batch>; 2],
-    pub requests: [Verified<Signed<Request>>; 2],
+    pub(crate) values: [Verified<Batch>; 2],
+    pub(crate) requests: [Verified<Signed<Request>>; 2],
 }
 
 pub fn key(number: u64) -> SecretKey {
@@ -40,7 +40,7 @@ pub fn key(number: u64) -> SecretKey {
 }
 
 impl World {
-    pub fn new(protocol_version: u16) -> Self {
+    pub(crate) fn new(protocol_version: u16) -> Self {
         let entry = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() };
         let client = ClientEntry { signing_key: ClientId(key(2000).public()), transport_key: key(3000).public() };
         let mut genesis = Genesis {
@@ -72,36 +72,36 @@ impl World {
         Self { authenticator, config, values, requests }
     }
 
-    pub fn signer(&self, replica: u32) -> Signer {
+    pub(crate) fn signer(&self, replica: u32) -> Signer {
         Signer::new(ReplicaId(replica), *self.authenticator.domain(), key(u64::from(replica)))
     }
 
-    pub fn primary(&self, view: View) -> u32 {
+    pub(crate) fn primary(&self, view: View) -> u32 {
         self.authenticator.genesis().primary(view).0
     }
 
-    pub fn has_fast_path(&self) -> bool {
+    pub(crate) fn has_fast_path(&self) -> bool {
         self.authenticator.genesis().has_fast_path()
     }
 
-    pub fn quorum(&self) -> usize {
+    pub(crate) fn quorum(&self) -> usize {
         self.authenticator.genesis().quorum()
     }
 
     /// The time at a replica after `expired` timeouts.
-    pub fn now(expired: u8) -> Now {
+    pub(crate) fn now(expired: u8) -> Now {
         Now { monotonic: START + TIME_STEP * u32::from(expired), wall: WALL }
     }
 
     /// The clients' request windows at genesis.
-    pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
+    pub(crate) fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
         let genesis = self.authenticator.genesis();
         let window = || RequestWindow::new(genesis.parameters.requests_in_flight);
         genesis.clients.iter().map(|client| (client.signing_key, window())).collect()
     }
 
     /// A readable name for a digest: `d1`, `d2`, `null` or its short form.
-    pub fn name(&self, digest: &pbft_crypto::Digest) -> String {
+    pub(crate) fn name(&self, digest: &pbft_crypto::Digest) -> String {
         let known = self.values.iter().position(|value| value.digest() == *digest);
         match known {
             Some(index) => format!("d{}", index + 1),

@@ -37,4 +37,4 @@ pub use checks::{Invariant, Situation, Violation};
 pub use delay::{Delays, WorstSchedule, search_delay};
 pub use options::{Fault, Options, UnknownFault};
 pub use run::{Outcome, run, run_accounts, run_membership, run_store, run_with_situations};
-pub use twins::{Round, TwinsScenario, run_twins, scenario_count};
+pub use twins::run_twins;

@@ -114,7 +114,7 @@ impl Fault {
     }
 
     /// The faults that destroy durable data. A replica that suffers one counts as faulty.
-    pub const DESTRUCTIVE: [Self; 3] = [Self::RottenDisk, Self::MisdirectedWrite, Self::LostWrite];
+    pub(crate) const DESTRUCTIVE: [Self; 3] = [Self::RottenDisk, Self::MisdirectedWrite, Self::LostWrite];
 
     /// Parses a list such as `loss,crash`, `all` or `none`.
     pub fn parse_list(text: &str) -> Result<BTreeSet<Self>, UnknownFault> {

@@ -23,9 +23,9 @@ const MAX_COMMANDS: usize = 2_000;
 #[error("line {line}: {message}")]
 pub struct Mistake {
     /// The number of the line, from 1.
-    pub line: usize,
+    line: usize,
     /// A description of the mistake and of its correction.
-    pub message: String,
+    message: String,
 }
 
 /// Plays a trace, and returns its lines with new results in place of the old ones.

@@ -37,7 +37,7 @@ pub enum Role {
 
 /// A service whose state is the concatenation of its operations.
 #[derive(Default)]
-pub struct AppendLog(Vec<u8>);
+pub(crate) struct AppendLog(Vec<u8>);
 
 impl Service for AppendLog {
     fn execute(&mut self, _: &Context, operation: &[u8]) -> Vec<u8> {
@@ -56,26 +56,26 @@ impl Service for AppendLog {
 }
 
 /// The cluster, and the history on which its other replicas agree.
-pub struct Cluster {
-    pub role: Role,
+pub(crate) struct Cluster {
+    pub(crate) role: Role,
     /// The key of the replica under test.
-    pub secret: SecretKey,
-    pub config: Config,
+    pub(crate) secret: SecretKey,
+    pub(crate) config: Config,
     /// The authenticators of the old and the new epoch.
     authenticators: [Authenticator; 2],
     /// The batch with the change.
-    pub change: Verified<Batch>,
+    pub(crate) change: Verified<Batch>,
     /// The batch that the old epoch commits beyond its end.
-    pub void: Verified<Batch>,
+    pub(crate) void: Verified<Batch>,
     /// The batch that the new epoch commits first.
-    pub first: Verified<Batch>,
-    pub hand_off: HandOff,
+    pub(crate) first: Verified<Batch>,
+    pub(crate) hand_off: HandOff,
     /// The state digest after `first`.
-    pub state_after_first: Digest,
+    pub(crate) state_after_first: Digest,
 }
 
 impl Cluster {
-    pub fn new(role: Role) -> Self {
+    pub(crate) fn new(role: Role) -> Self {
         let secret = key(u64::from(if role == Role::Leaves { LEAVER } else { STAYER }));
         let old = Authenticator::new(Arc::new(genesis()));
         let signers = peers(&old, &secret);
@@ -99,23 +99,23 @@ impl Cluster {
         Self { role, secret, config, authenticators: [old, new], change, void, first, hand_off, state_after_first }
     }
 
-    pub fn authenticator(&self, epoch: Epoch) -> &Authenticator {
+    pub(crate) fn authenticator(&self, epoch: Epoch) -> &Authenticator {
         &self.authenticators[epoch.0 as usize]
     }
 
     /// The signer of the replica under test in the old epoch.
-    pub fn signer(&self) -> Signer {
+    pub(crate) fn signer(&self) -> Signer {
         let old = self.authenticator(OLD);
         old.signer(old.chain().head().replica_with(self.secret.public()).unwrap(), self.secret.clone())
     }
 
     /// The signers of an epoch's other members, by id. The first is the primary.
-    pub fn peers(&self, epoch: Epoch) -> Vec<Signer> {
+    pub(crate) fn peers(&self, epoch: Epoch) -> Vec<Signer> {
         peers(self.authenticator(epoch), &self.secret)
     }
 
     /// A change that the operator has signed, but that the cluster never orders.
-    pub fn unordered_change(&self) -> SignedChange {
+    pub(crate) fn unordered_change(&self) -> SignedChange {
         removal(self.authenticator(OLD), 4)
     }
 }

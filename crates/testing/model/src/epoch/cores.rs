@@ -19,7 +19,7 @@ pub type CoreId = usize;
 
 /// An input to the core.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub enum CoreInput {
+pub(crate) enum CoreInput {
     Deliver(Input),
     Durable(JournalPosition),
     Report(ReportId),
@@ -28,7 +28,7 @@ pub enum CoreInput {
 
 /// An action that the properties inspect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Output {
+pub(crate) enum Output {
     Send(Vote),
     /// The later actions of the same stream belong to this epoch.
     Enter(Epoch),
@@ -36,19 +36,19 @@ pub enum Output {
 
 /// Records that become durable together, and the actions that wait for them.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct Group {
-    pub records: Vec<RecordId>,
-    pub after: Vec<Output>,
-    pub position: JournalPosition,
+pub(crate) struct Group {
+    pub(crate) records: Vec<RecordId>,
+    pub(crate) after: Vec<Output>,
+    pub(crate) position: JournalPosition,
 }
 
 /// The core's next state and its effects.
 #[derive(Default)]
-pub struct CoreStep {
-    pub next: CoreId,
-    pub at_once: Vec<Output>,
-    pub commands: Vec<CommandId>,
-    pub groups: Vec<Arc<Group>>,
+pub(crate) struct CoreStep {
+    pub(crate) next: CoreId,
+    pub(crate) at_once: Vec<Output>,
+    pub(crate) commands: Vec<CommandId>,
+    pub(crate) groups: Vec<Arc<Group>>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -59,10 +59,10 @@ struct Core {
 }
 
 /// All core states seen so far, and the tables that their effects refer to.
-pub struct Cores {
-    pub cluster: Cluster,
-    pub records: Records,
-    pub executors: Executors,
+pub(crate) struct Cores {
+    pub(crate) cluster: Cluster,
+    pub(crate) records: Records,
+    pub(crate) executors: Executors,
     votes: Votes,
     states: Vec<Core>,
     /// The states by the hash of their `Debug` output. Equality decides between candidates.
@@ -74,7 +74,7 @@ pub struct Cores {
 }
 
 impl Cores {
-    pub fn new(cluster: Cluster) -> Self {
+    pub(crate) fn new(cluster: Cluster) -> Self {
         Self {
             cluster,
             records: Records::default(),
@@ -88,24 +88,24 @@ impl Cores {
         }
     }
 
-    pub fn replica(&self, id: CoreId) -> &Replica {
+    pub(crate) fn replica(&self, id: CoreId) -> &Replica {
         &self.states[id].replica
     }
 
     /// Whether the core has entered the new epoch or retired.
-    pub fn has_switched(&self, id: CoreId) -> bool {
+    pub(crate) fn has_switched(&self, id: CoreId) -> bool {
         self.replica(id).chain().epoch() == NEW || self.replica(id).retirement().is_some()
     }
 
     /// Starts at genesis.
-    pub fn start(&mut self) -> (Arc<CoreStep>, ExecutorId) {
+    pub(crate) fn start(&mut self) -> (Arc<CoreStep>, ExecutorId) {
         let executor = self.executors.start(&[], &self.records.recover(&self.cluster, &[]));
         let replica = Replica::new(self.cluster.config.clone(), self.cluster.signer(), World::now(0));
         (self.settle(Core { replica, timeouts: 0 }, None), executor)
     }
 
     /// Starts from a journal.
-    pub fn restart(&mut self, journal: Vec<RecordId>) -> (Arc<CoreStep>, ExecutorId) {
+    pub(crate) fn restart(&mut self, journal: Vec<RecordId>) -> (Arc<CoreStep>, ExecutorId) {
         if let Some(known) = self.restarts.get(&journal) {
             return known.clone();
         }
@@ -116,7 +116,7 @@ impl Cores {
         started
     }
 
-    pub fn step(&mut self, id: CoreId, input: CoreInput) -> Arc<CoreStep> {
+    pub(crate) fn step(&mut self, id: CoreId, input: CoreInput) -> Arc<CoreStep> {
         if let Some(known) = self.steps.get(&(id, input)) {
             return known.clone();
         }

@@ -24,21 +24,21 @@ pub type ReportId = usize;
 
 /// An entry in the executor's queue.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Command {
+pub(crate) enum Command {
     Perform(Box<Action>),
     EnterEpoch(Chain),
 }
 
 /// A notification to the core. Unlike [`FromExecutor`], it can be compared and repeated.
 #[derive(Clone, PartialEq, Eq)]
-pub enum Notice {
+pub(crate) enum Notice {
     Executed(SequenceNumber, Option<Digest>),
     Clients(SequenceNumber, BTreeMap<ClientId, RequestWindow>),
     Epoch(EpochNotice),
 }
 
 impl Notice {
-    pub fn deliver(self, replica: &mut Replica, now: Now) {
+    pub(crate) fn deliver(self, replica: &mut Replica, now: Now) {
         match self {
             Self::Executed(sequence, checkpoint) => FromExecutor::Executed { sequence, checkpoint }.deliver(replica, now),
             Self::Clients(sequence, windows) => FromExecutor::Clients { sequence, windows }.deliver(replica, now),
@@ -49,11 +49,11 @@ impl Notice {
 
 /// The result of one command.
 #[derive(Clone, Copy)]
-pub struct ExecutorStep {
-    pub next: ExecutorId,
-    pub report: ReportId,
+pub(crate) struct ExecutorStep {
+    pub(crate) next: ExecutorId,
+    pub(crate) report: ReportId,
     /// The property that the command violates or reaches.
-    pub finding: Option<&'static str>,
+    pub(crate) finding: Option<&'static str>,
 }
 
 #[derive(Clone)]
@@ -64,7 +64,7 @@ struct History {
 
 /// All executor states, commands and reports seen so far.
 #[derive(Default)]
-pub struct Executors {
+pub(crate) struct Executors {
     histories: Vec<History>,
     /// The states after startup, by the core's epoch and the state digest. Many journals lead to each.
     starts: HashMap<(Epoch, Digest), ExecutorId>,
@@ -74,23 +74,23 @@ pub struct Executors {
 }
 
 impl Executors {
-    pub fn intern(&mut self, command: Command) -> CommandId {
+    pub(crate) fn intern(&mut self, command: Command) -> CommandId {
         intern(&mut self.commands, command)
     }
 
-    pub fn report(&self, id: ReportId) -> &[Notice] {
+    pub(crate) fn report(&self, id: ReportId) -> &[Notice] {
         &self.reports[id]
     }
 
     /// The state of the executor that was recovered from `journal`.
-    pub fn start(&mut self, journal: &[RecordId], recovered: &Recovered<MemoryDisk, AppendLog>) -> ExecutorId {
+    pub(crate) fn start(&mut self, journal: &[RecordId], recovered: &Recovered<MemoryDisk, AppendLog>) -> ExecutorId {
         *self.starts.entry((recovered.replica.chain().epoch(), recovered.executor.local().state.digest())).or_insert_with(|| {
             self.histories.push(History { journal: journal.to_vec(), commands: Vec::new() });
             self.histories.len() - 1
         })
     }
 
-    pub fn step(&mut self, cluster: &Cluster, records: &Records, executor: ExecutorId, command: CommandId) -> ExecutorStep {
+    pub(crate) fn step(&mut self, cluster: &Cluster, records: &Records, executor: ExecutorId, command: CommandId) -> ExecutorStep {
         if let Some(step) = self.steps.get(&(executor, command)) {
             return *step;
         }

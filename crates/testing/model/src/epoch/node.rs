@@ -49,7 +49,7 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(cores: &mut Cores, driver: Driver) -> Self {
+    pub(crate) fn new(cores: &mut Cores, driver: Driver) -> Self {
         let (step, executor) = cores.start();
         let mut node = Self {
             core: step.next,
@@ -67,18 +67,18 @@ impl Node {
         node
     }
 
-    pub fn has_found(&self, property: &str) -> bool {
+    pub(crate) fn has_found(&self, property: &str) -> bool {
         self.findings.contains(property)
     }
 
     /// The possible crashes.
-    pub fn crashes(&self) -> impl Iterator<Item = EpochEvent> {
+    pub(crate) fn crashes(&self) -> impl Iterator<Item = EpochEvent> {
         let pending: usize = self.unpersisted.iter().map(|group| group.records.len()).sum();
         self.journal.iter().flat_map(move |_| 0..=pending).map(EpochEvent::Crash)
     }
 
     /// The state after `event`, or `None` if the event is impossible or changes nothing.
-    pub fn step(&self, cores: &mut Cores, driver: Driver, event: EpochEvent) -> Option<Self> {
+    pub(crate) fn step(&self, cores: &mut Cores, driver: Driver, event: EpochEvent) -> Option<Self> {
         let successor = || Self { findings: BTreeSet::new(), ..self.clone() };
         let (mut next, step) = match event {
             EpochEvent::Deliver(input) => {

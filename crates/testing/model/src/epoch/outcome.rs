@@ -16,7 +16,7 @@ pub struct EpochOutcome {
     /// A path to each violated safety property.
     pub violated: BTreeMap<&'static str, Vec<EpochEvent>>,
     /// A path to each satisfied reachability property.
-    pub reached: BTreeMap<&'static str, Vec<EpochEvent>>,
+    reached: BTreeMap<&'static str, Vec<EpochEvent>>,
 }
 
 impl EpochModel {

@@ -1,23 +1,23 @@
 //! The safety properties of the epoch switch, and the reachability properties which show that a test is not vacuous.
 
 /// The batch that the old epoch commits beyond its end is never executed.
-pub const NOTHING_AFTER_THE_END: &str = "nothing after the end";
+pub(crate) const NOTHING_AFTER_THE_END: &str = "nothing after the end";
 /// Every other batch that reaches the executor runs, and leads to the same state as at the other replicas.
-pub const SAME_STATE: &str = "same state";
+pub(crate) const SAME_STATE: &str = "same state";
 /// The replica switches only to the certified configuration, and forged messages change nothing.
-pub const ONLY_CERTIFIED: &str = "only certified";
+pub(crate) const ONLY_CERTIFIED: &str = "only certified";
 /// No vote of the new epoch is persisted or sent before the hand-off is durable.
 pub const HAND_OFF_FIRST: &str = "hand-off first";
 /// After a durable hand-off or a vote in the new epoch, the replica neither casts a vote nor restarts in the old epoch.
-pub const NO_WAY_BACK: &str = "no way back";
+pub(crate) const NO_WAY_BACK: &str = "no way back";
 /// The replica never persists or sends two votes for one epoch, message type, view and sequence number, across restarts.
 pub const ONE_VOTE: &str = "one vote";
 /// The removed replica retires and never votes in the new epoch. The other one never retires.
-pub const ONLY_THE_LEAVER_RETIRES: &str = "only the leaver retires";
+pub(crate) const ONLY_THE_LEAVER_RETIRES: &str = "only the leaver retires";
 /// Each vote is sent in a frame of the epoch in which it was signed.
-pub const FRAMES_NAME_THEIR_EPOCH: &str = "frames name their epoch";
+pub(crate) const FRAMES_NAME_THEIR_EPOCH: &str = "frames name their epoch";
 /// No alarm stops the replica from voting.
-pub const NEVER_HALTS: &str = "never halts";
+pub(crate) const NEVER_HALTS: &str = "never halts";
 
 /// Reachable: the replica switches on the hand-off that its own executor builds.
 pub const SWITCHES_ON_OWN_HAND_OFF: &str = "switches on its own hand-off";

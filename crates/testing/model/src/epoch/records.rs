@@ -15,14 +15,14 @@ pub type RecordId = u16;
 
 /// All records seen so far, each with the vote that it holds.
 #[derive(Default)]
-pub struct Records(Vec<(Record, Option<Vote>)>);
+pub(crate) struct Records(Vec<(Record, Option<Vote>)>);
 
 impl Records {
-    pub fn get(&self, id: RecordId) -> &(Record, Option<Vote>) {
+    pub(crate) fn get(&self, id: RecordId) -> &(Record, Option<Vote>) {
         &self.0[usize::from(id)]
     }
 
-    pub fn intern(&mut self, cluster: &Cluster, votes: &mut Votes, record: Record) -> RecordId {
+    pub(crate) fn intern(&mut self, cluster: &Cluster, votes: &mut Votes, record: Record) -> RecordId {
         let index = self.0.iter().position(|(known, _)| *known == record).unwrap_or_else(|| {
             let vote = votes.in_record(cluster, &record);
             self.0.push((record, vote));
@@ -32,7 +32,7 @@ impl Records {
     }
 
     /// Starts the replica from a disk that holds only this journal.
-    pub fn recover(&self, cluster: &Cluster, records: &[RecordId]) -> Recovered<MemoryDisk, AppendLog> {
+    pub(crate) fn recover(&self, cluster: &Cluster, records: &[RecordId]) -> Recovered<MemoryDisk, AppendLog> {
         let identity = Identity { cluster: cluster.config.authenticator.chain().cluster_id(), owner: cluster.secret.public() };
         let mut journal = Journal::create(MemoryDisk::default(), &identity, &[1; 32], SEGMENT_BYTES).unwrap();
         if !records.is_empty() {

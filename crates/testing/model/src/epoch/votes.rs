@@ -11,25 +11,25 @@ type Slot = (u8, View, SequenceNumber);
 
 /// A statement that the replica has signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Vote {
-    pub epoch: Epoch,
+pub(crate) struct Vote {
+    pub(crate) epoch: Epoch,
     slot: Slot,
     /// The digest that the signature covers.
     digest: Digest,
 }
 
 impl Vote {
-    pub fn conflicts_with(&self, other: &Self) -> bool {
+    pub(crate) fn conflicts_with(&self, other: &Self) -> bool {
         (self.epoch, self.slot) == (other.epoch, other.slot) && self.digest != other.digest
     }
 }
 
 /// The votes seen so far, by signature.
 #[derive(Default)]
-pub struct Votes(HashMap<Signature, Vote>);
+pub(crate) struct Votes(HashMap<Signature, Vote>);
 
 impl Votes {
-    pub fn in_record(&mut self, cluster: &Cluster, record: &Record) -> Option<Vote> {
+    pub(crate) fn in_record(&mut self, cluster: &Cluster, record: &Record) -> Option<Vote> {
         match record {
             Record::Prepare(vote) => Some(self.attribute(cluster, vote, vote.view, vote.sequence)),
             Record::Commit(vote) => Some(self.attribute(cluster, vote, vote.view, vote.sequence)),
@@ -39,7 +39,7 @@ impl Votes {
         }
     }
 
-    pub fn in_message(&mut self, cluster: &Cluster, message: Message) -> Option<Vote> {
+    pub(crate) fn in_message(&mut self, cluster: &Cluster, message: Message) -> Option<Vote> {
         let record = match message {
             Message::Prepare { prepare, .. } => Record::Prepare(prepare),
             Message::Commit(commit) => Record::Commit(commit),

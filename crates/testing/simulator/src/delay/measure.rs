@@ -21,7 +21,7 @@ pub struct Delays {
     /// The number of correct primaries that were replaced.
     pub deposed: u32,
     /// The highest timeout of a correct replica.
-    pub highest_timeout: Duration,
+    pub(crate) highest_timeout: Duration,
     /// The longest time for which a backup timed a client's turn, including those of hostile clients.
     pub(super) longest_watch: Duration,
     /// The most time that the slowest correct replica would have needed to fetch and execute what the fastest had executed.

@@ -3,7 +3,7 @@
 //! No process lies, but the two copies contradict each other when a partition gives them different inputs. Scenarios are enumerated
 //! rather than drawn. Each names the twins and, for each round, a network partition and its duration.
 //!
-//! There are 8.7 * 10^20 scenarios ([`scenario_count`]): 4 to 7 replicas; every set of up to f twins, so that a twin is the primary
+//! There are 8.7 * 10^20 scenarios: 4 to 7 replicas; every set of up to f twins, so that a twin is the primary
 //! of view 0, 1, 2 or none of them; 2 to 5 rounds; and for each round a partition of all processes into up to 3 groups that lasts
 //! 0.4, 0.8 or 1.5 seconds. Any range of consecutive indices is spread over the whole space.
 
@@ -11,7 +11,7 @@ mod space;
 #[cfg(test)]
 mod tests;
 
-pub use space::{Round, TwinsScenario, scenario_count};
+pub(crate) use space::{Round, TwinsScenario};
 
 use crate::plan::Plan;
 use crate::run::{Outcome, run_catching_panics};
@@ -41,13 +41,13 @@ pub fn run_twins(index: u64, verbose: bool) -> Outcome {
 }
 
 impl TwinsScenario {
-    /// The scenario with this index. All indices below [`scenario_count`] give different scenarios.
-    pub fn number(index: u64) -> Self {
+    /// The scenario with this index. All indices below the number of scenarios give different scenarios.
+    fn number(index: u64) -> Self {
         space::scenario(index)
     }
 
     /// Runs each round and then checks liveness with the twins still running. `seed` determines only delays and losses.
-    pub fn run(&self, seed: u64, verbose: bool) -> Outcome {
+    fn run(&self, seed: u64, verbose: bool) -> Outcome {
         let mut plan = self.plan();
         plan.network.loss = if Rng::new(seed ^ 0x5EED_0F9B_F700_0009).percent(25) { LOSS_PERMILLE } else { 0 };
         self.run_with_plan(plan, seed, verbose)

@@ -28,17 +28,12 @@ pub struct Part {
 /// The parts with the same number of replicas and of twins.
 type Family = Vec<Part>;
 
-static FAMILIES: LazyLock<Vec<Family>> = LazyLock::new(|| {
+pub(super) static FAMILIES: LazyLock<Vec<Family>> = LazyLock::new(|| {
     [(4, 1), (5, 1), (6, 1), (7, 1), (7, 2)]
         .into_iter()
         .map(|(replicas, count)| twin_sets(replicas, count).iter().flat_map(|twins| Part::of(replicas, twins)).collect())
         .collect()
 });
-
-/// The total number of Twins scenarios.
-pub fn scenario_count() -> u128 {
-    FAMILIES.iter().flatten().map(Part::size).sum()
-}
 
 pub fn scenario(index: u64) -> TwinsScenario {
     let families: Vec<u128> = FAMILIES.iter().map(|family| family.iter().map(Part::size).sum()).collect();
@@ -143,20 +138,20 @@ fn renumbered(partition: &Partition) -> Partition {
 
 /// One network partition and its duration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Round {
+pub(crate) struct Round {
     /// The group of each process. Only members of the same group can communicate. The twins' second copies come last.
-    pub groups: Vec<u8>,
+    pub(crate) groups: Vec<u8>,
     /// The duration in milliseconds.
-    pub millis: u64,
+    pub(crate) millis: u64,
 }
 
 /// A set of twins and a sequence of network partitions.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TwinsScenario {
+pub(crate) struct TwinsScenario {
     /// The number of replicas.
-    pub replicas: u32,
+    pub(crate) replicas: u32,
     /// The replicas that run as two processes.
-    pub twins: Vec<u32>,
+    pub(crate) twins: Vec<u32>,
     /// The partitions that precede the liveness phase.
-    pub rounds: Vec<Round>,
+    pub(crate) rounds: Vec<Round>,
 }

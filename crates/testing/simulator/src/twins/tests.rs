@@ -1,7 +1,7 @@
 //! Tests of the enumeration of Twins scenarios, and that too many twins do break agreement.
 
 use super::run_twins;
-use super::space::{Part, Round, TwinsScenario, scenario_count};
+use super::space::{FAMILIES, Part, Round, TwinsScenario};
 use crate::checks::Invariant;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ fn a_part_enumerates_all_its_scenarios() {
     let part = &Part::of(4, &[2])[0];
     let scenarios: BTreeSet<TwinsScenario> = (0..part.size()).map(|rank| part.scenario(rank)).collect();
     assert_eq!(scenarios.len() as u128, part.size());
-    assert_eq!(scenario_count(), 865_255_989_832_472_713_320);
+    assert_eq!(FAMILIES.iter().flatten().map(Part::size).sum::<u128>(), 865_255_989_832_472_713_320);
 }
 
 #[test]
