@@ -58,9 +58,8 @@ impl Sizes {
 
     /// The same sizes, for a map that separates large values and dense marks of removals from its other data. Such a value can then be
     /// [taken over](crate::Entry::own_chunk), and [upkeep](crate::ChunkMap::maintain) removes such marks without further writes.
-    #[doc(hidden)]
     #[must_use]
-    pub fn separating(self) -> Self {
+    pub(crate) fn separating(self) -> Self {
         Self {
             // Each chunk costs a sync, so smaller values share one.
             min_lone_bytes: (self.segment_bytes / 8).saturating_mul(3).max(self.table_bytes),

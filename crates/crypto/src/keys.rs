@@ -70,7 +70,6 @@ impl PublicKey {
     }
 
     /// The same point as an X25519 key, to which others can encrypt.
-    #[doc(hidden)]
     pub fn to_x25519(&self) -> Result<[u8; 32], InvalidPublicKey> {
         self.check()?;
         let key = VerifyingKey::from_bytes(&self.0).or(Err(InvalidPublicKey))?;
@@ -185,7 +184,6 @@ impl SecretKey {
     }
 
     /// The X25519 secret that corresponds to [`PublicKey::to_x25519`].
-    #[doc(hidden)]
     pub fn to_x25519(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.local.to_scalar_bytes())
     }

@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 
 /// An error that etcd defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EtcdError {
+pub(crate) enum EtcdError {
     EmptyKey,
     KeyNotFound,
     ValueProvided,
@@ -39,7 +39,7 @@ pub enum EtcdError {
 
 impl EtcdError {
     /// Logs the option that a request has exceeded. The error cannot name it, because clients compare its text.
-    pub fn exceeding(self, option: &str) -> Self {
+    pub(crate) fn exceeding(self, option: &str) -> Self {
         tracing::warn!(event = "limit_exceeded", option, "a request exceeds a limit of the gateway");
         self
     }

@@ -49,7 +49,7 @@ pub use tls::TlsFiles;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The etcd version that the gateway reports. Clients enable features by it.
-pub const ETCD_VERSION: &str = "3.5.24";
+const ETCD_VERSION: &str = "3.5.24";
 /// The cluster and storage version that belongs to it.
 const ETCD_CLUSTER_VERSION: &str = "3.5.0";
 

@@ -17,7 +17,7 @@ pub struct Founders {
 
 impl Founders {
     /// The first version of the store that creates these accounts.
-    pub const STORE_VERSION: u32 = 4;
+    const STORE_VERSION: u32 = 4;
 
     /// The founders that a genesis names. A successor has none, because it inherits its policy.
     pub fn of(genesis: &Genesis) -> Option<Self> {

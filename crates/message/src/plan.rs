@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewViewPlan<'a> {
     /// The certificate for `min`, or `None` at genesis.
-    pub stable: Option<&'a StableCertificate>,
+    stable: Option<&'a StableCertificate>,
     /// The highest stable checkpoint in the view changes (min-s in the PBFT paper).
     pub min: SequenceNumber,
     /// The highest sequence number in `prepared`, at least `min` (max-s in the paper).

@@ -50,7 +50,7 @@ impl Directory {
     }
 
     /// The class of a key; `None` if it may not connect.
-    pub fn class(&self, key: &PublicKey) -> Option<Class> {
+    pub(crate) fn class(&self, key: &PublicKey) -> Option<Class> {
         self.classes.read().unwrap_or_else(PoisonError::into_inner).get(key).copied()
     }
 }

@@ -152,11 +152,6 @@ impl Endpoint {
         self.shared.quinn.local_addr()
     }
 
-    /// The local address of the separate socket for clients, if there is one.
-    pub fn client_address(&self) -> Option<SocketAddr> {
-        self.shared.for_clients.as_ref()?.local_addr().ok()
-    }
-
     /// Also accepts connections over TCP, from the keys in the directory, restricted to the class `only` if that is given.
     /// Returns the address, including the port if the system chose it.
     pub fn listen_tcp(&self, address: SocketAddr, only: Option<Class>) -> io::Result<SocketAddr> {
@@ -186,12 +181,6 @@ impl Endpoint {
         self.shared.expect(peer, Expected { route, own_turn: turn });
         self.shared.tasks.spawn_on(dialler.maintain(turn), &self.runtime);
         Ok(Dial { _stop: stop.drop_guard() })
-    }
-
-    /// Records the `host:port` from which the replica `peer` should dial. If two processes use its key, the one there is kept.
-    /// Dialling a peer records this too.
-    pub fn expect_from(&self, peer: PublicKey, address: impl ToString) {
-        self.shared.expect(peer, Expected { route: Route::udp(address), own_turn: Turn::Second });
     }
 
     /// The way in which `peer` is dialled.

@@ -41,11 +41,11 @@ pub struct ClassSettings {
     pub max_frame: u32,
     /// Flow control window: the limit on bytes received but not read, and on bytes sent but not acknowledged. That of a
     /// distant, busy client grows to at most 8 MiB.
-    pub window: u32,
+    pub(crate) window: u32,
     /// Maximum bytes queued for sending, per lane.
     pub queue_bytes: usize,
     /// Maximum frames queued for sending, per lane.
-    pub queue_frames: usize,
+    pub(crate) queue_frames: usize,
 }
 
 impl ClassSettings {

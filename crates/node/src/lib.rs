@@ -37,11 +37,9 @@ pub use lifecycle::{BUILT_IN_SERVICES, run, run_named_service, run_with};
 pub use pbft_network::NetworkConfig;
 #[doc(hidden)]
 pub use pbft_process::unknown_variables;
-pub use pbft_process::{
-    ExitCode, LogFormat, escape, escape_json, escape_lines, parse_command_line, print_error, start_logging, stop_on_signals,
-};
+pub use pbft_process::{ExitCode, LogFormat, escape, escape_json, parse_command_line, print_error, start_logging, stop_on_signals};
 pub use setup::arguments;
-pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig, malformed_address};
+pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig};
 pub use setup::home::{Home, initialise_data, is_development_key};
 pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;

@@ -9,7 +9,7 @@ pub use contents::BackupContents;
 pub use extract::{BACKUP_FILE, Backup, newest_stable_state};
 pub use restore::{RestoredInto, import_restored_batches, restore_backup, restore_snapshot};
 pub(crate) use verify::read_backup;
-pub use verify::{InvalidBackup, read_service_state, replay_backup, verify_backup, verify_snapshot};
+pub use verify::{InvalidBackup, replay_backup, verify_backup, verify_snapshot};
 
 use crate::replay::ReplayError;
 use pbft_message::{Invalid, SequenceNumber, codec};

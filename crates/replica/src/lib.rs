@@ -44,7 +44,7 @@ pub use attester::{AttestationQuery, Attester, MAX_WAITING_ATTESTATIONS};
 pub use audit::Audit;
 pub use backup::{
     BACKUP_FILE, Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,
-    read_service_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
+    replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
 };
 pub use epoch_log::{EpochCursor, read_hand_offs};
 pub use execution::{
@@ -64,8 +64,7 @@ pub use routing::{Route, route};
 pub use service_queries::{MAX_QUESTION_BYTES, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 pub use snapshots::{SnapshotPolicy, save_snapshot};
 pub use successor::{
-    Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, load_initial_state, unpack_initial_state,
-    write_initial_state,
+    Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, unpack_initial_state, write_initial_state,
 };
 pub use throttle::Throttle;
 pub use token_bucket::Bucket;

@@ -66,9 +66,9 @@ pub enum RecoveryError {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordLocation {
     /// The segment's file name.
-    pub file: Arc<str>,
+    file: Arc<str>,
     /// The record's byte offset in the file.
-    pub offset: u64,
+    offset: u64,
 }
 
 impl fmt::Display for RecordLocation {

@@ -8,6 +8,6 @@ mod salvage;
 mod votes;
 mod witness;
 
-pub use initial_state::{INITIAL_STATE_FILE, InitialStateError, load_initial_state, unpack_initial_state, write_initial_state};
+pub use initial_state::{INITIAL_STATE_FILE, InitialStateError, unpack_initial_state, write_initial_state};
 pub use salvage::{Loss, Salvage, Salvaged};
 pub use witness::Doubt;

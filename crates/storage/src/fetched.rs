@@ -164,14 +164,14 @@ impl<D: Disk> FetchedChunks<D> {
     }
 
     /// Reads a chunk without verifying it.
-    pub fn get(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, DiskError> {
+    fn get(&mut self, digest: &Digest) -> Result<Option<Vec<u8>>, DiskError> {
         match self.index.get(digest).copied() {
             Some((start, length)) => self.disk.read_at(&self.file, start, length).map(Some),
             None => Ok(self.in_file(digest).and_then(|chunk| chunk.read_all().ok()).map(Vec::from)),
         }
     }
 
-    /// Like [`get`](Self::get), but does not read a chunk that has a file of its own.
+    /// The chunk with this digest, if it is stored. A chunk that has a file of its own is not read.
     pub fn get_stored(&mut self, digest: &Digest) -> Result<Option<Chunk>, DiskError> {
         match self.in_file(digest) {
             Some(chunk) => Ok(Some(chunk)),

@@ -38,7 +38,7 @@ pub struct Summary {
     /// The number of keys that the interrupted import had copied already. They count towards `keys`.
     pub unchanged_keys: u64,
     /// The number of revisions that etcd made during the import, by changing other keys or ending leases.
-    pub missed_revisions: u64,
+    pub(crate) missed_revisions: u64,
     /// The number of roles and users that the store had already with other grants, and that have gained etcd's grants.
     pub extended_grants: u64,
 }

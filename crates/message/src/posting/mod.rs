@@ -61,9 +61,9 @@ pub struct Posting {
 
 impl Posting {
     /// The time after which a posting expires.
-    pub const LIFETIME: Duration = Duration::from_hours(7 * 24);
+    const LIFETIME: Duration = Duration::from_hours(7 * 24);
     /// The most postings of one operator.
-    pub const MAX_PER_OPERATOR: usize = 16;
+    const MAX_PER_OPERATOR: usize = 16;
 
     /// Creates a posting, which `sign` signs.
     pub fn new<E>(

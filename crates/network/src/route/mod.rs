@@ -32,7 +32,7 @@ impl Route {
     }
 
     /// The `host:port` of the peer.
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         &self.address
     }
 

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::SendError;
+use crate::shared::Expected;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use tokio::net::UdpSocket;
@@ -100,7 +101,7 @@ async fn a_clone_is_refused_and_reported_while_the_original_stays_connected() {
 #[tokio::test]
 async fn the_process_at_the_configured_address_displaces_a_clone_once() {
     let (original, clone, mut b) = (Peer::new(1), Peer::new(1), Peer::new(2));
-    b.endpoint.expect_from(original.key(), original.address());
+    b.endpoint.shared.expect(original.key(), Expected { route: Route::udp(original.address()), own_turn: Turn::Second });
     let _clone = clone.dial(&b);
     let first = b.up().await;
     let _original = original.dial(&b);

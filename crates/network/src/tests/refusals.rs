@@ -190,7 +190,7 @@ async fn a_port_of_one_class_refuses_the_other() {
     let mut divided = settings(2);
     divided.listen_clients = Some("127.0.0.1:0".parse().unwrap());
     let mut b = Peer::with(divided);
-    let port = b.endpoint.client_address().unwrap();
+    let port = b.endpoint.shared.for_clients.as_ref().unwrap().local_addr().unwrap();
     let (a, client) = (Peer::new(1), Peer::new(10));
     let wrong = [a.endpoint.dial(b.key(), port).unwrap(), client.dial(&b)];
     a.counted("refused_by_peer").await;

@@ -237,7 +237,7 @@ impl ReplicaConfig {
     }
 
     /// Returns an address that `replicas` lists twice. One of the two replicas is then unreachable, which `pbft doctor` reports.
-    pub fn repeated_address(&self) -> Option<&String> {
+    pub(crate) fn repeated_address(&self) -> Option<&String> {
         let mut known = BTreeSet::new();
         self.replicas.iter().find(|address| !known.insert(*address))
     }
@@ -294,7 +294,7 @@ impl ReplicaConfig {
 }
 
 /// Returns the first address that is not of the form `host:port`.
-pub fn malformed_address(addresses: &[String]) -> Option<&String> {
+fn malformed_address(addresses: &[String]) -> Option<&String> {
     addresses.iter().find(|text| !is_host_and_port(text))
 }
 

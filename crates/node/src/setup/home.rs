@@ -74,7 +74,7 @@ impl Home {
     }
 
     /// Reads the `[storage]` table of `config.toml`, in the same way.
-    pub fn storage(&self) -> Result<StorageConfig, HomeError> {
+    pub(crate) fn storage(&self) -> Result<StorageConfig, HomeError> {
         self.extra_tables().map(|tables| tables.storage)
     }
 

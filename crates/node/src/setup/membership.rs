@@ -11,7 +11,7 @@ use pbft_storage::{ChunkFiles, FileDisk, Identity};
 
 impl Home {
     /// Whether the replica has the keys that the genesis names. Otherwise it joined later, or has rotated its keys.
-    pub fn is_founder(&self) -> bool {
+    pub(crate) fn is_founder(&self) -> bool {
         is_listed(&self.genesis, self.signing_key.public())
     }
 

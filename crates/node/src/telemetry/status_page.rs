@@ -18,35 +18,35 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 pub struct StatusPage {
     pub replica: ReplicaId,
     pub cluster: String,
-    pub cluster_name: String,
-    pub version: String,
-    pub pid: u32,
+    cluster_name: String,
+    version: String,
+    pid: u32,
     /// Milliseconds since the Unix epoch, by this replica's clock.
-    pub time_ms: u64,
-    pub uptime_ms: u64,
+    time_ms: u64,
+    uptime_ms: u64,
     pub ready: bool,
     /// The reason why the replica is not ready, as text.
-    pub unready: Option<String>,
+    unready: Option<String>,
     /// One of `starting`, `primary`, `backup` and `learner`.
     pub role: String,
-    pub view: u64,
-    pub active: bool,
-    pub view_changes: u64,
+    view: u64,
+    active: bool,
+    view_changes: u64,
     /// The alarm that stopped the replica from voting.
-    pub alarm: Option<String>,
+    alarm: Option<String>,
     pub executed: u64,
-    pub stable_checkpoint: u64,
-    pub state_root: Option<String>,
-    pub requests_executed: u64,
-    pub operations_executed: u64,
+    stable_checkpoint: u64,
+    state_root: Option<String>,
+    requests_executed: u64,
+    operations_executed: u64,
     /// `None` until recovery has finished.
-    pub progress: Option<ProgressPart>,
+    progress: Option<ProgressPart>,
     pub peers: Vec<PeerPart>,
-    pub clients: ClientsPart,
-    pub queues: BTreeMap<String, Occupancy>,
+    clients: ClientsPart,
+    queues: BTreeMap<String, Occupancy>,
     pub disk: DiskPart,
-    pub evidence: Vec<EvidencePart>,
-    pub refused: BTreeMap<String, u64>,
+    evidence: Vec<EvidencePart>,
+    refused: BTreeMap<String, u64>,
 }
 
 /// The page with the fields that were added after its release.
@@ -59,73 +59,73 @@ struct Document {
 
 /// Details of the progress of agreement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ProgressPart {
-    pub primary: ReplicaId,
-    pub committed: u64,
-    pub executed_elsewhere: u64,
-    pub high_watermark: u64,
+struct ProgressPart {
+    primary: ReplicaId,
+    committed: u64,
+    executed_elsewhere: u64,
+    high_watermark: u64,
     /// The checkpoint whose state is being fetched.
-    pub transferring: Option<u64>,
-    pub timeout_ms: u64,
+    transferring: Option<u64>,
+    timeout_ms: u64,
     /// The reason why the replica suspects the primary.
-    pub suspicion: Option<String>,
+    suspicion: Option<String>,
     /// Age of the oldest request for which the primary is being timed.
-    pub request_owed_ms: u64,
+    request_owed_ms: u64,
     /// Time until each running timer expires.
-    pub timers_ms: BTreeMap<String, u64>,
-    pub held: BTreeMap<String, Occupancy>,
+    timers_ms: BTreeMap<String, u64>,
+    held: BTreeMap<String, Occupancy>,
 }
 
 /// The current size and the limit of a queue or buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub struct Occupancy {
-    pub length: usize,
-    pub limit: usize,
+struct Occupancy {
+    length: usize,
+    limit: usize,
 }
 
 /// The local view of another replica.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PeerPart {
-    pub replica: ReplicaId,
+    replica: ReplicaId,
     pub up: bool,
     /// Time since the peer's last message; `None` if it has sent none.
     pub silent_ms: Option<u64>,
-    pub round_trip_us: Option<u64>,
-    pub sent_bytes: u64,
-    pub received_bytes: u64,
-    pub refused: u64,
+    round_trip_us: Option<u64>,
+    sent_bytes: u64,
+    received_bytes: u64,
+    refused: u64,
     /// This and the next three fields come from the peer's last STATUS; `None` before the first.
     pub view: Option<u64>,
-    pub active: Option<bool>,
+    active: Option<bool>,
     pub executed: Option<u64>,
-    pub stable_checkpoint: Option<u64>,
-    pub suspects_primary: bool,
+    stable_checkpoint: Option<u64>,
+    suspects_primary: bool,
 }
 
 /// Totals over all clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct ClientsPart {
-    pub connections: usize,
-    pub limit: usize,
-    pub sent_bytes: u64,
-    pub received_bytes: u64,
+struct ClientsPart {
+    connections: usize,
+    limit: usize,
+    sent_bytes: u64,
+    received_bytes: u64,
 }
 
 /// The journal's disk.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct DiskPart {
     pub full: bool,
-    pub free_bytes: Option<u64>,
-    pub size_bytes: Option<u64>,
-    pub journal_bytes: u64,
-    pub syncs: u64,
+    free_bytes: Option<u64>,
+    size_bytes: Option<u64>,
+    journal_bytes: u64,
+    syncs: u64,
 }
 
 /// One piece of evidence of Byzantine behaviour.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct EvidencePart {
-    pub accused: ReplicaId,
-    pub kind: String,
+struct EvidencePart {
+    accused: ReplicaId,
+    kind: String,
 }
 
 /// Renders the document.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The number of chunks in the client table. Each holds one bucket of clients.
-pub const CLIENT_CHUNKS: u32 = 1024;
+pub(crate) const CLIENT_CHUNKS: u32 = 1024;
 /// The memory overhead charged for each result, even an empty one.
 const RESULT_OVERHEAD: usize = 32;
 
@@ -24,16 +24,16 @@ pub(super) struct Entry {
 
 /// The record of an executed request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remembered {
+pub(crate) struct Remembered {
     /// The request's digest.
-    pub request: Digest,
+    pub(crate) request: Digest,
     /// The sequence number at which it was ordered.
-    pub sequence: SequenceNumber,
+    pub(crate) sequence: SequenceNumber,
     /// Its index in the batch.
-    pub index: u32,
+    pub(crate) index: u32,
     /// One result per operation, or `None` after eviction. A request has at least one operation, so an empty list marks a write by
     /// a read-only client, which was refused for good.
-    pub results: Option<Blobs>,
+    pub(crate) results: Option<Blobs>,
 }
 
 impl Remembered {
@@ -43,7 +43,7 @@ impl Remembered {
     }
 
     /// The outcome to report in a reply.
-    pub fn outcome(&self) -> Outcome {
+    pub(crate) fn outcome(&self) -> Outcome {
         match &self.results {
             None => Outcome::ExecutedResultGone,
             Some(results) if results.is_empty() => Outcome::Refused(RequestRefusal::ReadOnly),

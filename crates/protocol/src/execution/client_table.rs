@@ -24,7 +24,7 @@ type Buckets = BTreeMap<u32, Arc<Bucket>>;
 ///
 /// It is copy-on-write: a snapshot shares all buckets and clients that have not changed since.
 #[derive(Clone, Debug)]
-pub struct ClientTable {
+pub(crate) struct ClientTable {
     requests_in_flight: usize,
     max_cached_bytes: usize,
     buckets: Buckets,
@@ -37,7 +37,7 @@ pub struct ClientTable {
 
 /// The way in which execution treats an ordered request (R8).
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Decision<'a> {
+pub(crate) enum Decision<'a> {
     /// The request is new. It runs if the client's role allows it, and is recorded either way.
     Execute,
     /// The request is a duplicate of this earlier one.
@@ -48,7 +48,7 @@ pub enum Decision<'a> {
 
 impl ClientTable {
     /// The initial table: the clients and operators of the genesis, with no executed requests.
-    pub fn new(genesis: &Genesis) -> Self {
+    pub(crate) fn new(genesis: &Genesis) -> Self {
         let mut table = Self::from_buckets(genesis, Vec::new());
         for ClientEntry { signing_key, transport_key } in &genesis.clients {
             table.put(*signing_key, ClientStatus::Client { transport_key: *transport_key, role: ClientRole::Write });
@@ -61,7 +61,7 @@ impl ClientTable {
     }
 
     /// Decodes a table from its chunks.
-    pub fn restore(genesis: &Genesis, chunks: &[Vec<u8>]) -> Result<Self, ClientTableError> {
+    pub(crate) fn restore(genesis: &Genesis, chunks: &[Vec<u8>]) -> Result<Self, ClientTableError> {
         if u32::try_from(chunks.len()) != Ok(CLIENT_CHUNKS) {
             return Err(ClientTableError::ChunkCount { found: chunks.len() });
         }
@@ -114,7 +114,7 @@ impl ClientTable {
     }
 
     /// Decides whether a request is new, a duplicate, or refused.
-    pub fn decide(&self, client: ClientId, timestamp: Timestamp, request: &Digest) -> Decision<'_> {
+    pub(crate) fn decide(&self, client: ClientId, timestamp: Timestamp, request: &Digest) -> Decision<'_> {
         let Some(requests) = self.requests(client) else { return Decision::Refused(RequestRefusal::UnknownClient) };
         match requests.get(&timestamp) {
             Some(remembered) if remembered.request == *request => Decision::Remembered(remembered),
@@ -126,7 +126,7 @@ impl ClientTable {
 
     /// Records a request for which [`decide`](Self::decide) returned [`Decision::Execute`], and evicts the oldest results if the
     /// cache exceeds its limit. Does nothing for an unknown client.
-    pub fn remember(&mut self, client: ClientId, timestamp: Timestamp, executed: Remembered) {
+    pub(crate) fn remember(&mut self, client: ClientId, timestamp: Timestamp, executed: Remembered) {
         let limit = self.requests_in_flight;
         let Some(requests) = self.requests_mut(client) else { return };
         let (position, bytes) = (executed.position(), executed.cached_bytes());
@@ -167,12 +167,12 @@ impl ClientTable {
     }
 
     /// The record of an executed request.
-    pub fn remembered(&self, client: ClientId, timestamp: Timestamp) -> Option<&Remembered> {
+    pub(crate) fn remembered(&self, client: ClientId, timestamp: Timestamp) -> Option<&Remembered> {
         self.requests(client)?.get(&timestamp)
     }
 
     /// The status of a request.
-    pub fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
+    pub(crate) fn request_state(&self, client: ClientId, timestamp: Timestamp) -> RequestState {
         let Some(requests) = self.requests(client) else { return RequestState::UnknownClient };
         match requests.get(&timestamp) {
             Some(remembered) => {
@@ -185,7 +185,7 @@ impl ClientTable {
 
     /// The timestamp above which a client should continue: its highest plausible one. Just above the lowest, the window would
     /// have no room for requests that are ordered out of turn.
-    pub fn timestamp_floor(&self, client: ClientId) -> Timestamp {
+    pub(crate) fn timestamp_floor(&self, client: ClientId) -> Timestamp {
         let floor = self
             .requests(client)
             .and_then(|requests| requests.range(..=MAX_PLAUSIBLE_TIMESTAMP).next_back().or_else(|| requests.first_key_value()));
@@ -193,7 +193,7 @@ impl ClientTable {
     }
 
     /// The executed timestamps of every authorised client.
-    pub fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
+    pub(crate) fn windows(&self) -> BTreeMap<ClientId, RequestWindow> {
         let window = |requests: &Requests| {
             let mut window = RequestWindow::new(self.requests_in_flight);
             requests.keys().for_each(|timestamp| _ = window.insert(*timestamp));
@@ -206,12 +206,12 @@ impl ClientTable {
     }
 
     /// An immutable snapshot of the table.
-    pub fn snapshot(&self) -> Arc<dyn Snapshot> {
+    pub(crate) fn snapshot(&self) -> Arc<dyn Snapshot> {
         Arc::new(FrozenTable(self.buckets.clone()))
     }
 
     /// The chunks that changed since the last call, [`new`](Self::new) or [`restore`](Self::restore).
-    pub fn changed_chunks(&mut self) -> Vec<u32> {
+    pub(crate) fn changed_chunks(&mut self) -> Vec<u32> {
         std::mem::take(&mut self.changed).into_iter().collect()
     }
 

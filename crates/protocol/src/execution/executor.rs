@@ -98,9 +98,9 @@ pub struct Executed {
 #[error("cannot execute sequence number {asked}: the next one is {expected}")]
 pub struct OutOfOrder {
     /// The batch's sequence number.
-    pub asked: SequenceNumber,
+    pub(crate) asked: SequenceNumber,
     /// The next sequence number to execute.
-    pub expected: SequenceNumber,
+    pub(crate) expected: SequenceNumber,
 }
 
 /// The reason why a state was not installed.

@@ -2,7 +2,7 @@
 
 use super::client_entry::CLIENT_CHUNKS;
 use super::merkle::root_of;
-use pbft_chunkmap::{Bytes, Chunk, chunk_digest};
+use pbft_chunkmap::{Bytes, Chunk};
 use pbft_crypto::Digest;
 use pbft_message::codec::{self, DecodeError};
 use pbft_message::{Authenticator, CheckpointState, HandOff, Invalid, StableCertificate, StatePart, Verified};
@@ -155,12 +155,7 @@ impl SnapshotVerifier {
         Ok(Self { certificate, state: header.state, service_chunks, client_chunks, leaves: [Vec::new(), Vec::new()] })
     }
 
-    /// Adds the next chunk and returns the part that it belongs to.
-    pub fn add(&mut self, chunk: &[u8]) -> Result<StatePart, SavedStateError> {
-        self.add_leaf(chunk_digest(chunk))
-    }
-
-    /// Like [`add`](Self::add), with the digest of the chunk.
+    /// Adds the digest of the next chunk and returns the part that the chunk belongs to.
     pub fn add_leaf(&mut self, leaf: Digest) -> Result<StatePart, SavedStateError> {
         if self.found() == self.expected() {
             return Err(SavedStateError::ChunkCount { expected: self.expected(), found: self.found().saturating_add(1) });

@@ -72,7 +72,7 @@ impl MerkleTree {
     }
 
     /// The leaves in order.
-    pub fn leaves(&self) -> &[Digest] {
+    pub(crate) fn leaves(&self) -> &[Digest] {
         self.levels.first().map_or(&[], Vec::as_slice)
     }
 

@@ -3,7 +3,7 @@
 //!
 //! - [`BatchExecutor`] runs batches in order on the service and the client table (R3, R7, R8), freezes the state at
 //!   every checkpoint (R9), and serves it to peers.
-//! - [`ClientTable`] holds the authorised clients and their executed requests (R8). [`RequestWindow`] mirrors one client's
+//! - `ClientTable` holds the authorised clients and their executed requests (R8). [`RequestWindow`] mirrors one client's
 //!   timestamps for agreement.
 //! - [`MerkleTree`] computes the root over a state's chunks.
 //! - [`FrozenState`] is a checkpointed state that can be served and saved. A [`Transfer`] (R14) or a saved snapshot turns it
@@ -32,8 +32,6 @@ mod tests;
 mod window;
 
 pub use client_chunk::ClientTableError;
-pub use client_entry::{CLIENT_CHUNKS, Remembered};
-pub use client_table::{ClientTable, Decision};
 pub use executor::{BatchExecutor, Executed, InstallError, Ordered, OutOfOrder};
 pub use file_repair::FileRepair;
 pub use frozen::FrozenState;
@@ -42,10 +40,11 @@ pub use merkle::{MerkleTree, root_of};
 pub use pbft_chunkmap::chunk_digest;
 pub use poison::Poison;
 pub use state_transfer::{ReplyOutcome, Transfer};
-pub use window::{Admission, RequestWindow};
+pub(crate) use window::Admission;
+pub use window::RequestWindow;
 
 /// The maximum size of a chunk. A service with a larger state must split it.
 pub const MAX_CHUNK_BYTES: u64 = 256 << 20;
 
 /// The maximum number of chunks in either part of a state (the service or the client table).
-pub const MAX_CHUNKS: usize = 1 << 22;
+const MAX_CHUNKS: usize = 1 << 22;

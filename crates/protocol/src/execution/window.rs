@@ -4,7 +4,7 @@ use pbft_message::Timestamp;
 use std::collections::BTreeSet;
 
 /// The highest ordered timestamps of one client. Agreement keeps one window per client, as a cheap mirror of the
-/// [`ClientTable`](super::ClientTable) without results.
+/// `ClientTable` without results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestWindow {
     limit: usize,
@@ -13,7 +13,7 @@ pub struct RequestWindow {
 
 /// The status of a timestamp in a [`RequestWindow`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Admission {
+pub(crate) enum Admission {
     /// Not ordered yet.
     New,
     /// Already ordered, possibly for a different request.
@@ -29,7 +29,7 @@ impl RequestWindow {
     }
 
     /// Classifies a timestamp. Only a [`New`](Admission::New) request would run.
-    pub fn admits(&self, timestamp: Timestamp) -> Admission {
+    pub(crate) fn admits(&self, timestamp: Timestamp) -> Admission {
         if self.timestamps.last().is_none_or(|highest| timestamp > *highest) {
             return Admission::New;
         }

@@ -52,12 +52,9 @@ impl ReadTally {
     ///
     /// The revision is the lowest that a quorum's reports do not exceed, so the fresh replica's is not above it. It counts only if
     /// f + 1 replicas report exactly that revision, so that a correct one was there.
-    pub fn result_with_revision(&self, operation: usize) -> Option<(&Blob, u64)> {
-        self.result_between_reports(operation, |_| false)
-    }
-
-    /// Like [`result_with_revision`](Self::result_with_revision). If the result `holds_in_between` any two revisions that have it,
-    /// later revisions count too: one correct replica had it at or before the accepted one, and one at or after it.
+    ///
+    /// If the result `holds_in_between` any two revisions that have it, later revisions count too: one correct replica had it at or
+    /// before the accepted one, and one at or after it.
     #[doc(hidden)]
     pub fn result_between_reports(&self, operation: usize, holds_in_between: impl FnOnce(&[u8]) -> bool) -> Option<(&Blob, u64)> {
         let result = self.result(operation)?;
@@ -134,7 +131,7 @@ mod tests {
     fn r21_a_revision_is_neither_stale_nor_invented() {
         let revision = |reports: &[u64]| {
             let answers: Vec<_> = (0..).zip(reports).map(|(from, revision)| (from, 1, *revision, &["a"][..])).collect();
-            tally(&answers).result_with_revision(0).map(|(_, revision)| revision)
+            tally(&answers).result_between_reports(0, |_| false).map(|(_, revision)| revision)
         };
         assert_eq!(revision(&[5, 5, 5]), Some(5));
         assert_eq!(revision(&[0, 6, 6]), Some(6));

@@ -6,9 +6,9 @@ use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
 use crate::replay::replay_batch;
 use pbft_chunkmap::Chunk;
-use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, StatePart, Verified};
-use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
-use pbft_protocol::service::{Service, read_chunk};
+use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, Verified};
+use pbft_protocol::execution::{BatchExecutor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
+use pbft_protocol::service::Service;
 use pbft_storage::{Disk, SnapshotReader};
 
 /// The reason why a backup was refused.
@@ -31,7 +31,7 @@ pub enum InvalidBackup {
 /// Checks that a backup is intact, that a quorum certified its state, and that a quorum committed each of its batches.
 pub fn verify_backup<D: Disk>(mut file: SnapshotReader<D>, authenticator: &Authenticator) -> Result<BackupContents, InvalidBackup> {
     let (attachments, header) = (file.take_attachments(), file.header().to_vec());
-    let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, _| {})?;
+    let certificate = check_state(file, authenticator, !attachments.is_empty(), drop)?;
     check_batches(certificate, &header, attachments, authenticator)
 }
 
@@ -64,7 +64,7 @@ pub(crate) fn read_backup<D: Disk>(
     authenticator: &Authenticator,
 ) -> Result<(Option<InstalledState>, BackupContents), InvalidBackup> {
     let (attachments, header, mut chunks) = (file.take_attachments(), file.header().to_vec(), Vec::new());
-    let certificate = check_state(file, authenticator, !attachments.is_empty(), |_, chunk| chunks.push(chunk))?;
+    let certificate = check_state(file, authenticator, !attachments.is_empty(), |chunk| chunks.push(chunk))?;
     let contents = check_batches(certificate, &header, attachments, authenticator)?;
     let state = contents.certificate.is_some().then(|| InstalledState::from_stored(&header, chunks, authenticator));
     Ok((state.transpose().map_err(BackupError::from)?, contents))
@@ -75,7 +75,7 @@ fn check_state<D: Disk>(
     mut file: SnapshotReader<D>,
     authenticator: &Authenticator,
     has_batches: bool,
-    each: impl FnMut(StatePart, Chunk),
+    each: impl FnMut(Chunk),
 ) -> Result<Option<StableCertificate>, BackupError> {
     if !has_batches || !file.header().is_empty() {
         return Ok(Some(check_chunks(file, authenticator, each)?.0.into_inner()));
@@ -115,33 +115,19 @@ pub fn verify_snapshot<D: Disk>(
     snapshot: SnapshotReader<D>,
     authenticator: &Authenticator,
 ) -> Result<(Verified<StableCertificate>, CheckpointState), BackupError> {
-    check_chunks(snapshot, authenticator, |_, _| {})
-}
-
-/// Checks a snapshot as [`verify_snapshot`] does, and returns the chunks of the service's state at the checkpoint. Use
-/// [`replay_backup`] to include the later batches of a backup.
-pub fn read_service_state<D: Disk>(
-    snapshot: SnapshotReader<D>,
-    authenticator: &Authenticator,
-) -> Result<Vec<Vec<u8>>, BackupError> {
-    let mut chunks = Vec::new();
-    check_chunks(snapshot, authenticator, |part, chunk| {
-        if part == StatePart::Service {
-            chunks.push(chunk);
-        }
-    })?;
-    Ok((0..).zip(chunks).map(|(index, chunk)| read_chunk(index, chunk)).collect::<Result<_, _>>().map_err(InstallError::Service)?)
+    check_chunks(snapshot, authenticator, drop)
 }
 
 fn check_chunks<D: Disk>(
     mut snapshot: SnapshotReader<D>,
     authenticator: &Authenticator,
-    mut each: impl FnMut(StatePart, Chunk),
+    mut each: impl FnMut(Chunk),
 ) -> Result<(Verified<StableCertificate>, CheckpointState), BackupError> {
     check_cluster(&snapshot, authenticator)?;
     let mut check = SnapshotVerifier::begin(snapshot.header(), authenticator)?;
     while let Some(chunk) = snapshot.next_stored()? {
-        each(check.add_leaf(chunk.digest())?, chunk);
+        check.add_leaf(chunk.digest())?;
+        each(chunk);
     }
     let (certificate, state) = check.finish()?;
     // The sequence number in the file header is unsigned. A forged higher one would make this the newest snapshot at every start.

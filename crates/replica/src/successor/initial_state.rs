@@ -41,11 +41,8 @@ pub fn write_initial_state<D: Disk>(disk: &mut D, genesis: &Genesis, service: &i
 }
 
 /// Puts `service` into the initial state that the genesis names. Does nothing if it names none.
-pub fn load_initial_state<D: Disk>(disk: D, genesis: &Genesis, service: &mut impl Service) -> Result<(), InitialStateError> {
-    unpack_initial_state(disk, genesis, service, None)
-}
-
-/// Like [`load_initial_state`], but copies the large chunks of a state that is kept on disk to `files`.
+///
+/// The large chunks of a state that is kept on disk are copied to `files`.
 pub fn unpack_initial_state<D: Disk>(
     disk: D,
     genesis: &Genesis,

@@ -63,10 +63,10 @@ pub use access::{
 pub use command::{
     AccountStatus, AccountUsage, Action, ActionResult, ApprovedAction, AuthCommand, AuthError, AuthResult, Author, ChangedKey,
     Command, Condition, ConfigurationRecord, Cursor, Denial, Event, EventPage, ImportPage, Invocation, JointError, JointRecord,
-    JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login, MAX_IMPORTED_REVISION, Operand,
-    Permission, PolicyRecord, PolicyReport, Put, Query, ROOT, Range, RangeResult, RecordedVersion, RegisterCursor, RegisterEntry,
-    RegisterPage, RegisterQuery, RegisterScope, Response, ResponseBody, Rights, RightsVersion, RoleCommand, Sort, SortField,
-    StoreError, TimedHistory, Transaction, UserCommand,
+    JointState, JointWrite, KeyHistory, KeyRange, KeyVersion, LeaseId, LeaseInfo, Login, Operand, Permission, PolicyRecord,
+    PolicyReport, Put, Query, ROOT, Range, RangeResult, RecordedVersion, RegisterCursor, RegisterEntry, RegisterPage,
+    RegisterQuery, RegisterScope, Response, ResponseBody, Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError,
+    TimedHistory, Transaction, UserCommand,
 };
 pub use command::{Purge, PurgeCursor, PurgeProgress, Reseal};
 pub use feed::{Revision, RevisionAssembler, agreed_page};

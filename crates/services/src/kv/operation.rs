@@ -186,7 +186,7 @@ impl Step {
     }
 
     /// Whether the step is read-only.
-    pub const fn is_read(&self) -> bool {
+    const fn is_read(&self) -> bool {
         matches!(self, Self::Get { .. } | Self::Range { .. })
     }
 

@@ -83,7 +83,7 @@ impl<D: Disk> SnapshotReader<D> {
     }
 
     /// Consumes the reader and returns its [`header`](Self::header).
-    pub fn into_header(self) -> Vec<u8> {
+    pub(crate) fn into_header(self) -> Vec<u8> {
         self.header
     }
 
@@ -92,7 +92,7 @@ impl<D: Disk> SnapshotReader<D> {
     }
 
     /// Whether the file holds a state that is kept on disk, and so may be larger than memory.
-    pub const fn is_stored(&self) -> bool {
+    pub(crate) const fn is_stored(&self) -> bool {
         self.fixed.format == format::FORMAT_WITH_REFERENCES
     }
 

@@ -8,7 +8,7 @@ use crate::agreement::replica::Replica;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Held {
     /// Sequence numbers with a pre-prepare or votes.
-    pub slots: usize,
+    pub(crate) slots: usize,
     /// Bytes of batch bodies.
     pub body_bytes: usize,
     /// Missing bodies being fetched.
@@ -18,11 +18,11 @@ pub struct Held {
     /// Checkpoint messages, and this replica's own state digests.
     pub checkpoints: usize,
     /// View-change messages, including this replica's.
-    pub view_changes: usize,
+    pub(crate) view_changes: usize,
     /// Pieces of evidence.
-    pub evidence: usize,
+    pub(crate) evidence: usize,
     /// Signed messages in the equivocation cache.
-    pub overheard: usize,
+    overheard: usize,
 }
 
 impl Held {

@@ -1,6 +1,8 @@
 //! Tests of exactly-once execution, result eviction and the client table's encoding (R8).
 
 use super::fixture::*;
+use crate::execution::client_entry::CLIENT_CHUNKS;
+use crate::execution::client_table::ClientTable;
 use crate::execution::*;
 use pbft_message::*;
 

@@ -1,5 +1,6 @@
 //! Test fixtures: the keys of a small cluster, a service with sixteen chunks, and helpers that drive an executor.
 
+use crate::execution::client_entry::CLIENT_CHUNKS;
 use crate::execution::*;
 use crate::service::{Context, RestoreError, Service, Snapshot};
 use pbft_crypto::{Digest, SecretKey};

@@ -1,6 +1,7 @@
 //! Tests of adding, revoking and listing clients, rotating their keys, and read-only roles (R8).
 
 use super::fixture::*;
+use crate::execution::client_table::ClientTable;
 use crate::execution::*;
 use pbft_crypto::PublicKey;
 use pbft_message::*;

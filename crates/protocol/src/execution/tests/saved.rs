@@ -1,6 +1,7 @@
 //! Tests of verifying saved snapshots and installing them.
 
 use super::fixture::*;
+use crate::execution::client_entry::CLIENT_CHUNKS;
 use crate::execution::*;
 use crate::service::{Context, RestoreError, Service, Snapshot};
 use pbft_message::*;

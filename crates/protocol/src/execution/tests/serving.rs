@@ -1,7 +1,7 @@
 //! Tests of the serving side of state transfer (R14).
 
 use super::fixture::*;
-use crate::execution::*;
+use crate::execution::client_entry::CLIENT_CHUNKS;
 use pbft_message::*;
 
 const S: SequenceNumber = SequenceNumber(K);

@@ -5,6 +5,7 @@ mod newer_target;
 mod paged_outline;
 
 use super::fixture::*;
+use crate::execution::client_entry::CLIENT_CHUNKS;
 use crate::execution::*;
 use pbft_crypto::Digest;
 use pbft_message::*;

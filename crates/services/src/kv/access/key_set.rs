@@ -30,8 +30,7 @@ impl Interval {
     }
 
     /// The keys of a range.
-    #[doc(hidden)]
-    pub fn new(start: &[u8], end: &RangeEnd) -> Self {
+    pub(crate) fn new(start: &[u8], end: &RangeEnd) -> Self {
         Self { start: start.max(FIRST_KEY).into(), end: Bounds::new(start, end).half_open().1.as_deref().map(Blob::from) }
     }
 

@@ -103,7 +103,7 @@ impl Policy {
     }
 
     /// The accounts that may write every key.
-    pub fn unrestricted_accounts(&self) -> impl Iterator<Item = &Account> {
+    pub(crate) fn unrestricted_accounts(&self) -> impl Iterator<Item = &Account> {
         self.accounts.iter().filter(|account| account.write.covers(&Interval::prefix("")))
     }
 

@@ -5,7 +5,7 @@ use pbft_message::Blob;
 use serde::{Deserialize, Serialize};
 
 /// The highest revision or version that an import may bring. It leaves room for more writes than any cluster can make.
-pub const MAX_IMPORTED_REVISION: u64 = 1 << 62;
+pub(crate) const MAX_IMPORTED_REVISION: u64 = 1 << 62;
 
 /// One step of an import.
 ///

@@ -1,7 +1,7 @@
 //! The questions of fetches, and the steps that a client takes before and after one.
 
 use super::Rank;
-use crate::kv::{Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, Revision, RightsVersion, WatchQuestion};
+use crate::kv::{Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, RightsVersion, WatchQuestion};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,7 @@ pub struct RangeEvents {
 
 impl FetchQuestion {
     /// The range that is read, if any, and the login for which.
-    pub const fn range(&self) -> Option<(Option<&Login>, &Range)> {
+    pub(crate) const fn range(&self) -> Option<(Option<&Login>, &Range)> {
         match self {
             Self::Range(login, range) | Self::Outline(login, range) | Self::Part(login, range) | Self::First(login, range, _) => {
                 Some((login.as_ref(), range))
@@ -61,33 +61,6 @@ impl FetchQuestion {
     /// The canonical bytes.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(self)
-    }
-}
-
-impl RangeEvents {
-    /// Adds the page that follows.
-    pub fn append(&mut self, page: Self) {
-        self.events.extend(page.events);
-        self.next = page.next;
-    }
-
-    /// Whether it holds only the start of one revision.
-    pub fn needs_more(&self) -> bool {
-        self.events.first().is_some_and(|first| first.revision == self.next.revision)
-    }
-
-    /// The whole revisions, which are those before `next`.
-    pub fn revisions(&self) -> Vec<Revision> {
-        let mut revisions = Vec::new();
-        for events in self.events.chunk_by(|one, other| one.revision == other.revision) {
-            let Some(first) = events.first().filter(|first| first.revision < self.next.revision) else { break };
-            let mut revision = Revision { revision: first.revision, events: events.to_vec() };
-            if let Some(last) = revision.events.last_mut() {
-                last.ends_revision = true;
-            }
-            revisions.push(revision);
-        }
-        revisions
     }
 }
 

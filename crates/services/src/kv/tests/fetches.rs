@@ -102,11 +102,28 @@ fn r34_the_events_of_a_range_are_those_of_the_feed() {
                 compacted: 0,
                 rights: RightsVersion::default(),
             };
-            all.append(codec::decode(&page(&mut fixture, &mut rng, &FetchQuestion::Events(question))).unwrap());
-            assert!(expected.starts_with(&all.revisions()));
+            let page: RangeEvents = codec::decode(&page(&mut fixture, &mut rng, &FetchQuestion::Events(question))).unwrap();
+            all.events.extend(page.events);
+            all.next = page.next;
+            assert!(expected.starts_with(&whole_revisions(&all)));
         }
-        assert_eq!(all.revisions(), expected);
+        assert_eq!(whole_revisions(&all), expected);
     }
+}
+
+/// The revisions before `next`, whose events have all arrived.
+fn whole_revisions(range: &RangeEvents) -> Vec<Revision> {
+    let mut revisions = Vec::new();
+    for events in range.events.chunk_by(|one, other| one.revision == other.revision) {
+        let revision = events.first().unwrap().revision;
+        if revision >= range.next.revision {
+            break;
+        }
+        let mut events = events.to_vec();
+        events.last_mut().unwrap().ends_revision = true;
+        revisions.push(Revision { revision, events });
+    }
+    revisions
 }
 
 fn random_range(rng: &mut Rng) -> Range {

@@ -2,6 +2,7 @@
 
 use super::chunks;
 use super::version_2::{Fixture, SECOND};
+use crate::kv::command::MAX_IMPORTED_REVISION;
 use crate::kv::*;
 use pbft_protocol::service::Service;
 
