@@ -61,7 +61,7 @@ Prove what happened:
 Test and measure:
   testnet      Create the files of a test network
   byzantine    Run a lying replica in a test network
-  sim          Simulate clusters with liars, crashes and network faults
+  sim          Play a scripted trace on simulated replicas
   bench        Measure throughput, latency and cost
 
 Lower-level commands:

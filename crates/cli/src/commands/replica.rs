@@ -1,7 +1,6 @@
 //! `pbft replica` and `pbft byzantine`: run one honest or Byzantine replica in the foreground.
 
-use pbft_bench::strategies::strategies;
-use pbft_byzantine::{Context, Lie};
+use pbft_byzantine::{Context, Lie, Strategy};
 use pbft_live_view::trace::tap;
 use pbft_message::{Authenticator, Chain, Signer};
 use pbft_node::{
@@ -34,7 +33,7 @@ pub struct Replica {
 ///
 /// The genesis must be marked as a test network.
 #[derive(clap::Args)]
-#[command(after_help = format!("{}\n\nExample:\n  pbft byzantine --home net/replica-0 --strategy equivocate", strategies()))]
+#[command(after_help = format!("{}\n\nExample:\n  pbft byzantine --home net/replica-0 --strategy equivocate", Strategy::help()))]
 pub struct Byzantine {
     /// The replica's home directory.
     #[arg(long, env = "PBFT_HOME")]

@@ -37,7 +37,6 @@ fn no_command_replaces_a_file_of_another_kind() {
     for victim in ["keys/signing.key", "config.toml", "genesis.toml", "data/journal-00000001.log"].map(|name| home.join(name)) {
         let (before, file) = (fs::read(&victim).unwrap(), path(&victim));
         assert_error(pbft_json(&["snapshot", "save", path(&home), file]), 6, "Exists");
-        assert_error(pbft_json(&["sim", "--seed", "1", "--trace", file]), 6, "Exists");
         assert_error(pbft_json(&["bench", "--sweep", "--plot", file]), 6, "Exists");
         assert_error(pbft_json(&["genesis", "finalise", path(&home.join("genesis.toml")), file]), 6, "Exists");
         assert_eq!(error(&["genesis", "add", file, "client", path(&keys)]).0, 3);
@@ -211,17 +210,6 @@ fn a_backup_is_not_written_to_a_stream() {
         let outcome = Outcome::from(command().args(["snapshot", "save", path(&home), file]).stdout(stdout).output().unwrap());
         assert!(outcome.code == 6 && outcome.stderr.contains("must be a regular file"), "{file}: {outcome:?}");
     }
-}
-
-#[test]
-fn a_trace_to_redirected_standard_output_is_followed_by_the_summary() {
-    let folder = tempfile::tempdir().unwrap();
-    let out = folder.path().join("out");
-    let arguments = ["sim", "--replicas", "4", "--requests", "5", "--seed", "1", "--trace", "/dev/stdout", "-o", "json"];
-    assert!(command().args(arguments).stdout(File::create(&out).unwrap()).output().unwrap().status.success());
-    let text = fs::read_to_string(&out).unwrap();
-    assert!(text.trim_start().starts_with("0.000 ms  Plan {"));
-    assert_eq!(serde_json::from_str::<Value>(text.lines().last().unwrap()).unwrap()["ok"], true);
 }
 
 #[test]

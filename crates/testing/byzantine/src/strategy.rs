@@ -90,6 +90,13 @@ fn names() -> String {
 }
 
 impl Strategy {
+    /// The list of strategies for `--help`.
+    pub fn help() -> String {
+        let line = |strategy: Self| format!("\n  {:<20}  {}", strategy.name(), strategy.summary());
+        let lines: String = Self::ALL.into_iter().map(line).collect();
+        format!("Strategies (as intermittent:NAME, the replica is honest until it sees a view change):{lines}")
+    }
+
     /// The view in which the replica must be the primary for the strategy to take effect. `None` if it works in any role.
     pub const fn leads(self) -> Option<u32> {
         match self {

@@ -8,13 +8,13 @@ use crate::machine::Machine;
 use crate::plot::PLOT;
 use crate::report::Report;
 use crate::run::{Times, run};
-use crate::strategies::{liars, parse_liar, strategies};
+use crate::strategies::{liars, parse_liar};
 use crate::submitter::Submitter;
 use crate::sweep::{Sweep, levels};
 use crate::target::{Plan, Target};
 use crate::wide_area::{WideArea, cases};
 use crate::workload::{Grouping, Workload};
-use pbft_byzantine::Lie;
+use pbft_byzantine::{Lie, Strategy};
 use pbft_gateway::EtcdClient;
 use pbft_localnet::{Link, Links};
 use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
@@ -176,7 +176,7 @@ fn after_help() -> String {
 
 Exits 0 if operations were answered, 1 if none were, and with a higher code if nothing could be measured.
 docs/internals/performance.md describes the method.";
-    format!("{}\n\n{examples}", strategies())
+    format!("{}\n\n{examples}", Strategy::help())
 }
 
 fn parse_grouping(text: &str) -> Result<Grouping, String> {

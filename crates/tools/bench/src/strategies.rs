@@ -1,17 +1,10 @@
-//! Help text and parsing for the options that select Byzantine strategies.
+//! Parses the options that select Byzantine strategies.
 
-use pbft_byzantine::{Lie, Strategy, UnknownStrategy};
+use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_message::ReplicaId;
 use pbft_node::ExitCode;
 use pbft_toolkit::failure::Failure;
 use std::collections::BTreeMap;
-
-/// The list of strategies for `--help`.
-pub fn strategies() -> String {
-    let line = |strategy: Strategy| format!("\n  {:<20}  {}", strategy.name(), strategy.summary());
-    let lines: String = Strategy::ALL.into_iter().map(line).collect();
-    format!("Strategies (as intermittent:NAME, the replica is honest until it sees a view change):{lines}")
-}
 
 /// Parses one `--byzantine ID=STRATEGY` option.
 pub fn parse_liar(text: &str) -> Result<(ReplicaId, Lie), String> {
@@ -36,6 +29,7 @@ pub fn liars(named: &[(ReplicaId, Lie)], replicas: u32) -> Result<BTreeMap<Repli
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_byzantine::Strategy;
 
     #[test]
     fn parses_a_replica_id_and_a_strategy() {

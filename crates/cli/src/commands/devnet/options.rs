@@ -1,7 +1,7 @@
 //! The options of `pbft devnet`.
 
-use pbft_bench::strategies::{parse_liar, strategies};
-use pbft_byzantine::Lie;
+use pbft_bench::strategies::parse_liar;
+use pbft_byzantine::{Lie, Strategy};
 use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_live_view::control::{MAX_REPLICAS, Spare};
 use pbft_live_view::server::DEFAULT_PORT;
@@ -83,7 +83,7 @@ fn after_help() -> String {
                     To kill a replica and restart it from its journal: kill -9 PID; pbft replica --home DIR/replica-N\n\
                     With --web, restart it on the page instead.\n\n\
                     Exits 0 after SIGTERM or SIGHUP, 130 after Ctrl-C.";
-    format!("{}\n\n{examples}", strategies())
+    format!("{}\n\n{examples}", Strategy::help())
 }
 
 impl Devnet {

@@ -1,6 +1,6 @@
-//! Ctrl-C handling for `pbft sim`.
+//! Ctrl-C handling for `pbft-sim`.
 
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_toolkit::failure::Failure;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -63,7 +63,7 @@ mod tests {
         let lines = std::iter::once(PLAN.to_owned()).chain((1..=100).map(|line| format!("line {line}")));
         let lines: Vec<String> =
             lines.chain(["9 ms  1 wakes".to_owned(), "9 ms  1 -> 2  heartbeat view 0 number 1".to_owned()]).collect();
-        let text = render(43, &violation, &lines, Some("replica.rs:7:9".to_owned()), "pbft sim --seed 43 --replicas 4");
+        let text = render(43, &violation, &lines, Some("replica.rs:7:9".to_owned()), "pbft-sim --seed 43 --replicas 4");
         for part in [
             "Seed 43 failed: agreement\n",
             &violation.invariant.to_string(),
@@ -71,8 +71,8 @@ mod tests {
             "panicked   replica.rs:7:9\n",
             "  replicas: 4\n  liars: { 2: Lie { strategy: Mute } }\n  network: (1, 9)\n  safety: 1.5s\n",
             "and 60 earlier lines omitted):\nline 61\n",
-            "\nline 100\n\nReplay:      pbft sim --seed 43 --replicas 4\n",
-            "  pbft sim --seed 43 --replicas 4 --trace FILE\n",
+            "\nline 100\n\nReplay:      pbft-sim --seed 43 --replicas 4\n",
+            "  pbft-sim --seed 43 --replicas 4 --trace FILE\n",
         ] {
             assert!(text.contains(part), "{part:?} is not in {text}");
         }

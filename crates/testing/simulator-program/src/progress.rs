@@ -1,4 +1,4 @@
-//! Progress display for `pbft sim`.
+//! Progress display for `pbft-sim`.
 
 use pbft_simulator::{Extent, Summary};
 use pbft_toolkit::progress::Progress;

@@ -1,4 +1,4 @@
-//! The file that `pbft sim --trace` writes.
+//! The file that `pbft-sim --trace` writes.
 
 use pbft_files::{Kind, Output};
 use pbft_simulator::Outcome;

@@ -1,7 +1,7 @@
-//! The final summary of a `pbft sim` run.
+//! The final summary of a `pbft-sim` run.
 
-use super::delay::Search;
-use pbft_node::ExitCode;
+use crate::delay::Search;
+use pbft_process::ExitCode;
 use pbft_simulator::{Summary, Violation};
 use serde::Serialize;
 use std::fmt;
@@ -94,19 +94,19 @@ mod tests {
     fn a_failed_seed_lists_its_invariant_and_replay_command() {
         let violation = Violation { invariant: Invariant::NoPanic, detail: "index out of bounds".to_owned() };
         let summary = Summary { seeds: 4, events: 80, failed: vec![(43, violation)], elapsed: Duration::from_secs(2) };
-        let report = Report::new(&summary, None, |seed| format!("pbft sim --seed {seed}"));
+        let report = Report::new(&summary, None, |seed| format!("pbft-sim --seed {seed}"));
         let document = json!({
             "ok": false, "seeds": 4, "events": 80, "elapsed_s": 2.0, "seeds_per_s": 2.0, "events_per_s": 40.0,
             "failed": [{
                 "seed": 43, "invariant": "no-panic", "words": Invariant::NoPanic.to_string(),
-                "detail": "index out of bounds", "replay": "pbft sim --seed 43",
+                "detail": "index out of bounds", "replay": "pbft-sim --seed 43",
             }],
         });
         assert_eq!(serde_json::to_value(&report).unwrap(), document);
         assert_eq!(report.exit_code(), ExitCode::No);
         assert_eq!(
             report.to_string(),
-            "seed 43 failed: no-panic, replay with pbft sim --seed 43\n\
+            "seed 43 failed: no-panic, replay with pbft-sim --seed 43\n\
              4 seeds and 80 events in 2.0 s: 2.0 seeds/s, 40 events/s. 1 failed."
         );
     }

@@ -1,4 +1,4 @@
-//! The result of one search of `pbft sim --delay`. All times are simulated.
+//! The result of one search of `pbft-sim --delay`. All times are simulated.
 
 use pbft_simulator::{Delays, WorstSchedule};
 use serde::Serialize;

@@ -1,10 +1,9 @@
-//! `pbft sim`: runs the deterministic simulator over a range of seeds and reports failures.
+//! `pbft-sim`: runs the deterministic simulator over a range of seeds and reports failures.
 
 mod delay;
 mod failure_report;
 mod interrupt;
 mod panic_hook;
-mod play;
 mod progress;
 mod report;
 mod trace;
@@ -12,16 +11,16 @@ mod trace;
 use delay::Search;
 use interrupt::Interrupt;
 use panic_hook::PanicCapture;
-use pbft_bench::strategies::strategies;
-use pbft_byzantine::{Lie, UnknownStrategy};
-use pbft_node::ExitCode;
+use pbft_byzantine::{Lie, Strategy, UnknownStrategy};
+use pbft_process::{ExitCode, parse_command_line};
 use pbft_simulator::{
     Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_store, run_twins,
     search_delay,
 };
 use pbft_toolkit::client_home::parse_time;
 use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{Format, FormatOption, print_text};
+use pbft_toolkit::output::{self, Format, FormatOption, print_text};
+use pbft_toolkit::usage;
 use progress::SeedProgress;
 use report::Report;
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,9 +42,9 @@ const MAX_FAILURE_REPORTS: usize = 3;
 ///
 /// Each seed determines one run of a whole cluster and its clients, in a single process on simulated time. Invariants are
 /// checked throughout. A failing seed is reported with the command that replays it.
-#[derive(clap::Args)]
-#[command(after_help = after_help())]
-pub struct Sim {
+#[derive(clap::Parser)]
+#[command(name = "pbft-sim", version, after_help = after_help())]
+struct Sim {
     /// Run one seed, twice, to check that it is deterministic.
     #[arg(long, value_name = "N", conflicts_with_all = ["seeds", "seed_start", "time"])]
     seed: Option<u64>,
@@ -89,11 +88,6 @@ pub struct Sim {
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     delay: Option<u64>,
-    /// Play a scripted trace instead of seeds, and print what the replicas do. `-` reads standard input. The folder docs/traces
-    /// has examples, and describes the commands.
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "seeds", "seed_start", "time", "twins", "membership", "store"])]
-    #[arg(conflicts_with_all = ["accounts", "delay", "replicas", "byzantine", "faults", "requests", "threads", "trace"])]
-    play: Option<PathBuf>,
     /// Number of replicas. By default the seed picks 4 to 10.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(4..=100))]
     replicas: Option<u64>,
@@ -129,18 +123,17 @@ struct Selection<T> {
 fn after_help() -> String {
     let faults = Fault::ALL.map(Fault::name).join(", ");
     let examples = "Examples:\
-        \n  pbft sim\
-        \n  pbft sim --play docs/traces/06-view-change.txt\
-        \n  pbft sim --duration 10m\
-        \n  pbft sim --twins 20000\
-        \n  pbft sim --membership 1000\
-        \n  pbft sim --store 300\
-        \n  pbft sim --delay 5\
-        \n  pbft sim --seed 7 --trace seed-7.txt\
-        \n  pbft sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
+        \n  pbft-sim\
+        \n  pbft-sim --duration 10m\
+        \n  pbft-sim --twins 20000\
+        \n  pbft-sim --membership 1000\
+        \n  pbft-sim --store 300\
+        \n  pbft-sim --delay 5\
+        \n  pbft-sim --seed 7 --trace seed-7.txt\
+        \n  pbft-sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
         \n\nCtrl-C stops the run early and prints the results so far.\
-        \n\nExit code 0 if all seeds passed, 1 if a seed failed, 3 for a mistake in a trace, 130 if interrupted.";
-    format!("Faults: {faults}\n\n{}\n\n{examples}", strategies())
+        \n\nExit code 0 if all seeds passed, 1 if a seed failed, 130 if interrupted.";
+    format!("Faults: {faults}\n\n{}\n\n{examples}", Strategy::help())
 }
 
 fn parse_lies(text: &str) -> Result<Selection<Vec<Lie>>, UnknownStrategy> {
@@ -156,15 +149,15 @@ fn parse_faults(text: &str) -> Result<Selection<BTreeSet<Fault>>, UnknownFault> 
     Ok(Selection { text: text.to_owned(), value: Fault::parse_list(text)? })
 }
 
-impl Sim {
-    pub fn run(self) -> ExitCode {
-        let format = self.format.format;
-        if let Some(path) = &self.play {
-            return format.end(play::play(path), |played| print_text(&played.lines.join("\n")));
-        }
-        format.end(self.simulate(), |report| print_text(&report.to_string()))
-    }
+fn main() -> std::process::ExitCode {
+    let ended = match parse_command_line::<Sim>() {
+        Ok(sim) => sim.format.format.end(sim.simulate(), |report| print_text(&report.to_string())),
+        Err(error) => usage::end(&error),
+    };
+    output::end(ended).into()
+}
 
+impl Sim {
     fn simulate(&self) -> Result<(Report, ExitCode), Failure> {
         // Create the trace file first, so that a bad path fails before a long run.
         let trace = self.trace.as_deref().map(TraceFile::create).transpose()?;
@@ -257,9 +250,9 @@ impl Sim {
             ("delay", self.delay),
         ];
         if let Some((kind, _)) = kinds.into_iter().find(|(_, count)| count.is_some()) {
-            return format!("pbft sim --{kind} 1 --seed-start {seed}");
+            return format!("pbft-sim --{kind} 1 --seed-start {seed}");
         }
-        let mut command = format!("pbft sim --seed {seed}");
+        let mut command = format!("pbft-sim --seed {seed}");
         if let Some(replicas) = self.replicas {
             command.push_str(&format!(" --replicas {replicas}"));
         }
@@ -280,26 +273,20 @@ mod tests {
     use super::*;
     use clap::Parser;
 
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        sim: Sim,
-    }
-
     fn replayed(line: &str) -> String {
-        Line::try_parse_from(format!("pbft {line}").split_whitespace()).unwrap().sim.replay(7)
+        Sim::try_parse_from(format!("pbft-sim {line}").split_whitespace()).unwrap().replay(7)
     }
 
     #[test]
     fn the_replay_command_keeps_only_options_that_affect_the_run() {
-        assert_eq!(replayed("--seeds 9 --seed-start 3 --threads 2"), "pbft sim --seed 7");
-        assert_eq!(replayed("--duration 1m --byzantine all --faults all"), "pbft sim --seed 7");
-        assert_eq!(replayed("--twins 100"), "pbft sim --twins 1 --seed-start 7");
-        assert_eq!(replayed("--membership 100"), "pbft sim --membership 1 --seed-start 7");
-        assert_eq!(replayed("--store 100"), "pbft sim --store 1 --seed-start 7");
-        assert_eq!(replayed("--delay 20"), "pbft sim --delay 1 --seed-start 7");
+        assert_eq!(replayed("--seeds 9 --seed-start 3 --threads 2"), "pbft-sim --seed 7");
+        assert_eq!(replayed("--duration 1m --byzantine all --faults all"), "pbft-sim --seed 7");
+        assert_eq!(replayed("--twins 100"), "pbft-sim --twins 1 --seed-start 7");
+        assert_eq!(replayed("--membership 100"), "pbft-sim --membership 1 --seed-start 7");
+        assert_eq!(replayed("--store 100"), "pbft-sim --store 1 --seed-start 7");
+        assert_eq!(replayed("--delay 20"), "pbft-sim --delay 1 --seed-start 7");
         let options = "--replicas 4 --byzantine mute,intermittent:censor --faults none --requests 50";
-        assert_eq!(replayed(options), format!("pbft sim --seed 7 {options}"));
+        assert_eq!(replayed(options), format!("pbft-sim --seed 7 {options}"));
     }
 
     #[test]
@@ -307,7 +294,7 @@ mod tests {
         let panics = PanicCapture::begin();
         assert!(std::panic::catch_unwind(|| panic!("caught")).is_err());
         let location = panics.take_location().unwrap();
-        assert!(location.contains("sim/mod.rs"), "{location}");
+        assert!(location.contains("src/main.rs"), "{location}");
         assert_eq!(panics.take_location(), None);
     }
 }
