@@ -85,7 +85,6 @@ class Cluster:
         """Starts a gateway with a client identity of its own."""
         number, port = len(self.gateways), free_ports()
         command = [*self._wrapper, self._gateway, "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
-        # In the environment, because earlier releases have no such option.
         environment = ENVIRONMENT | {"PBFT_SECRET_FILE": str(self._net / "gateway.secret")}
         gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command, env=environment), port)
         gateway.wait_until_serving()

@@ -40,7 +40,7 @@ impl NetworkConfig {
         Self { min_bandwidth: bytes_per_second.clamp(*MIN_BANDWIDTH_RANGE.start(), *MIN_BANDWIDTH_RANGE.end()) }
     }
 
-    /// Whether the table can be left out of a file. Earlier releases refuse a file that has it.
+    /// Whether the table can be left out of a file.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
     }

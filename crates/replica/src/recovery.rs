@@ -1,6 +1,7 @@
 //! Startup: rebuilds a replica from its journal and its newest snapshot.
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, late_records, replay_ended_epochs};
+use crate::execution::check_service;
 use crate::needed_snapshot::NeededSnapshot;
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
@@ -200,6 +201,10 @@ fn resume<D: Disk, S: Service>(
     let needs_repair = matches!(last_alarm, Some(Record::Halted(alarm)) if alarm.is_repairable());
     let diverged = if needs_repair { None } else { replay_ended_epochs(&mut executor, &records, &config.authenticator) };
     check_files()?;
+    if diverged.is_some() {
+        // A state that cannot be read differs too, but needs another remedy.
+        check_service(&executor).map_err(SnapshotError::Disk)?;
+    }
     executor.enter_epoch(epoch);
     for position in late_records(&records, &config.authenticator).into_iter().rev() {
         records.remove(position);

@@ -124,10 +124,8 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     });
     let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
         .then(|| "any single operator can then take over the cluster".to_owned());
-    let outgrown = (after.max_faulty() > before.max_faulty()).then(|| {
-        let (f, old) = (after.max_faulty(), before.max_faulty());
-        format!("a client tolerates {f} faulty replicas only once it has learnt of this change; older client programs stay at {old} or fewer")
-    });
+    let outgrown = (after.max_faulty() > before.max_faulty())
+        .then(|| format!("a client tolerates {} faulty replicas only once it has learnt of this change", after.max_faulty()));
     Description {
         effects,
         warnings: [

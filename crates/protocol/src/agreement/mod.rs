@@ -24,7 +24,7 @@
 //!
 //! # Terms
 //!
-//! R1 to R36 are the rules in `docs/internals/protocol.md` and `store.md`. h and H are the low and high watermarks. With at most f faulty
+//! R1 to R39 are the rules in `docs/internals/protocol.md` and `store.md`. h and H are the low and high watermarks. With at most f faulty
 //! replicas, a *quorum* is 2f + 1 of 3f + 1, and a *weak quorum* is f + 1. A *body* is a batch's content, as opposed to its digest.
 //! The *frontier* is the sequence number up to which everything is committed locally.
 //!

@@ -7,7 +7,7 @@ use pbft_toolkit::client_home::Cluster;
 use pbft_toolkit::observer::Observer;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The replicas' reports about logins. It is empty without a network, and their earlier builds say nothing.
+/// The replicas' reports about logins. It is empty without a network.
 #[derive(Default)]
 pub struct Logins {
     /// The accounts that ask for passwords, according to f + 1 replicas.

@@ -5,7 +5,7 @@ use crate::kv::{Cursor, Event, Revision, RightsVersion};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 
-/// The start of an encoded question. No [`Query`](crate::kv::Query) has it, so earlier releases answer with no bytes.
+/// The start of an encoded question. No [`Query`](crate::kv::Query) has it, so a replica can tell the two apart.
 const TAG: &[u8] = b"watch";
 
 /// Asks for the selected events that the client may read.

@@ -273,7 +273,9 @@ impl Process {
         // Recovery finds the id of the key.
         let signer = authenticator.signer(ReplicaId(0), self.secret.clone());
         let recovered = recover(disks, &self.identity, service, self.config.clone(), signer, self.now(at), verify_records)?;
-        let Recovered { journal, snapshots, fetched, executor, mut replica, damaged, .. } = recovered;
+        let Recovered { journal, snapshots, fetched, executor, mut replica, damaged, diverged, .. } = recovered;
+        let may_diverge = !self.correct || self.diverges_at.is_some() || self.is_repaired;
+        assert!(may_diverge || diverged.is_none(), "the replay of an ended epoch differs from its hand-off at {diverged:?}");
         // No crash or full disk may look like a damaged or missing snapshot.
         if let Some(error) = damaged.filter(|_| self.correct && !self.has_rotten_chunks) {
             return Err(error.into());
