@@ -2,7 +2,7 @@
 
 use crate::harness::{Outcome, assert_error, command, path, pbft, pbft_json};
 use crate::offline::{error, public_keys, testnet};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};

@@ -3,7 +3,7 @@
 use pbft_client::Client;
 use pbft_localnet::{Cluster, free_ports, wait_until};
 use pbft_message::{Genesis, ReplicaId, ServiceSettings};
-use pbft_node::ReplicaConfig;
+use pbft_node::{ReplicaConfig, initialise_data};
 use serde_json::Value;
 use std::ffi::OsString;
 use std::fs;
@@ -25,6 +25,12 @@ pub fn set_store_version(testnet: &Path, version: u32) {
     let homes = fs::read_dir(testnet).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
     for folder in homes.chain([testnet.to_owned()]) {
         fs::write(folder.join("genesis.toml"), toml::to_string(&genesis).unwrap()).unwrap();
+    }
+    // A journal names its cluster, whose ID has changed.
+    for (id, replica) in genesis.replicas.iter().enumerate() {
+        let home = testnet.join(format!("replica-{id}"));
+        fs::remove_dir_all(home.join("data")).unwrap();
+        initialise_data(&home, genesis.cluster_id(), replica.signing_key).unwrap();
     }
 }
 

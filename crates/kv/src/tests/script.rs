@@ -43,7 +43,7 @@ fn genesis() -> Arc<Genesis> {
     let client = |seed| ClientEntry { signing_key: ClientId(key(seed).public()), transport_key: key(seed + 1).public() };
     let replica = |id: u8| ReplicaEntry { signing_key: key(10 + id).public(), transport_key: key(20 + id).public() };
     Arc::new(Genesis {
-        name: "test (store 2)".into(),
+        name: "test (store 2, quota 1048576)".into(),
         test_network: true,
         parameters: Default::default(),
         service: Default::default(),
