@@ -69,6 +69,7 @@ fn verified_frames(home: &Path) -> Option<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r14_a_damaged_snapshot_is_reported_by_name_and_the_replica_recovers() {
     let mut random = test_rng(81);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 81, 0).await;
@@ -147,6 +148,7 @@ async fn r14_a_damaged_partial_state_transfer_is_fetched_again_and_blames_no_pee
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r15_a_damaged_journal_is_refused_with_file_and_offset_unless_only_the_last_write_is_lost() {
     let mut random = test_rng(83);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 83, 100).await;

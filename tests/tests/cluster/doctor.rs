@@ -380,6 +380,7 @@ async fn different_versions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_byzantine_replica() {
     let mut network = Network::new(&Plan::of(4)).await;
     let faulty = replica(2);

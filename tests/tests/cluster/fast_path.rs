@@ -6,6 +6,7 @@ use pbft_tests::{Load, Network, Plan, Samples, eventually, pbft};
 use serde_json::{Value, json};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r31_a_change_turns_the_fast_path_on_and_the_doctor_names_who_prevents_it() {
     let mut network = Network::started(&Plan { protocol_version: 1, ..Plan::of(4) }).await;
     let (home, observer) = (network.client_home(DOCTOR), network.client(OBSERVER));

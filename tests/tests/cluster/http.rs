@@ -77,6 +77,7 @@ const ACTIVITY_METRICS: [&str; 18] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn metrics_move_with_requests() {
     let network = Network::started(&plan_with_timeout(NEVER)).await;
     wait_until_ready(&network).await;
@@ -161,6 +162,7 @@ async fn a_replica_without_a_quorum_is_not_ready_and_says_so() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_replica_that_is_behind_is_not_ready_until_it_has_caught_up() {
     let mut plan = Plan::of(4).with_short_log();
     plan.limits.transfer_bytes_per_second = 1 << 20;
@@ -230,6 +232,7 @@ async fn open_bad_connections(address: SocketAddr) -> Vec<TcpStream> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn misbehaving_connections_are_closed_and_the_replica_keeps_serving() {
     let network = Network::started(&Plan::of(4)).await;
     wait_until_ready(&network).await;

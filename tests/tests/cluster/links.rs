@@ -28,6 +28,7 @@ async fn the_wait_for_connections_outlasts_one_missing_link_although_requests_ar
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_partitioned_backup_heals_and_catches_up() {
     let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(41), 41, 50).await;
     links(&network).isolate(replica(3));

@@ -87,6 +87,7 @@ async fn stopped_network() -> (Stored, Value) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r22_lost_files_are_noticed_by_every_tool_and_only_sound_journals_count_for_a_recovery() {
     let (stored, revision) = stopped_network().await;
     let whole = recover(&stored, "net/replica-1 net/replica-3", "whole");

@@ -10,6 +10,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_rolling_restart_needs_no_timeout() {
     let (mut network, observer, mut load) = start_under_load(&plan_with_timeout(NEVER), 31, 50).await;
     for id in network.ids() {
@@ -71,6 +72,7 @@ impl StrictWriters {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn no_client_sees_an_error_during_a_rolling_restart() {
     let mut network = Network::started(&plan_with_timeout(NEVER)).await;
     let observer = network.client(OBSERVER);

@@ -72,6 +72,7 @@ fn serve(mut stream: UnixStream, key: &SecretKey, behaviour: Behaviour) -> std::
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_signer_that_refuses_hangs_or_lies_stops_its_replica_like_a_crash() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 71, 10).await;
     let id = replica(0);

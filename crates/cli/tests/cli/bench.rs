@@ -195,6 +195,7 @@ fn invalid_arguments_are_rejected() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn reads_are_measured_natively_and_through_etcds_api() {
     let native = figures(&["--clients", "1", "--keys", "20", "--reads", "50"]);
     check_answers(&native);

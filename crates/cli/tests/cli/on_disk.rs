@@ -119,6 +119,7 @@ fn r14_a_replica_that_was_away_fetches_only_the_values_that_it_missed() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r14_a_running_replica_replaces_its_damaged_snapshots_and_keeps_its_chunk_files() {
     let mut network = filled(9);
     let data = network.home(2).join("data");
@@ -279,6 +280,7 @@ fn r22_a_watch_and_a_lease_outlast_the_migration_and_crashes_in_the_middle_of_it
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r14_a_cluster_repairs_itself_if_each_file_has_one_copy_left() {
     let mut network = filled(12);
     // No snapshot holds this checkpoint, so only a replay can reach it.

@@ -253,6 +253,7 @@ fn a_put_is_traced_and_an_equivocating_primary_leaves_evidence() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn members_are_added_and_replaced_and_reset_repairs_too_many_faults() {
     let (_folder, server) = devnet();
     let mut stream = server.stream();

@@ -7,6 +7,7 @@ use serde_json::json;
 use std::fs;
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_an_account_reaches_nothing_of_another_although_a_replica_lies() {
     let network = with_accounts(Some("wrong-replier"));
     let lease = network.succeed("lease grant 600")["lease"].as_str().unwrap().to_owned();

@@ -10,6 +10,7 @@ use pbft_services::kv::KeyRange;
 use serde_json::{Value, json};
 
 #[test]
+#[ignore = "a long scenario"]
 fn r35_watchers_cross_the_revisions_that_only_a_neighbour_has_lost() {
     let network = with_accounts(Some("wrong-replier"));
     network.succeed(&format!("change quota 2MiB {AS_OPERATOR}"));

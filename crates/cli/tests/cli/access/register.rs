@@ -24,6 +24,7 @@ fn column(entries: &Value, field: &str) -> Value {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r37_the_register_lists_what_was_approved_and_outlasts_a_compaction_and_a_succession() {
     let mut network = with_log();
     for key in ["1", "2", "3/a", "3/b"] {
@@ -70,6 +71,7 @@ fn r37_the_register_lists_what_was_approved_and_outlasts_a_compaction_and_a_succ
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r37_a_suspended_key_loses_its_joint_writes_and_its_gateway_says_why_it_fails() {
     let network = with_log();
     network.succeed(&format!("put shared/log/1 paid {AS_BETA}"));

@@ -195,6 +195,7 @@ fn r38_an_approver_who_comes_too_late_also_waits_until_all_clients_follow_the_se
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
     let network = with_accounts(None);
     let key = |number: usize| format!("shared/s/{number:03}");

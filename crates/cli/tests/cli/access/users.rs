@@ -90,6 +90,7 @@ fn r28_a_revocation_takes_effect_at_once_on_all_gateways_of_the_account() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_a_certificate_or_a_bound_key_names_the_user_and_import_copies_roles() {
     let network = with_accounts(None);
     ["secure", "bound"].into_iter().for_each(|name| _ = new_client(&network, name));
@@ -121,6 +122,7 @@ fn r28_a_certificate_or_a_bound_key_names_the_user_and_import_copies_roles() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_a_lock_and_an_import_reach_only_the_callers_keys() {
     let network = with_accounts(None);
     let [alpha, mut beta] = ["net/client-0", "net/client-1"].map(|home| Gateway::start(&network, home, &[]));

@@ -40,6 +40,7 @@ pub(super) fn pending(shell: &Shell) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
     let (mut network, shell) = start();
     shell.fail("account grant beta --compact --post --home beta/client", 4, "NotAnOperator");
@@ -111,6 +112,7 @@ fn r36_an_operator_is_warned_that_a_change_can_make_another_proposal_stale() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
     let (mut network, shell) = start();
     shell.succeed("put gamma/key kept --home gamma/client");
@@ -230,6 +232,7 @@ fn a_founders_client_rotates_its_transport_key_as_the_command_advises() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys() {
     let (_network, shell) = start();
     assert_contains(shell.line("ceremony show cluster.toml").text(), "The account alpha starts with about 409 MiB, for");

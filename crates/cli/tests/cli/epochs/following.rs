@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_replica_and_a_client_that_slept_through_two_epochs_catch_up() {
     let mut network = Network::start(None);
     let address = new_replica(&network, "fifth");

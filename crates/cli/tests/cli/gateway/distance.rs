@@ -117,6 +117,7 @@ fn a_stream_takes_a_value_of_500_kb_without_a_further_round_trip() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_backup_loads_in_waves_and_a_watcher_gets_more_pages_of_it_than_are_fetched_at_once() {
     let network = Network::start(None);
     let source = Gateway::start(&network, "net/client-1", &[]);

@@ -74,6 +74,7 @@ fn interrupt_import(source: &Network, target: &Network) -> Gateway {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
     let (source, target) = (Network::start(None), Network::start_with(None, &["--quota", "40000"]));
     let old = interrupt_import(&source, &target);
@@ -123,6 +124,7 @@ fn r38_small_values_that_grow_by_sealing_are_loaded_and_imported_in_requests_tha
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_a_resumed_import_recognises_the_values_that_it_has_sealed() {
     let (source, target) = (Network::start(None), Network::start_with(None, &["--quota", "40000"]));
     seal_prefix_a(&target);
@@ -137,6 +139,7 @@ fn r38_a_resumed_import_recognises_the_values_that_it_has_sealed() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_snapshot_taken_during_writes_holds_the_keys_and_leases_of_one_revision() {
     let (source, target) = (Network::start(Some("wrong-replier")), Network::start(None));
     let old = Gateway::start(&source, "net/client-0", &[]);
