@@ -21,7 +21,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 ///
 /// A primary first hands over to the next one. The command returns once the process has exited. It refuses, with exit code 4,
 /// if the cluster would lose its quorum. SIGTERM stops a replica in the same way, but always. The exit code is 1 if the replica is
-/// not running.
+/// not running, and 5 if it does not answer over HTTP.
 #[derive(clap::Args)]
 #[command(after_help = "Example (in a rolling restart, wait until this replica is ready before draining the next):\
         \n  pbft drain --home net/replica-0\

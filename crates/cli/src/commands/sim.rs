@@ -15,6 +15,9 @@ const TRACE: Limit = Limit { name: "a trace", bytes: 4 << 20 };
 ///
 /// The folder docs/traces has examples, and describes the commands. To simulate random faults, use the program pbft-sim.
 #[derive(clap::Args)]
+#[command(
+    override_usage = "pbft sim --play <FILE> [OPTIONS]\n       (the program pbft-sim runs seeds: see docs/internals/testing.md)"
+)]
 #[command(after_help = "Example:\n  pbft sim --play docs/traces/06-view-change.txt\n\nExits with 3 for a mistake in the trace.")]
 pub struct Sim {
     /// The trace. `-` reads standard input.

@@ -3,6 +3,13 @@
 use crate::harness::{path, pbft};
 
 #[test]
+fn an_option_for_seeds_is_refused_with_the_program_that_has_it() {
+    let outcome = pbft(&["sim", "--seeds", "1"]);
+    assert_eq!(outcome.code, 2);
+    assert!(outcome.stderr.contains("the program pbft-sim runs seeds"), "{outcome:?}");
+}
+
+#[test]
 fn a_trace_is_played_as_editors_save_it_and_a_mistake_names_its_line() {
     let recorded = include_str!("../../../../docs/traces/06-view-change.txt");
     let commands: String = recorded.lines().filter(|line| !line.starts_with('|')).map(|line| format!("{line}\r\n")).collect();

@@ -48,7 +48,8 @@ impl FromStr for Proxy {
 
     /// The error never repeats the password.
     fn from_str(url: &str) -> Result<Self, String> {
-        let form = "write it like \"http://proxy.example.org:3128\", or like http://USER:PASSWORD@HOST:PORT";
+        // Without quotation marks, because the parser's errors hide quoted text that may hold a password.
+        let form = "write it like http://HOST:PORT or http://USER:PASSWORD@HOST:PORT";
         let scheme = url.split_once("://").filter(|(scheme, _)| scheme.eq_ignore_ascii_case("http"));
         let (_, rest) = scheme.ok_or_else(|| format!("proxy must begin with http://: {form}"))?;
         let rest = rest.trim_end_matches('/');
@@ -144,5 +145,12 @@ mod tests {
         for text in shown.map(|url| format!("{:?}", url.parse::<Proxy>())) {
             assert!(!text.contains("secret") && !text.contains(&BASE64.encode("u:secret")), "{text}");
         }
+    }
+
+    #[test]
+    fn the_advice_for_a_wrong_url_survives_the_removal_of_passwords() {
+        let error = "127.0.0.1:3128".parse::<Proxy>().unwrap_err();
+        let shown = pbft_files::located_mistake(7, 1, &format!("{error}, in `routes`"));
+        assert!(shown.ends_with("like http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, in `routes`"), "{shown}");
     }
 }

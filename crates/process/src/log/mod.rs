@@ -12,7 +12,7 @@ use crate::variables::unknown_variables;
 use std::io::IsTerminal;
 use std::str::FromStr;
 use tracing::Level;
-use tracing_subscriber::filter::{ParseError, Targets};
+use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, fmt, registry};
@@ -75,10 +75,22 @@ fn default_filter() -> Targets {
     Targets::new().with_default(Level::INFO)
 }
 
-fn parse_filter(text: &str) -> Result<Targets, ParseError> {
-    // `Targets` reads an empty directive as the level `error`.
+fn parse_filter(text: &str) -> Result<Targets, String> {
+    // `Targets` would read an empty directive as the level `error`, and a misspelt level as a module, which silences all others.
     let directives: Vec<&str> = text.split(',').map(str::trim).filter(|directive| !directive.is_empty()).collect();
-    if directives.is_empty() { Ok(default_filter()) } else { directives.join(",").parse() }
+    if directives.is_empty() {
+        return Ok(default_filter());
+    }
+    if let Some(invalid) = directives.iter().find(|directive| !is_directive(directive)) {
+        return Err(format!("{invalid:?} is neither LEVEL nor MODULE=LEVEL"));
+    }
+    directives.join(",").parse::<Targets>().map_err(|error| error.to_string())
+}
+
+fn is_directive(text: &str) -> bool {
+    let (module, level) = text.split_once('=').unwrap_or(("", text));
+    let is_module = module.chars().all(|char| char.is_ascii_alphanumeric() || "_:".contains(char));
+    is_module && level.parse::<LevelFilter>().is_ok()
 }
 
 #[cfg(test)]
@@ -90,6 +102,8 @@ mod tests {
         assert_eq!(parse_filter("").unwrap(), default_filter());
         let filter = parse_filter("info, pbft_network=debug,").unwrap();
         assert_eq!(filter, default_filter().with_target("pbft_network", Level::DEBUG));
-        assert!(parse_filter("pbft_network=loud").is_err());
+        for invalid in ["pbft_network=loud", "warning", "[span]=debug"] {
+            assert_eq!(parse_filter(&format!("info,{invalid}")), Err(format!("{invalid:?} is neither LEVEL nor MODULE=LEVEL")));
+        }
     }
 }
