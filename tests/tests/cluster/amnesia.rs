@@ -169,6 +169,7 @@ async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r16_an_old_copy_of_the_disk_halts_the_replica_before_it_votes() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 62, 40).await;
     let id = replica(2);

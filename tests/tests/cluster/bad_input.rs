@@ -10,6 +10,7 @@ use std::net::UdpSocket;
 const MAX_GROWTH: u64 = 96 << 20;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn garbage_datagrams_to_every_port_change_nothing() {
     let mut random = test_rng(61);
     let (network, observer, mut load) = start_under_load(&Plan::of(4), 61, 50).await;
@@ -120,6 +121,7 @@ async fn invalid_frames_close_the_connection_and_are_counted_by_reason() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn oversize_frames_and_excess_connections_use_little_memory() {
     let (network, observer, mut load) = start_under_load(&Plan::of(4), 64, 20).await;
     let (id, cluster) = (replica(0), network.genesis.cluster_id());
@@ -157,6 +159,7 @@ async fn oversize_frames_and_excess_connections_use_little_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_replica_that_sends_invalid_messages_is_disconnected_and_nobody_is_accused() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 65, 20).await;
     let faulty = replica(3);

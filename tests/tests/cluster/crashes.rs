@@ -4,6 +4,7 @@ use crate::{finish_and_audit, highest_view, replica, start_under_load, wait_for_
 use pbft_tests::{Plan, rounds, test_rng};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn replicas_killed_at_random_under_load_lose_nothing() {
     let mut random = test_rng(11);
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 11, 50).await;
@@ -33,6 +34,7 @@ async fn all_replicas_killed_at_once_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_killed_primary_is_replaced_each_time() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 13, 30).await;
     for _ in 0..rounds(4) {

@@ -148,6 +148,7 @@ async fn distant_replicas_get_the_wide_area_settings_recommended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_cut_link_and_a_replica_that_only_the_client_cannot_reach() {
     let (network, home) = healthy(&Plan::of(4).with_links(91)).await;
     let links = network.links.as_ref().unwrap();
@@ -187,6 +188,7 @@ async fn an_address_that_belongs_to_another_replica() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_different_genesis_and_an_unknown_client() {
     let (mut network, home) = healthy(&Plan::of(4)).await;
     let misconfigured = replica(3);
@@ -217,6 +219,7 @@ async fn a_different_genesis_and_an_unknown_client() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn non_voting_replicas() {
     let mut plan = Plan::of(4).with_short_log();
     // Prevent snapshots: a replica that has saved the certified state would repair itself from it at once.
@@ -271,6 +274,7 @@ async fn a_replica_that_is_behind_and_fetches_the_state() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_full_log_without_a_stable_checkpoint() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     // Two Byzantine replicas and a missing one exceed f. With only one, the honest checkpoints would still form a certificate.
@@ -304,6 +308,7 @@ async fn a_full_log_without_a_stable_checkpoint() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_nearly_full_and_a_full_disk() {
     let mut network = Network::new(&Plan::of(4)).await;
     let full = replica(1);

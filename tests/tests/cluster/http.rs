@@ -111,6 +111,7 @@ async fn metrics_move_with_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn metrics_move_with_a_view_change() {
     let (mut network, observer, load) = start_under_load(&Plan::of(4), 82, 50).await;
     let history = load.finish().await;

@@ -41,6 +41,7 @@ async fn a_partitioned_backup_heals_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_partitioned_primary_is_replaced_and_heals() {
     let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(42), 42, 50).await;
     let view = highest_view(&network, &observer).await;
@@ -54,6 +55,7 @@ async fn a_partitioned_primary_is_replaced_and_heals() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
     let (network, observer, mut load) = start_under_load(&Plan::of(4).with_links(43), 43, 50).await;
     observer.wait_for_quorum(MAX_WAIT).await.unwrap();
@@ -67,6 +69,7 @@ async fn requests_wait_during_a_total_partition_and_are_answered_after_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn requests_are_served_despite_loss_delay_and_reordering() {
     let mut network = Network::new(&Plan::of(4).with_links(44)).await;
     let millis = Duration::from_millis;

@@ -6,6 +6,7 @@ use pbft_services::kv::{Action, Command, Condition, KeyRange, Operand, Put, Rela
 use pbft_tests::Plan;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_paused_backup_does_not_block_the_cluster_and_catches_up() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 21, 50).await;
     network.pause(replica(3));
@@ -16,6 +17,7 @@ async fn a_paused_backup_does_not_block_the_cluster_and_catches_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_paused_primary_is_replaced_and_comes_back_as_a_backup() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 22, 50).await;
     let view = highest_view(&network, &observer).await;

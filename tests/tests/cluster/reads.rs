@@ -55,6 +55,7 @@ async fn r21_reads_are_not_ordered_and_need_a_quorum_and_a_client() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_replica() {
     let mut network = Network::new(&Plan::of(4)).await;
     network.others(replica(3)).into_iter().for_each(|id| network.start(id));

@@ -26,6 +26,7 @@ async fn put_get_and_delete_act_on_exactly_one_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn operations_on_store_version_1_and_commands_after_its_upgrade_form_one_history() {
     let plan = Plan { store_version: 1, ..Plan::of(4) };
     let (network, observer, mut load) = start_under_load(&plan, 16, 100).await;

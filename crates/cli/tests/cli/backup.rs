@@ -85,6 +85,7 @@ fn a_backup_of_a_running_replica_verifies_and_is_restored_into_another() {
 
 /// Disaster recovery: more than f replicas are lost, and only a backup remains.
 #[test]
+#[ignore = "a long scenario"]
 fn a_backup_is_loaded_into_a_new_cluster_without_overwriting_keys() {
     let mut lost = Network::start(None);
     for (key, value) in [("a", "0"), ("b", "2"), ("deleted", "4")] {

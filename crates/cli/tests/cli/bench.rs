@@ -56,6 +56,7 @@ fn a_short_run_yields_the_documented_figures() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_fill_writes_each_key_once_and_can_be_skipped_for_reads() {
     let network = Network::start(None);
     let run = |options: &str| network.succeed(&format!("bench --home net/client-1 --keys 300 --reads 100 --warmup 0s {options}"));

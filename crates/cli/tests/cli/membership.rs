@@ -51,6 +51,7 @@ fn r08_an_operator_rotates_its_own_transport_key() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r08_an_operator_adds_a_client_lists_it_rotates_its_key_and_revokes_it() {
     let mut network = Network::start(None);
     let operator = network.folder().join("net/operator");

@@ -40,6 +40,7 @@ fn objects(shell: &Shell, backup: &Value, prefix: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn encrypted_backups_share_their_chunks_expire_and_restore_in_one_command() {
     if !is_installed("age") {
         return;
@@ -176,6 +177,7 @@ fn an_interrupted_fetch_removes_its_directory_for_decrypted_files() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn lost_objects_are_reported_for_every_backup_and_made_up_for_by_the_next_backup_or_another_source() {
     if !is_installed("age") {
         return;

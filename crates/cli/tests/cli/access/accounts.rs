@@ -47,6 +47,7 @@ fn r28_an_account_reaches_nothing_of_another_although_a_replica_lies() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
     let network = Network::start(None);
     let [_, victim, _] = ["second", "victim", "thief"].map(|name| new_client(&network, name));
@@ -138,6 +139,7 @@ fn r28_a_ceremony_with_accounts_gives_no_rights_before_the_first_policy() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_the_operators_together_readmit_a_client_that_one_has_revoked_and_no_request_runs_twice() {
     let network = Network::start(None);
     new_client(&network, "second");

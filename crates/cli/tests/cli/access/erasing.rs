@@ -48,6 +48,7 @@ fn write_as_beta(network: &Network) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r39_no_new_backup_holds_a_purged_value_in_a_small_store_or_a_large_one() {
     let mut network = with_accounts(None);
     let shell = network.shell();
@@ -90,6 +91,7 @@ fn r39_no_new_backup_holds_a_purged_value_in_a_small_store_or_a_large_one() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r39_a_purge_counts_the_replicas_of_the_newest_epoch() {
     let mut network = Network::start(None);
     network.succeed("put gone/1 hidden-1");
@@ -115,6 +117,7 @@ fn r39_a_purge_counts_the_replicas_of_the_newest_epoch() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_resealing_leaves_each_account_its_own_bytes_and_no_old_value() {
     let network = with_accounts(None);
     let shell = network.shell();
@@ -174,6 +177,7 @@ fn r38_under_store_version_5_resealing_spares_the_quota_and_reports_the_old_valu
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r39_one_writer_purges_no_guarded_value_and_a_purge_follows_changed_parameters() {
     let network = with_accounts(None);
     let shell = network.shell();

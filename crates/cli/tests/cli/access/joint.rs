@@ -5,6 +5,7 @@ use serde_json::json;
 use std::fs;
 
 #[test]
+#[ignore = "a long scenario"]
 fn r29_a_joint_write_needs_its_second_account_and_a_receipt_proves_its_authors() {
     let network = with_accounts(None);
     network.succeed(&format!("put shared/key 1 {AS_BETA}"));

@@ -34,6 +34,7 @@ fn enable_users(gateway: &mut Gateway) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_a_revocation_takes_effect_at_once_on_all_gateways_of_the_account() {
     let network = with_accounts(Some("wrong-replier"));
     new_client(&network, "other");

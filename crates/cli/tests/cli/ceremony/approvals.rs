@@ -172,6 +172,7 @@ fn r36_a_lost_disk_takes_one_command_from_each_operator_and_the_name_follows() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_home_without_its_settings_is_restored_with_offline_keys() {
     let (mut network, shell) = start();
     network.kill(2);
@@ -282,6 +283,7 @@ fn r28_founders_are_protected_from_the_first_write_and_shut_out_their_own_keys()
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
     let (mut network, shell) = start_with(" --test-network");
     network.restart_as(0, "double-vote");

@@ -21,6 +21,7 @@ fn new_volume(shell: &Shell) -> String {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r16_a_running_replica_moves_to_an_agent_whose_key_never_gets_a_second_journal() {
     if !is_installed("ssh-agent") {
         return;

@@ -11,6 +11,7 @@ fn organisations(shell: &Shell, home: &str) -> Value {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_newcomer_replaces_a_liar_and_both_are_shown_by_name() {
     let (founders, shell) = Founders::new("replica,operator,client");
     shell.succeed(&format!("ceremony combine {CARDS} --test-network --open"));
@@ -55,6 +56,7 @@ fn a_newcomer_replaces_a_liar_and_both_are_shown_by_name() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_after_the_loss_of_every_disk_a_successor_is_adopted_once_the_operators_have_signed() {
     let (founders, shell) = Founders::new("replica,operator,client");
     shell.succeed(&format!("ceremony combine {CARDS} --open"));

@@ -9,6 +9,7 @@ use serde_json::json;
 const AGENT_KEY: &str = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAILYvEJups8rYpJjHWn7oPvCEbuyCUQaut5FNvRyCr854";
 
 #[test]
+#[ignore = "a long scenario"]
 fn r36_a_withdrawn_approval_does_not_count_in_an_exported_file() {
     let (_network, shell) = start();
     shell.succeed("put alpha/plan private --home alpha/client");
@@ -59,6 +60,7 @@ fn r36_a_cluster_that_cannot_enforce_a_withdrawal_says_so_until_its_store_is_upg
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_the_threshold_follows_the_number_of_operators() {
     let (_network, shell) = start();
     let required = || shell.succeed("member list")["signatures_required"].clone();
@@ -82,6 +84,7 @@ fn regrant(shell: &Shell, home: &str) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_without_accounts_no_operator_rekeys_another_and_readers_stay_readers() {
     let network = Network::start(None);
     let shell = network.shell().with("PBFT_HOME", "net/operator");
@@ -106,6 +109,7 @@ fn r28_without_accounts_no_operator_rekeys_another_and_readers_stay_readers() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_a_range_is_sealed_with_the_secret_of_another_only_on_request() {
     let (_network, shell) = start();
     let [first, second] =

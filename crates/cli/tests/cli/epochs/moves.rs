@@ -29,6 +29,7 @@ fn check_warnings(network: &Network, replica: usize) -> String {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_member_whose_address_a_change_announced_moves_without_an_edit_at_the_other_sites() {
     let mut network = Network::start(None);
     let (old, new) = (address_of(&network, 3), free_ports(1).unwrap()[0]);

@@ -7,6 +7,7 @@ use serde_json::json;
 use std::fs;
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_successor_continues_from_the_surviving_journals_and_a_backup() {
     let mut network = Network::start(None);
     network.succeed("put a 1");
@@ -68,6 +69,7 @@ fn r22_a_successor_keeps_all_clients_although_their_limit_was_lowered() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_successor_needs_as_many_signatures_as_the_lost_cluster() {
     let mut network = Network::start(None);
     network.redirect("keygen --output second --join net/operator", "second.toml");

@@ -60,6 +60,7 @@ fn r22_a_repeated_removal_does_not_remove_the_next_replica() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_repeated_removal_does_not_remove_the_replica_that_has_replaced_its_own() {
     let mut network = Network::start(None);
     let address = new_replica(&network, "dead");

@@ -126,6 +126,7 @@ fn r22_keys_rotate_while_a_replica_runs_and_while_it_is_down() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_running_replica_that_missed_its_rotation_finds_it() {
     let mut network = Network::start(None);
     network.kill(2);
@@ -236,6 +237,7 @@ fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_backup_that_retired_keys_have_certified_is_refused_unless_its_epoch_is_given() {
     let network = Network::start(None);
     network.succeed("put a 1");

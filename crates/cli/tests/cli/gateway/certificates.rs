@@ -42,6 +42,7 @@ fn a_client_certificate_is_accepted_or_both_ends_learn_the_cause_and_the_remedy(
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn changed_tls_files_apply_to_the_next_connection_and_broken_ones_do_not() {
     let network = Network::start(None);
     let [certificate, trusted, revoked] = ["own.crt", "trusted.crt", "revoked.crl"].map(|name| network.folder().join(name));

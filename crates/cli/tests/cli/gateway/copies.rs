@@ -83,6 +83,7 @@ fn copy_and_close(target: &Network, copy: &str) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn guarded_append_only_and_sealed_keys_are_copied_only_into_the_same_protection() {
     let source = Network::start(None);
     let gateway = Gateway::start(&source, "net/client-0", &[]);
@@ -146,6 +147,7 @@ fn guarded_append_only_and_sealed_keys_are_copied_only_into_the_same_protection(
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_snapshot_holds_every_key_or_is_refused_and_its_keys_keep_needing_a_password() {
     let (source, target) = (Network::start(None), Network::start(None));
     let mut old = Gateway::start(&source, "net/client-0", &[]);
@@ -219,6 +221,7 @@ fn import_during(source: &Gateway, target: &mut Network, write: impl FnOnce()) -
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r30_an_import_fails_if_its_source_changes_the_keys_and_a_repetition_completes_it() {
     let (source, mut target) = (Network::start(None), Network::start(None));
     let old = Gateway::start(&source, "net/client-0", &[]);

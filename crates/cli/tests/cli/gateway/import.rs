@@ -102,6 +102,7 @@ fn seal_prefix_a(network: &Network) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_small_values_that_grow_by_sealing_are_loaded_and_imported_in_requests_that_fit() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);

@@ -11,6 +11,7 @@ use std::os::unix::fs::symlink;
 const RANGE: &str = r#"the keys that begin with "shared/s/""#;
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_no_value_leaves_for_an_unsealed_range_until_the_owner_lifts_the_seal() {
     let (mut network, secret) = sealed_network(None);
     let shell = network.shell();

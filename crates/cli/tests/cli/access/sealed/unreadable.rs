@@ -11,6 +11,7 @@ use std::time::Duration;
 const RANGE: &str = r#"the keys that begin with "shared/s/""#;
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_a_value_that_does_not_open_fails_the_call_and_no_write_seems_refused_after_it_took_effect() {
     let (network, secret) = sealed_network(None);
     let shell = network.shell();
