@@ -2,7 +2,7 @@
 //! SIGHUP.
 
 use crate::gateway::http::{Gateway, base64};
-use crate::harness::{assert_error, command, eventually, path, pbft, pbft_json};
+use crate::harness::{assert_error, command, consecutive_ports, eventually, path, pbft, pbft_json};
 use pbft_localnet::{Process, Signal};
 use serde_json::json;
 use std::fs;
@@ -13,7 +13,9 @@ use std::time::{Duration, Instant};
 fn devnet_restarts_its_network_with_the_data_and_the_links() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path().join("net");
-    let devnet = ["devnet", "--home", path(&home), "--base-port", "0", "--profile", "wan", "--latency", "20ms"];
+    // Ports that the devnet chose would be free for other tests between its two runs.
+    let base_port = consecutive_ports(8)[0].port().to_string();
+    let devnet = ["devnet", "--home", path(&home), "--base-port", &base_port, "--profile", "wan", "--latency", "20ms"];
     let client = |arguments: &[&str]| pbft(&[&["--home", path(&home.join("client-0")), "--timeout", "60s"], arguments].concat());
     for (log, arguments, output) in [("first.log", &["put", "a", "kept"][..], "revision 2"), ("second.log", &["get", "a"], "kept")]
     {

@@ -17,6 +17,12 @@ use tempfile::TempDir;
 /// The limit for every wait. Only a hung test should reach it.
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
+/// Reserves ports for `--base-port` until the tests end.
+pub fn consecutive_ports(count: u16) -> Vec<SocketAddr> {
+    let mut candidates = std::iter::repeat_with(|| free_ports(count.into()).unwrap());
+    candidates.find(|ports| ports[0].port() + count - 1 == ports.last().unwrap().port()).unwrap()
+}
+
 /// Gives an unused test network an earlier version of the store, and the protocol version that came with it.
 pub fn set_store_version(testnet: &Path, version: u32) {
     let mut genesis: Genesis = toml::from_str(&fs::read_to_string(testnet.join("genesis.toml")).unwrap()).unwrap();
@@ -192,9 +198,7 @@ impl Network {
 
     fn start_edited(strategy: Option<&str>, options: &[&str], edit: impl FnOnce(&Path)) -> Self {
         let folder = tempfile::tempdir().unwrap();
-        // `--base-port` needs consecutive ports.
-        let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
-        let addresses = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap();
+        let addresses = consecutive_ports(4);
         let (output, base_port) = (folder.path().join("net"), addresses[0].port().to_string());
         let testnet = ["testnet", "--replicas", "4", "--clients", "2", "--output", path(&output), "--base-port", &base_port];
         let made = pbft(&[&testnet, options].concat());

@@ -1,8 +1,7 @@
 //! Tests `pbft member add`, `remove`, `replace` and `rotate`.
 
 use super::{AS_OPERATOR, assert_value, new_replica, rotate, signing_keys, wait_for_epoch};
-use crate::harness::{Network, eventually};
-use pbft_localnet::free_ports;
+use crate::harness::{Network, consecutive_ports, eventually};
 use pbft_node::Home;
 use pbft_storage::is_segment;
 use serde_json::{Value, json};
@@ -39,8 +38,7 @@ fn r22_replacing_a_replica_cures_a_lost_disk() {
 
 #[test]
 fn r22_a_replica_joins_from_a_clients_home_when_clients_have_their_own_ports() {
-    let mut candidates = std::iter::repeat_with(|| free_ports(4).unwrap());
-    let base_port = candidates.find(|ports| ports[0].port() + 3 == ports[3].port()).unwrap()[0].port().to_string();
+    let base_port = consecutive_ports(4)[0].port().to_string();
     let mut network = Network::start_with(None, &["--client-base-port", &base_port]);
     let old = Home::read_config(&network.home(3)).unwrap();
     network.kill(3);
