@@ -73,5 +73,5 @@ pub fn free_port() -> SocketAddr {
 
 /// Writes `value` to `path` as TOML.
 pub fn write_toml(path: &Path, value: &impl serde::Serialize) {
-    pbft_localnet::write_toml(path, value).unwrap();
+    pbft_ceremony::home::write_toml(path, value).unwrap();
 }

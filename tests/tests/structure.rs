@@ -93,7 +93,7 @@ fn the_tests_reuse_the_build_of_the_demo() {
     assert_eq!(Vec::from_iter(demo.difference(&tests)), Vec::<&String>::new(), "the tests enable other features of these");
 }
 
-const CORE: &str = "crates/protocol/src/agreement";
+const CORE: &str = "crates/engine/protocol/src/agreement";
 
 /// The modules of the core that a file imports, as paths such as `rules::log::Log`.
 fn imports(path: &Path, text: &str) -> Vec<String> {
@@ -152,7 +152,7 @@ fn every_rule_has_a_test_that_is_named_after_it() {
 /// Programs rely on the codes of errors and of doctor's findings.
 #[test]
 fn every_code_is_in_the_reference() {
-    let source: String = sources(&["crates/cli/src", "crates/tools"]).into_values().collect();
+    let source: String = sources(&["crates/cli/src", "crates/operate", "crates/testing", "crates/tools"]).into_values().collect();
     let of = |call: &str| -> BTreeSet<String> {
         let calls = source.split(call).skip(1).filter_map(|rest| rest.split_once('"').filter(|(before, _)| before.len() < 60));
         let codes = calls.filter_map(|(_, rest)| rest.split('"').next());
@@ -181,7 +181,7 @@ fn sources(folders: &[&str]) -> BTreeMap<PathBuf, String> {
     let mut todo: Vec<PathBuf> = folders.iter().map(|folder| root().join(folder)).collect();
     let mut sources = BTreeMap::new();
     while let Some(path) = todo.pop() {
-        if path.is_dir() {
+        if path.is_dir() && !path.is_symlink() {
             todo.extend(std::fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             sources.insert(path.clone(), std::fs::read_to_string(path).unwrap());

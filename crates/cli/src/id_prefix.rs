@@ -1,9 +1,9 @@
 //! Hexadecimal ids as people type them: in either case, in groups, or shortened.
 
+use pbft_command::failure::Failure;
 use pbft_crypto::PublicKey;
 use pbft_message::ClientId;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
+use pbft_process::ExitCode;
 use std::fmt::Display;
 use std::str::FromStr;
 

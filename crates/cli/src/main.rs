@@ -13,7 +13,7 @@ use commands::{
     audit, devnet, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, sim, snapshot, status,
     testnet_command, top, version,
 };
-use pbft_toolkit::{output, usage};
+use pbft_command::{output, usage};
 
 // jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
 #[cfg(target_os = "linux")]
@@ -86,10 +86,10 @@ enum Command {
 }
 
 fn main() -> std::process::ExitCode {
-    let parsed = pbft_node::parse_command_line::<Arguments>();
+    let parsed = pbft_process::parse_command_line::<Arguments>();
     // The commands that keep a log name them there.
     if !matches!(parsed, Ok(Arguments { command: Command::Gateway(_) | Command::Replica(_) | Command::Byzantine(_) })) {
-        pbft_node::unknown_variables().iter().for_each(|warning| output::print_warning(warning));
+        pbft_process::unknown_variables().iter().for_each(|warning| output::print_warning(warning));
     }
     let arguments = match parsed {
         Ok(arguments) => arguments,

@@ -1,12 +1,12 @@
 //! Reads a member's public keys from a card, or in the forms that `pbft keygen` and `pbft key` print.
 
 use crate::json::parse_json;
+use pbft_ceremony::{Card, PublicKeys, Role};
+use pbft_command::failure::Failure;
+use pbft_command::input::{input_name, read_input};
 use pbft_crypto::PublicKey;
 use pbft_files::{Limit, ReadError, decode_text, parse_toml};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Card, PublicKeys, Role};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{input_name, read_input};
+use pbft_process::ExitCode;
 use serde::Deserialize;
 use serde_json::Value;
 use std::path::Path;

@@ -1,11 +1,12 @@
 //! The option that gives a replica a signing key in an HSM instead of a new key file.
 
+use pbft_command::failure::Failure;
+use pbft_command::signing_key::random_key;
 use pbft_crypto::SecretKey;
 use pbft_crypto::agent::parse_public_key;
 use pbft_files::{Limit, read_text};
-use pbft_node::{ExitCode, read_signing_key, try_signer};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::testnet::random_key;
+use pbft_node::{read_signing_key, try_signer};
+use pbft_process::ExitCode;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 

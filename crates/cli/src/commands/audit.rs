@@ -2,17 +2,17 @@
 
 use super::data::open_to_read;
 use super::evidence::{Item, print_items};
+use pbft_ceremony::Names;
+use pbft_command::client_home::read_genesis;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use pbft_crypto::Digest;
+use pbft_diagnosis::evidence::{Proof, file};
 use pbft_message::{Authenticator, Chain, Epoch, codec};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_protocol::agreement::Record;
 use pbft_replica::{Audit, EpochCursor, NeededSnapshot, read_hand_offs};
 use pbft_storage::Journal;
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::read_genesis;
-use pbft_toolkit::evidence::{Proof, file};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,11 +1,11 @@
 //! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
 
 use crate::membership::propose::ProposeOptions;
+use pbft_ceremony::service_options::{STORE_VERSION, parse_quota, quota_range};
+use pbft_command::failure::Failure;
 use pbft_message::{Amendment, Configuration, Parameters};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::NEWEST_STORE_VERSION;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::service_options::{STORE_VERSION, parse_quota, quota_range};
 use toml::{Table, Value};
 
 /// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.

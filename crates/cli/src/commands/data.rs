@@ -1,8 +1,8 @@
 //! Helpers for commands that open a replica's data directory directly.
 
-use pbft_node::ExitCode;
+use pbft_command::failure::Failure;
+use pbft_process::ExitCode;
 use pbft_storage::{ChunkFiles, FileDisk, LockError};
-use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
 
 /// Returns `given/data` if that directory exists, otherwise `given`.

@@ -1,11 +1,11 @@
 //! `pbft doctor`: observes a cluster twice, and prints the findings that persist.
 
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::doctor::{Diagnosis, FastPathUse, Finding, Severity, diagnose};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
-use pbft_toolkit::output::{by_ok, print_stderr, print_text};
+use pbft_ceremony::Names;
+use pbft_command::failure::Failure;
+use pbft_command::output::{by_ok, print_stderr, print_text};
+use pbft_diagnosis::doctor::{Diagnosis, FastPathUse, Finding, Severity, diagnose};
+use pbft_diagnosis::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};

@@ -3,10 +3,11 @@
 mod quorum;
 
 use super::replica::home_failure;
-use pbft_node::{ExitCode, Home};
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, print_text};
+use pbft_node::Home;
+use pbft_process::ExitCode;
 use pbft_storage::{FileDisk, LockError};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, print_text};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::Serialize;
@@ -32,7 +33,7 @@ pub struct Drain {
     #[arg(long, env = "PBFT_HOME")]
     home: PathBuf,
     /// How long to wait for the process to exit.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_toolkit::client_home::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_command::client_home::parse_time)]
     timeout: Duration,
     /// Stop the replica even if the others are no quorum, which stops the cluster, or if it does not answer over HTTP.
     #[arg(long)]
@@ -121,7 +122,7 @@ fn terminate_by_pid(process: Pid, timeout: Duration) -> Result<bool, Errno> {
 /// Process control through pidfd and `/proc`.
 #[cfg(target_os = "linux")]
 mod platform {
-    use pbft_toolkit::failure::Failure;
+    use pbft_command::failure::Failure;
     use procfs_core::FromRead;
     use procfs_core::process::Stat;
     use rustix::event::{PollFd, PollFlags, poll};
@@ -165,7 +166,7 @@ mod platform {
 /// Process inspection through `lsof` and `ps`, both of which macOS includes.
 #[cfg(not(target_os = "linux"))]
 mod platform {
-    use pbft_toolkit::failure::Failure;
+    use pbft_command::failure::Failure;
     use rustix::process::Pid;
     use std::path::Path;
     use std::process::Command;

@@ -1,15 +1,15 @@
 //! `pbft import`: copies the keys of a running etcd, or of its snapshot, into the store.
 
 use super::kv::{require_data_access, store_failure};
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_text;
+use pbft_command::progress::Progress;
 use pbft_files::size;
 use pbft_gateway::import::{CopyError, ImportError, ImportOptions, SourceConfig, Summary, import, import_snapshot};
 use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_kv::Store;
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
-use pbft_toolkit::progress::Progress;
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::path::PathBuf;

@@ -3,14 +3,14 @@
 //! In a cluster with separate client ports, `replicas` in a client's home and in a replica's list different addresses. A new
 //! replica that starts from a client's home therefore asks the running replicas for theirs.
 
+use pbft_ceremony::{Addresses, ClusterFile};
+use pbft_command::client_home::{ClientOptions, local_chain, read_toml};
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, print_stderr, print_warning};
+use pbft_files::paths::{PathError, write_file};
 use pbft_files::{Kind, Limit, address_mistake, read_bytes};
 use pbft_message::{Chain, PeerAddresses};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Addresses, ClusterFile};
-use pbft_toolkit::client_home::{ClientOptions, local_chain, read_toml};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{write_failure, write_file};
-use pbft_toolkit::output::{Format, print_stderr, print_warning};
+use pbft_process::ExitCode;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
@@ -138,13 +138,13 @@ impl HomeFiles {
         write_file(CONFIG, &home.join("config.toml"), config)?;
         let names = self.cluster_file.as_ref().map(|text| (ClusterFile::FILE, text.as_bytes()));
         for (name, bytes) in [("genesis.toml", &*self.genesis)].into_iter().chain(names) {
-            FILE.write(&home.join(name), bytes).map_err(|error| write_failure(&home.join(name), &error))?;
+            FILE.write(&home.join(name), bytes).map_err(|error| PathError::write(&home.join(name), error))?;
         }
         let file = home.join(Chain::FILE);
         if self.chain.hand_offs().is_empty() {
             Ok(())
         } else {
-            self.chain.write_file(&file).map_err(|error| write_failure(&file, &error))
+            Ok(self.chain.write_file(&file).map_err(|error| PathError::write(&file, error))?)
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use clap::{CommandFactory, ValueEnum};
 use clap_complete::Shell;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_bytes;
+use pbft_command::failure::Failure;
+use pbft_command::output::print_bytes;
+use pbft_process::ExitCode;
 use std::fs;
 use std::path::PathBuf;
 
@@ -62,7 +62,7 @@ impl Man {
             Ok(()) => ExitCode::Yes,
             Err(error) => {
                 let failure = Failure::io(format!("cannot write man pages to {}: {error}", self.folder.display()));
-                pbft_toolkit::output::Format::Table.fail(&failure)
+                pbft_command::output::Format::Table.fail(&failure)
             }
         }
     }

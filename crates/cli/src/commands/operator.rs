@@ -4,10 +4,10 @@ use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use crate::membership::propose::ProposeOptions;
 use crate::membership::threshold::kept_threshold;
 use crate::public_keys::KeysFile;
+use pbft_ceremony::{Names, Role, parse_name};
+use pbft_command::failure::Failure;
 use pbft_message::{Amendment, ClientEntry, ClientId, Configuration};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Names, Role, parse_name};
-use pbft_toolkit::failure::Failure;
+use pbft_process::ExitCode;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 

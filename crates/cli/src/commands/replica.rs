@@ -1,13 +1,12 @@
 //! `pbft replica` and `pbft byzantine`: run one honest or Byzantine replica in the foreground.
 
 use pbft_byzantine::{Context, Lie, Strategy};
+use pbft_command::failure::Failure;
 use pbft_live_view::trace::tap;
 use pbft_message::{Authenticator, Chain, Signer};
-use pbft_node::{
-    ExitCode, Home, HomeError, LogFormat, block_on, escape, print_error, run_named_service, start_logging, stop_on_signals,
-};
+use pbft_node::{Home, HomeError, block_on, run_named_service};
+use pbft_process::{ExitCode, LogFormat, escape, print_error, start_logging, stop_on_signals};
 use pbft_protocol::Outbound;
-use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;

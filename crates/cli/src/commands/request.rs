@@ -3,12 +3,12 @@
 use super::kv::result_json;
 use super::{client, kv};
 use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::{by_ok, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_message::{Blobs, ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{by_ok, print_stderr, print_text};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -1,10 +1,10 @@
 //! `pbft sim --play`: plays a scripted trace.
 
+use pbft_command::failure::Failure;
+use pbft_command::input::{input_name, read_input};
+use pbft_command::output::{FormatOption, print_text};
 use pbft_files::{Limit, decode_text};
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{input_name, read_input};
-use pbft_toolkit::output::{FormatOption, print_text};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

@@ -1,12 +1,12 @@
-//! `pbft testnet`: turns the command line into a plan for [`pbft_toolkit::testnet`], which writes the files.
+//! `pbft testnet`: turns the command line into a plan for [`pbft_testnet::network`], which writes the files.
 
+use pbft_ceremony::profile::Profile;
+use pbft_ceremony::service_options::ServiceOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, escape_path, print_text};
 use pbft_crypto::Digest;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, escape_path, print_text};
-use pbft_toolkit::profile::Profile;
-use pbft_toolkit::service_options::ServiceOptions;
-use pbft_toolkit::testnet::{self, Network, Plan, Service};
+use pbft_process::ExitCode;
+use pbft_testnet::network::{self, Network, Plan, Service};
 use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -92,7 +92,7 @@ impl Testnet {
             service_options: self.service_options,
             tuning: self.profile.tuning(),
         };
-        let Network { genesis, replicas, clients } = testnet::make(&self.output, &plan)?;
+        let Network { genesis, replicas, clients } = network::make(&self.output, &plan)?;
         Ok(Output { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })
     }
 }

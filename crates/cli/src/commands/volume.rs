@@ -7,18 +7,19 @@ use super::data::open_to_read;
 use super::keygen::create_journal;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use pbft_ceremony::ClusterFile;
+use pbft_command::client_home::{known_chain, read_genesis, read_toml};
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, escape_path, print_text};
+use pbft_command::signing_key::SigningKey;
+use pbft_command::signing_key::random_key;
 use pbft_crypto::{Digest, PublicKey, key_path, read_secret_key};
+use pbft_files::paths::{PathError, copy_file, rename, temporary_directory, write_file};
 use pbft_files::{Kind, Limit, read_text};
 use pbft_message::Chain;
-use pbft_node::{ExitCode, check_pairing};
+use pbft_node::check_pairing;
+use pbft_process::ExitCode;
 use pbft_storage::{FileDisk, Identity, Journal};
-use pbft_toolkit::ceremony::ClusterFile;
-use pbft_toolkit::client_home::{known_chain, read_genesis, read_toml};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{copy_file, path_failure, rename, temporary_directory, write_file};
-use pbft_toolkit::output::{FormatOption, escape_path, print_text};
-use pbft_toolkit::signing_key::SigningKey;
-use pbft_toolkit::testnet::random_key;
 use serde_json::json;
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
@@ -139,21 +140,21 @@ fn copy_files(secret: &Path, home: &Path) -> Result<(), Failure> {
     if read_genesis(&home.join("genesis.toml")).is_ok_and(|genesis| genesis.cluster_id() == chain.cluster_id()) {
         chain = chain.extend_from_file(&file).map_err(|error| Failure::configuration(format!("{}: {error}", file.display())))?;
     }
-    chain.write_file(&file).map_err(|error| path_failure("write", &file, &error))?;
+    chain.write_file(&file).map_err(|error| PathError::new("write", &file, error))?;
     // A gateway adds the seals that it sees to the volume's file, and must not forget them.
     if secret.join(SEALS_FILE).exists() && !home.join(SEALS_FILE).exists() {
         copy_file(FILE, &secret.join(SEALS_FILE), &home.join(SEALS_FILE))?;
     }
     let mut names =
         ["genesis.toml", "config.toml", ClusterFile::FILE, "gateway.secret"].into_iter().filter(|name| secret.join(name).exists());
-    names.try_for_each(|name| copy_file(FILE, &secret.join(name), &home.join(name)))
+    Ok(names.try_for_each(|name| copy_file(FILE, &secret.join(name), &home.join(name)))?)
 }
 
 fn claim_journal(home: &Path) -> Result<(), Failure> {
     let key = SigningKey::of_home(home)?;
     let (volume, journal) = waiting_journal(home, key.public())?;
     let action = match read_text(&home.join(GRANT_FILE), Limit::KEY) {
-        Ok(grant) if grant.trim() == grant_text(home, &key, &volume)? => return rename(&journal, &home.join("data")),
+        Ok(grant) if grant.trim() == grant_text(home, &key, &volume)? => return Ok(rename(&journal, &home.join("data"))?),
         Ok(_) => {
             "its key's journal is on another volume. Mount that one; if it is lost, replace the replica with pbft member restore"
                 .to_owned()
@@ -173,7 +174,7 @@ fn claim_journal(home: &Path) -> Result<(), Failure> {
 /// The volume's id and the path of its unused journal, which are created at the first call for a key.
 fn waiting_journal(home: &Path, owner: PublicKey) -> Result<(String, PathBuf), Failure> {
     let prefix = format!("{WAITING_PREFIX}{}-", owner.short());
-    let mut entries = home.read_dir().map_err(|error| path_failure("list", home, &error))?.flatten();
+    let mut entries = home.read_dir().map_err(|error| PathError::new("list", home, error))?.flatten();
     if let Some(found) =
         entries.find_map(|entry| Some((entry.file_name().to_str()?.strip_prefix(&prefix)?.to_owned(), entry.path())))
     {
@@ -182,7 +183,7 @@ fn waiting_journal(home: &Path, owner: PublicKey) -> Result<(String, PathBuf), F
     let volume = with_checksum(random_key()?.public().to_string().split_at(ID_DIGITS).0);
     let (unfinished, journal) = (temporary_directory(home)?, home.join(format!("{prefix}{volume}")));
     create_journal(unfinished.path(), owner)?;
-    rename(&unfinished.path().join("data"), &journal).map(|()| (volume, journal))
+    Ok(rename(&unfinished.path().join("data"), &journal).map(|()| (volume, journal))?)
 }
 
 fn grant(home: &Path, volume: &str) -> Result<PathBuf, Failure> {
@@ -207,5 +208,5 @@ fn grant(home: &Path, volume: &str) -> Result<PathBuf, Failure> {
         rename(&data, &moved)?;
     }
     let file = home.join(GRANT_FILE);
-    write_file(FILE, &file, grant_text(home, &key, volume)? + "\n").map(|()| file)
+    Ok(write_file(FILE, &file, grant_text(home, &key, volume)? + "\n").map(|()| file)?)
 }

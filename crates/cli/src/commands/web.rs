@@ -1,14 +1,14 @@
 //! `pbft web`: serves the read-only live view of a cluster.
 
+use pbft_ceremony::Names;
+use pbft_command::client_home::{ClientOptions, connect, load_client_home};
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, print_json, print_text};
+use pbft_command::signals::exit_signal;
 use pbft_live_view::hub::Hub;
 use pbft_live_view::monitor::Monitor;
 use pbft_live_view::server::{DEFAULT_PORT, Server};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::{ClientOptions, connect, load_client_home};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{Format, print_json, print_text};
-use pbft_toolkit::signals::exit_signal;
+use pbft_process::ExitCode;
 use std::net::SocketAddr;
 use tokio::runtime::Runtime;
 

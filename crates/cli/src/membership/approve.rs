@@ -1,15 +1,15 @@
 //! Signs a change with a home's operator key, and collects the other operators' signatures through the cluster (R36).
 
 use super::withdraw::reinstate;
+use pbft_ceremony::Names;
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_text, print_warning};
+use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
+use pbft_diagnosis::postings::Postings;
+use pbft_diagnosis::submit_change::refusal;
 use pbft_message::{Approval, ChangeError, PostedChange};
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_text, print_warning};
-use pbft_toolkit::postings::Postings;
-use pbft_toolkit::signing_key::SigningKey;
-use pbft_toolkit::submit_change::refusal;
 use serde::Serialize;
 use std::path::Path;
 

@@ -1,11 +1,11 @@
 //! Warns approvers of a change that lets a proven liar stay, or come back.
 
 use super::describe::Description;
+use pbft_ceremony::Names;
+use pbft_command::client_home::Cluster;
 use pbft_crypto::PublicKey;
+use pbft_diagnosis::observer::{Observer, QUERY_TIMEOUT, accused};
 use pbft_message::{Amendment, Configuration, ReplicaEntry, ReplicaId};
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::observer::{Observer, QUERY_TIMEOUT, accused};
 use std::collections::BTreeSet;
 
 /// The replicas against which the cluster holds verified evidence. Without a network, none are known.

@@ -1,9 +1,9 @@
 //! Says in plain words what the edits of a policy do. Names are quoted, because a proposal may hold any text.
 
+use pbft_command::failure::Failure;
 use pbft_files::size;
 use pbft_message::{PolicyChange, codec};
 use pbft_services::kv::{AccountEdit, Guard, PolicyEdit, SealedRange};
-use pbft_toolkit::failure::Failure;
 
 pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Failure> {
     codec::decode(&change.edits).map_err(|_| Failure::configuration("the proposal's edits are damaged: copy the file again"))

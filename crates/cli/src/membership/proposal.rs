@@ -6,13 +6,13 @@ pub use format::{Proposal, Subject};
 
 use super::policy_text::{edit_text, edits_of};
 use format::as_comment;
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
+use pbft_diagnosis::submit_change::{newest_change, refusal};
+use pbft_files::paths::PathError;
 use pbft_files::{Kind, Limit, read_text};
 use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PostedChange};
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
-use pbft_toolkit::output::print_warning;
-use pbft_toolkit::submit_change::{newest_change, refusal};
+use pbft_process::ExitCode;
 use std::path::Path;
 
 const LIMIT: Limit = Limit { name: "a proposal", bytes: Limit::GENESIS.bytes };
@@ -60,12 +60,12 @@ impl Proposal {
         if path.is_file() && Self::read(path).is_ok_and(|existing| existing.subject == self.subject) {
             return Ok(());
         }
-        NEW.write(path, self.readable_text()?.as_bytes()).map_err(|error| write_failure(path, &error))
+        Ok(NEW.write(path, self.readable_text()?.as_bytes()).map_err(|error| PathError::write(path, error))?)
     }
 
     /// Replaces the file that the proposal was read from.
     pub fn update(&self, path: &Path) -> Result<(), Failure> {
-        SIGNED.write(path, self.readable_text()?.as_bytes()).map_err(|error| write_failure(path, &error))
+        Ok(SIGNED.write(path, self.readable_text()?.as_bytes()).map_err(|error| PathError::write(path, error))?)
     }
 
     /// The file's text. A policy's edits are signed as bytes, so comments repeat them in words.

@@ -3,12 +3,12 @@
 //! The hand-offs list every change, so most repeats can be recognised from any home. The exception is a removal by id: ids move
 //! down, so the same words can also ask for the removal of the next replica.
 
+use pbft_command::failure::Failure;
 use pbft_crypto::Digest;
+use pbft_diagnosis::submit_change::newest_change;
 use pbft_files::{create_directory, sync_directory};
 use pbft_message::{Amendment, Chain, Change, Configuration, ReplicaId};
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::submit_change::newest_change;
+use pbft_process::ExitCode;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! Says whether the organisations behind accounts have signed a proposal.
 
+use pbft_ceremony::Names;
 use pbft_message::ClientId;
 use pbft_services::kv::Account;
-use pbft_toolkit::ceremony::Names;
 use std::collections::BTreeSet;
 
 /// The operators that have signed, and the names that the reader's home knows. The default knows neither.

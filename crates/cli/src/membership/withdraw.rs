@@ -1,11 +1,11 @@
 //! Withdraws an operator's approval of a change, so that no copy of its signature counts any longer (R36).
 
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_command::signing_key::SigningKey;
+use pbft_diagnosis::postings::Postings;
 use pbft_message::{ClientId, ClusterOperation, PostedChange, WithdrawalError, codec};
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::postings::Postings;
-use pbft_toolkit::signing_key::SigningKey;
+use pbft_process::ExitCode;
 use std::path::Path;
 
 /// The operators that have withdrawn from a change. It is `None` if the cluster's versions have no withdrawals.

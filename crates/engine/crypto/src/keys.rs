@@ -158,9 +158,9 @@ struct External {
 
 impl SecretKey {
     /// Generates a key from the operating system's random source.
-    pub fn generate() -> Result<Self, getrandom::Error> {
+    pub fn generate() -> std::io::Result<Self> {
         let mut seed = Zeroizing::new([0; 32]);
-        getrandom::fill(seed.as_mut())?;
+        getrandom::fill(seed.as_mut()).map_err(|error| std::io::Error::other(format!("cannot generate a key: {error}")))?;
         Ok(Self::from_seed(&seed))
     }
 
@@ -174,7 +174,7 @@ impl SecretKey {
     pub fn external(
         public: PublicKey,
         sign: impl Fn(&Digest) -> Signature + Send + Sync + RefUnwindSafe + 'static,
-    ) -> Result<Self, getrandom::Error> {
+    ) -> std::io::Result<Self> {
         Ok(Self { external: Some(Arc::new(External { public, sign: Box::new(sign) })), ..Self::generate()? })
     }
 

@@ -4,6 +4,7 @@
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
+mod coded_error;
 mod command_line;
 mod escape;
 mod exit;
@@ -11,6 +12,7 @@ mod log;
 mod signals;
 mod variables;
 
+pub use coded_error::CodedError;
 pub use command_line::parse_command_line;
 pub use escape::{escape, escape_json, escape_lines};
 pub use exit::ExitCode;

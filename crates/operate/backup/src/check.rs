@@ -3,7 +3,7 @@
 use crate::object::Object;
 use crate::repository::{PARALLEL_TRANSFERS, Repository};
 use futures_util::{StreamExt, stream};
-use pbft_toolkit::failure::Failure;
+use pbft_command::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 

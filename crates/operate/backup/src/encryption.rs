@@ -1,8 +1,8 @@
 //! Encrypts and decrypts files in the `age` format.
 
 use age::{Decryptor, Encryptor, Identity, IdentityFile, pq, x25519};
+use pbft_command::failure::Failure;
 use pbft_files::{Limit, read_text};
-use pbft_toolkit::failure::Failure;
 use std::io::{self, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::str::FromStr;

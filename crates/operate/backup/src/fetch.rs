@@ -8,16 +8,16 @@ use crate::repository::{PARALLEL_TRANSFERS, Repository, unless_damaged};
 use crate::scratch::scratch_directory;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
+use pbft_command::client_home::run_until_interrupted;
+use pbft_command::failure::Failure;
+use pbft_command::output::{escape_path, print_stderr};
 use pbft_crypto::Digest;
 use pbft_files::Kind;
-use pbft_node::ExitCode;
+use pbft_files::paths::PathError;
+use pbft_files::paths::make_folder;
+use pbft_process::ExitCode;
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
-use pbft_toolkit::client_home::run_until_interrupted;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
-use pbft_toolkit::output::{escape_path, print_stderr};
-use pbft_toolkit::testnet::make_folder;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
@@ -135,7 +135,7 @@ impl Download<'_> {
 
     async fn file(&self, name: &str, object: Object) -> Result<(), Failure> {
         let path = self.directory.join(name);
-        let failed = |error: io::Error| write_failure(&path, &error);
+        let failed = |error: io::Error| PathError::write(&path, error);
         let output = FILE.create(&path).map_err(failed)?;
         if self.recipients.is_empty() {
             self.repository.download(object, output.file()).await?;
@@ -146,7 +146,7 @@ impl Download<'_> {
             let mut plain = self.identities.decrypt(encrypted).ok_or_else(|| self.missing_key())?;
             io::copy(&mut plain, &mut output.file()).map_err(failed)?;
         }
-        output.commit().map_err(failed)
+        Ok(output.commit().map_err(failed)?)
     }
 
     fn missing_key(&self) -> Failure {

@@ -1,10 +1,10 @@
 //! The manifest of one backup. It is not encrypted, so that old backups can be removed without the key.
 
 use crate::object::Object;
+use pbft_ceremony::ClusterFile;
 use pbft_crypto::Digest;
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::{CHUNK_DIRECTORY, is_chunk_file};
-use pbft_toolkit::ceremony::ClusterFile;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::SystemTime;

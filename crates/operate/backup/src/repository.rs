@@ -9,13 +9,13 @@ use crate::object::{ChecksumWriter, Object};
 use crate::retention::Retention;
 use crate::storage::{Storage, as_url};
 use futures_util::{StreamExt, TryStreamExt, stream};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
 use pbft_crypto::Digest;
+use pbft_files::paths::PathError;
 use pbft_files::{parent_directory, sync_directory};
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::path_failure;
-use pbft_toolkit::output::print_warning;
 use std::collections::BTreeSet;
 use std::fs::{DirBuilder, File};
 use std::io::{self, Seek, Write};
@@ -48,7 +48,7 @@ impl Repository {
         let directories = [location.to_owned(), location.join(MANIFESTS), location.join(OBJECTS)];
         for path in directories.iter().filter(|path| as_url(location).is_none() && !path.exists()) {
             let created = DirBuilder::new().mode(0o700).create(path).and_then(|()| sync_directory(parent_directory(path)));
-            created.map_err(|error| path_failure("create", path, &error))?;
+            created.map_err(|error| PathError::new("create", path, error))?;
         }
         Self::open(location)
     }
@@ -97,7 +97,7 @@ impl Repository {
             }
             self.upload(&path, source, recipients, directory).await.map(|object| (name, object, object.bytes))
         };
-        let files = files_to_store(directory, home).map_err(|error| path_failure("list", directory, &error))?;
+        let files = files_to_store(directory, home).map_err(|error| PathError::new("list", directory, error))?;
         let files: Vec<(String, Object, u64)> =
             stream::iter(files).map(store).buffer_unordered(PARALLEL_TRANSFERS).try_collect().await?;
         let (number, uploaded) = (backup.number, files.iter().map(|(_, _, bytes)| bytes).sum());
@@ -124,7 +124,7 @@ impl Repository {
             let object = writer.finish(source);
             copy.rewind().map(|()| (object, copy))
         };
-        let (object, copy) = prepare().map_err(|error| path_failure("prepare the upload of", path, &error))?;
+        let (object, copy) = prepare().map_err(|error| PathError::new("prepare the upload of", path, error))?;
         self.0.write(&object_path(object), copy).await?;
         self.read_back(object).await.map(|()| object)
     }

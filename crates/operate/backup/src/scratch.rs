@@ -1,9 +1,9 @@
 //! Temporary directories for decrypted backups, which a signal must not leave behind.
 
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::temporary_directory;
-use pbft_toolkit::signals::exit_signal;
+use pbft_command::failure::Failure;
+use pbft_command::signals::exit_signal;
+use pbft_files::paths::temporary_directory;
+use pbft_process::ExitCode;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -28,5 +28,5 @@ pub fn scratch_directory(parent: &Path) -> Result<TempDir, Failure> {
             process::exit(ExitCode::Interrupted as i32);
         });
     }
-    temporary_directory(parent).inspect(|directory| directories.push(directory.path().to_owned()))
+    Ok(temporary_directory(parent).inspect(|directory| directories.push(directory.path().to_owned()))?)
 }

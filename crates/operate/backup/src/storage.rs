@@ -6,9 +6,9 @@ use object_store::buffered::BufWriter;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, PutMode};
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::path_failure;
+use pbft_command::failure::Failure;
+use pbft_files::paths::PathError;
+use pbft_process::ExitCode;
 use std::error::Error;
 use std::fmt::Display;
 use std::io::{Read, Write};
@@ -45,7 +45,7 @@ impl Storage {
             }
             Some(url) => Arc::new(open_bucket(url).map_err(|problem| Failure::configuration(format!("{url}: {problem}")))?),
             None => {
-                location.read_dir().map_err(|error| path_failure("open the repository", location, &error))?;
+                location.read_dir().map_err(|error| PathError::new("open the repository", location, error))?;
                 Arc::new(LocalFileSystem::new_with_prefix(location).map_err(Failure::io)?.with_fsync(true))
             }
         };

@@ -3,10 +3,11 @@
 //! Every signing key on a card signs the whole card. Nobody can therefore change a role or an address on the way, or put another
 //! organisation's signing key on their own card.
 
-use crate::failure::Failure;
-use crate::files::{input_name, read_input, write_file};
 use clap::ValueEnum;
+use pbft_command::failure::Failure;
+use pbft_command::input::{input_name, read_input};
 use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
+use pbft_files::paths::write_file;
 use pbft_files::{Kind, Limit, address_mistake, decode_text, parse_toml};
 use pbft_message::{ClientEntry, ClientId, ReplicaEntry, codec};
 use serde::{Deserialize, Serialize};
@@ -118,7 +119,7 @@ impl Card {
 
     /// Writes the card. It replaces only another card.
     pub fn write(&self, path: &Path) -> Result<(), Failure> {
-        write_file(KIND, path, format!("{HEADER}\n{}", toml::to_string_pretty(self).map_err(Failure::configuration)?))
+        Ok(write_file(KIND, path, format!("{HEADER}\n{}", toml::to_string_pretty(self).map_err(Failure::configuration)?))?)
     }
 
     pub fn member(&self, role: Role) -> Option<PublicKeys> {

@@ -1,12 +1,12 @@
 //! The cluster file: the genesis, the cards and all else that a home needs besides its keys.
 
 use super::card::{Card, PublicKeys, Role, has_format};
-use crate::failure::Failure;
-use crate::files::write_file;
 use crate::profile::Profile;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use pbft_command::failure::Failure;
 use pbft_crypto::{Digest, PublicKey};
+use pbft_files::paths::write_file;
 use pbft_files::{Kind, Limit, address_mistake, parse_toml, read_text};
 use pbft_message::{Chain, ClientEntry, Founders, Genesis, HandOff, ReplicaEntry, codec};
 use pbft_services::kv::Policy;
@@ -102,7 +102,7 @@ impl ClusterFile {
 
     /// Writes the file. It replaces only another cluster file.
     pub fn write(&self, path: &Path) -> Result<(), Failure> {
-        write_file(KIND, path, self.text()?)
+        Ok(write_file(KIND, path, self.text()?)?)
     }
 
     /// Adds a card as the newest. If it has a replica of the genesis, its addresses replace that replica's.

@@ -4,7 +4,7 @@
 //! come from a replica, which could claim any name.
 
 use super::cluster_file::ClusterFile;
-use crate::output::print_warning;
+use pbft_command::output::print_warning;
 use pbft_crypto::PublicKey;
 use pbft_files::parent_directory;
 use pbft_message::{Amendment, Approval, Chain, Genesis, ReplicaId};

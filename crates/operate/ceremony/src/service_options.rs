@@ -1,11 +1,11 @@
 //! The options that set a new cluster's versions and quota.
 
-use crate::failure::Failure;
+use pbft_command::failure::Failure;
 use pbft_files::size;
 use pbft_message::{
     DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, Genesis, NEWEST_PROTOCOL, QUOTA_BYTES, SAFEGUARDS_PROTOCOL, ServiceSettings,
 };
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 
 /// The first version of the key-value store with history, leases and a quota.
@@ -23,7 +23,7 @@ pub struct ServiceOptions {
 
 impl ServiceOptions {
     /// The defaults, apart from the protocol version.
-    pub(crate) const fn with_protocol(protocol_version: Option<u16>) -> Self {
+    pub const fn with_protocol(protocol_version: Option<u16>) -> Self {
         Self { quota_bytes: None, protocol_version }
     }
 

@@ -1,15 +1,15 @@
 //! Posts proposals at the replicas, and collects those of the other operators (R36). Nothing that a replica says is trusted.
 
-use crate::failure::Failure;
-use crate::signing_key::SigningKey;
 use crate::submit_change::refusal;
 use pbft_client::Client;
+use pbft_command::failure::Failure;
+use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
 use pbft_files::size;
 use pbft_message::{
     Approval, Board, BoardContext, ChangeError, Configuration, PendingChange, PostedChange, Posting, ReplicaId, codec,
 };
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::{Instant, sleep};

@@ -1,15 +1,15 @@
 //! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
 
-use crate::client_home::client_failure;
 use crate::doctor::observation::name_replicas;
-use crate::failure::Failure;
 use crate::voters::able_voters;
 use pbft_client::Client;
+use pbft_command::client_home::client_failure;
+use pbft_command::failure::Failure;
 use pbft_crypto::{Signature, SignedDigest, verify};
 use pbft_message::{
     Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
 };
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -15,20 +15,20 @@ use crate::target::{Plan, Target};
 use crate::wide_area::{WideArea, cases};
 use crate::workload::{Grouping, Workload};
 use pbft_byzantine::{Lie, Strategy};
+use pbft_ceremony::profile::Profile;
+use pbft_ceremony::service_options::protocol_help;
+use pbft_command::client_home::parse_time;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, by_ok, print_stderr};
+use pbft_command::progress::Progress;
+use pbft_files::paths::PathError;
 use pbft_gateway::EtcdClient;
 use pbft_localnet::{Link, Links};
 use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::parse_time;
-use pbft_toolkit::cluster::{keep_logs, run_until_signal};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
-use pbft_toolkit::link_options::LinkOptions;
-use pbft_toolkit::output::{FormatOption, by_ok, print_stderr};
-use pbft_toolkit::profile::Profile;
-use pbft_toolkit::progress::Progress;
-use pbft_toolkit::service_options::protocol_help;
-use pbft_toolkit::testnet::Service;
+use pbft_process::ExitCode;
+use pbft_testnet::cluster::{keep_logs, run_until_signal};
+use pbft_testnet::link_options::LinkOptions;
+use pbft_testnet::network::Service;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -220,7 +220,7 @@ impl Bench {
         }
         if let Some(file) = &self.plot {
             // Fail now rather than after minutes of measuring.
-            PLOT.create(file).map_err(|error| write_failure(file, &error))?;
+            PLOT.create(file).map_err(|error| PathError::write(file, error))?;
         }
         let plan = self.plan()?;
         if self.wide_area {

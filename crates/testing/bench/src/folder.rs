@@ -1,8 +1,8 @@
 //! Creates the temporary directory for the replicas' homes, on disk or in memory.
 
 use clap::ValueEnum;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
+use pbft_command::failure::Failure;
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
 use tempfile::TempDir;

@@ -8,7 +8,7 @@
 //! - `floor`, `machine` and `quic` measure the machine's raw speed.
 //! - `report` computes the figures and `show` prints them; `sweep` and `plot` do so for a series of load levels.
 //! - `traffic` has the figures of emulated links, and `wide_area` measures a table of them.
-//! - `strategies` parses `--byzantine`, also for other commands. In the toolkit, it would bring Byzantine code into the gateway.
+//! - `strategies` parses `--byzantine`, also for other commands.
 //!
 //! This library is internal to `pbft`, and its API may change in any release.
 

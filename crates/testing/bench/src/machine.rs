@@ -3,11 +3,11 @@
 use super::figures::Speed;
 use super::floor::{SignatureCost, cores, thread_time};
 use super::quic;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_table, print_text};
+use pbft_command::progress::Progress;
 use pbft_crypto::Digest;
 use pbft_storage::{Disk, FileDisk};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_table, print_text};
-use pbft_toolkit::progress::Progress;
 use serde::Serialize;
 use std::path::Path;
 use std::time::{Duration, Instant};

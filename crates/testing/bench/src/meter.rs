@@ -1,8 +1,8 @@
 //! Records the latencies, answers and errors that clients observe.
 
 use hdrhistogram::Histogram;
-use pbft_toolkit::cluster::REQUEST_TIMEOUT;
-use pbft_toolkit::failure::Failure;
+use pbft_command::failure::Failure;
+use pbft_testnet::cluster::REQUEST_TIMEOUT;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

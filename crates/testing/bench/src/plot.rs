@@ -1,8 +1,8 @@
 //! Plots latency against throughput for `pbft bench --sweep --plot`.
 
+use pbft_command::failure::Failure;
 use pbft_files::Kind;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
+use pbft_files::paths::PathError;
 use plotters::prelude::*;
 use std::fmt::Display;
 use std::path::Path;
@@ -31,7 +31,7 @@ pub const PLOT: Kind =
 pub fn draw(file: &Path, title: &str, points: &[Point]) -> Result<(), Failure> {
     let mut svg = String::new();
     render(&mut svg, title, points).map_err(|error| Failure::io(format!("cannot draw {}: {error}", file.display())))?;
-    PLOT.write(file, svg.as_bytes()).map_err(|error| write_failure(file, &error))
+    Ok(PLOT.write(file, svg.as_bytes()).map_err(|error| PathError::write(file, error))?)
 }
 
 fn render(svg: &mut String, title: &str, points: &[Point]) -> Result<(), String> {

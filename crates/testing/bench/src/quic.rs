@@ -1,13 +1,13 @@
 //! Measures QUIC throughput over loopback or an emulated link, using the replicas' network code.
 
 use super::figures::Speed;
+use pbft_command::failure::Failure;
+use pbft_command::signing_key::random_key;
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_localnet::{Link, Links};
 use pbft_network::{Channels, Class, Dial, Directory, Endpoint, Handshake, Inbound, Lane, SendError, Settings};
-use pbft_toolkit::cluster::free_ports;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::link_options::start_links;
-use pbft_toolkit::testnet::random_key;
+use pbft_testnet::cluster::free_ports;
+use pbft_testnet::link_options::start_links;
 use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -5,7 +5,7 @@ use super::fill::Fill;
 use super::folder::Durability;
 use super::report::{Floor, Latency, ReplicaUsage, Report};
 use super::workload::Grouping;
-use pbft_toolkit::output::{print_table, print_text};
+use pbft_command::output::{print_table, print_text};
 
 impl Report {
     /// Prints the settings, the result tables and any warnings.

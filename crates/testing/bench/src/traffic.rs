@@ -2,7 +2,7 @@
 
 use super::figures::{number, ratio, rounded};
 use pbft_localnet::Link;
-use pbft_toolkit::link_options::describe;
+use pbft_testnet::link_options::describe;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
 

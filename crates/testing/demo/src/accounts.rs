@@ -2,14 +2,14 @@
 
 use super::context::{Context, WAIT_TIMEOUT};
 use super::sealing;
+use pbft_command::client_home::load_client_home;
+use pbft_command::failure::Failure;
 use pbft_kv::{Error, Secret, Store};
 use pbft_message::{Approval, ClientEntry, ReplicaId};
 use pbft_services::kv::{
     AccountEdit, Action, Command, DEFAULT_ACCOUNT, Denial, Guard, Interval, JointState, KeyRange, PolicyEdit, Put, Right,
     StoreError, Transaction,
 };
-use pbft_toolkit::client_home::load_client_home;
-use pbft_toolkit::failure::Failure;
 
 const NAMES: [&str; 2] = ["alpha", "beta"];
 const PRIVATE_KEY: &str = "alpha/orders";

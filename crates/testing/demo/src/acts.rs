@@ -4,7 +4,7 @@ use crate::checks::Report;
 use crate::context::Context;
 use crate::narrator::Narrator;
 use crate::{accounts, agreement, dead_primary, eviction, lying_primary, normal, refusals};
-use pbft_toolkit::failure::Failure;
+use pbft_command::failure::Failure;
 use std::path::Path;
 use std::time::Duration;
 

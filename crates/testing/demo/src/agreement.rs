@@ -1,9 +1,9 @@
 //! Act 6: all honest replicas have the same state, and every accepted answer matches a reference model.
 
 use super::context::Context;
+use pbft_command::failure::Failure;
 use pbft_message::ReplicaReport;
 use pbft_services::kv::{KeyRange, Range};
-use pbft_toolkit::failure::Failure;
 use std::time::{Duration, Instant};
 
 /// Time allowed for the last checkpoint to become stable. An idle cluster needs about 2 s.

@@ -3,10 +3,10 @@
 use crate::acts::run_acts;
 use crate::checks::{Check, Report};
 use crate::narrator::Narrator;
-use pbft_node::ExitCode;
-use pbft_toolkit::cluster::run_until_signal;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, by_ok, escape_path, print_table, print_text};
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, by_ok, escape_path, print_table, print_text};
+use pbft_process::ExitCode;
+use pbft_testnet::cluster::run_until_signal;
 
 /// Watch a cluster survive a crashed and a lying primary, and evict the liar. Takes under 30 seconds and needs no setup.
 ///

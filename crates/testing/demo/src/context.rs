@@ -3,16 +3,16 @@
 use super::checks::Checks;
 use super::load::Writer;
 use super::narrator::Narrator;
+use pbft_ceremony::profile::Tuning;
 use pbft_client::Client;
+use pbft_command::failure::Failure;
+use pbft_command::output::escape_path;
 use pbft_crypto::Digest;
 use pbft_localnet::{Cluster, ClusterStatus, History, QUERY_TIMEOUT, wait_until};
 use pbft_message::{ReplicaId, SequenceNumber, View};
-use pbft_node::ExitCode;
-use pbft_toolkit::cluster::{direct_client, free_ports, make_cluster, start_replica};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::escape_path;
-use pbft_toolkit::profile::Tuning;
-use pbft_toolkit::testnet::Service;
+use pbft_process::ExitCode;
+use pbft_testnet::cluster::{direct_client, free_ports, make_cluster, start_replica};
+use pbft_testnet::network::Service;
 use std::path::Path;
 use std::time::Duration;
 

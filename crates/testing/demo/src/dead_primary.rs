@@ -2,10 +2,10 @@
 
 use super::context::Context;
 use super::load::Load;
+use pbft_command::failure::Failure;
 use pbft_localnet::{Answer, wait_until};
 use pbft_message::{ReplicaId, View};
-use pbft_toolkit::cluster::start_replica;
-use pbft_toolkit::failure::Failure;
+use pbft_testnet::cluster::start_replica;
 use std::time::{Duration, Instant};
 
 /// The number of answers that counts as progress.

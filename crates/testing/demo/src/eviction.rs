@@ -2,14 +2,15 @@
 
 use super::context::{Context, WAIT_TIMEOUT};
 use super::load::Load;
+use pbft_command::client_home::{connect, load_client_home};
+use pbft_command::failure::Failure;
+use pbft_diagnosis::doctor::observation::is_voting;
+use pbft_diagnosis::submit_change::submit_change;
 use pbft_localnet::{Keys, wait_until, write_replica_home};
 use pbft_message::{Amendment, ReplicaId, SignedChange};
-use pbft_node::{ExitCode, Home};
-use pbft_toolkit::client_home::{connect, load_client_home};
-use pbft_toolkit::cluster::start_replica;
-use pbft_toolkit::doctor::observation::is_voting;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::submit_change::submit_change;
+use pbft_node::Home;
+use pbft_process::ExitCode;
+use pbft_testnet::cluster::start_replica;
 use std::time::Instant;
 
 /// The number of answers that counts as progress.

@@ -2,10 +2,10 @@
 
 use super::workload::{self, get};
 use pbft_client::{Client, ClientError};
+use pbft_command::failure::Failure;
 use pbft_localnet::{Answer, History};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::Command;
-use pbft_toolkit::failure::Failure;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

@@ -7,10 +7,10 @@
 use super::context::{Context, WAIT_TIMEOUT};
 use super::load::Load;
 use pbft_byzantine::{Lie, Strategy};
+use pbft_command::failure::Failure;
 use pbft_localnet::{QUERY_TIMEOUT, wait_until};
 use pbft_message::{Authenticator, Evidence, EvidenceKind, ReplicaId, View};
-use pbft_toolkit::cluster::start_replica;
-use pbft_toolkit::failure::Failure;
+use pbft_testnet::cluster::start_replica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 

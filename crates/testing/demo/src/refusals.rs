@@ -2,13 +2,13 @@
 
 use super::context::Context;
 use pbft_client::{Accepted, Client, ClientError};
+use pbft_command::failure::Failure;
+use pbft_command::signing_key::random_key;
 use pbft_crypto::SecretKey;
 use pbft_localnet::Keys;
 use pbft_message::{Authenticator, Blobs, ClientId, Request, Signed, Timestamp, sign_request};
 use pbft_services::kv::{Command, Put};
-use pbft_toolkit::cluster::REQUEST_TIMEOUT;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::testnet::random_key;
+use pbft_testnet::cluster::REQUEST_TIMEOUT;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Time allowed for all replicas to refuse a connection, or to reach a stable checkpoint.

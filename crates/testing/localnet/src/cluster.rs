@@ -1,9 +1,9 @@
 //! A cluster whose replicas are child processes. The demo, the devnet, the benchmarks and all process tests run on it.
 
-use crate::home::Keys;
 use crate::links::Links;
 use crate::process::{Process, Signal};
 use crate::wait::{ClusterStatus, wait_until};
+use pbft_ceremony::home::Keys;
 use pbft_client::{Client, ClientConfig};
 use pbft_crypto::read_secret_key;
 use pbft_message::{Genesis, ReplicaId};

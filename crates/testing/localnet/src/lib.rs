@@ -3,7 +3,6 @@
 
 mod cluster;
 mod history;
-mod home;
 mod links;
 mod ports;
 mod process;
@@ -11,8 +10,8 @@ mod wait;
 
 pub use cluster::{Cluster, QUERY_TIMEOUT};
 pub use history::{Answer, History};
-pub use home::{Keys, write_home, write_replica_home, write_toml};
 pub use links::{Link, Links};
+pub use pbft_ceremony::home::{Keys, write_home, write_replica_home};
 pub use ports::{check_port, free_ports};
 pub use process::{Process, Signal};
 pub use wait::{ClusterStatus, wait_until};

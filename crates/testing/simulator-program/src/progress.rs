@@ -1,7 +1,7 @@
 //! Progress display for `pbft-sim`.
 
+use pbft_command::progress::Progress;
 use pbft_simulator::{Extent, Summary};
-use pbft_toolkit::progress::Progress;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Shows the number of finished seeds, and prints each failure as it occurs.

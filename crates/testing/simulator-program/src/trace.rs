@@ -1,9 +1,9 @@
 //! The file that `pbft-sim --trace` writes.
 
+use pbft_command::failure::Failure;
+use pbft_files::paths::PathError;
 use pbft_files::{Kind, Output};
 use pbft_simulator::Outcome;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
 
@@ -19,12 +19,12 @@ pub struct TraceFile<'a> {
 
 impl<'a> TraceFile<'a> {
     pub fn create(path: &'a Path) -> Result<Self, Failure> {
-        TRACE.create(path).map(|output| Self { path, output }).map_err(|error| write_failure(path, &error))
+        Ok(TRACE.create(path).map(|output| Self { path, output }).map_err(|error| PathError::write(path, error))?)
     }
 
     pub fn write(self, outcome: &Outcome) -> Result<(), Failure> {
         let written = write_lines(BufWriter::new(self.output.file()), outcome);
-        written.and_then(|()| self.output.commit()).map_err(|error| write_failure(self.path, &error))
+        Ok(written.and_then(|()| self.output.commit()).map_err(|error| PathError::write(self.path, error))?)
     }
 }
 

@@ -1,16 +1,16 @@
 //! Creates and starts the local [`Cluster`] of `pbft demo`, `pbft devnet` and `pbft bench`.
 
-use crate::client_home::{connect, load_client_home};
-use crate::failure::Failure;
-use crate::output::print_warning;
-use crate::profile::Tuning;
-use crate::service_options::ServiceOptions;
-use crate::signals::exit_signal;
-use crate::testnet::{self, Plan, Service};
+use crate::network::{self, Plan, Service};
+use pbft_ceremony::profile::Tuning;
+use pbft_ceremony::service_options::ServiceOptions;
 use pbft_client::Client;
+use pbft_command::client_home::{connect, load_client_home};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
+use pbft_command::signals::exit_signal;
 use pbft_localnet::{Cluster, ClusterStatus, Links, QUERY_TIMEOUT, wait_until};
 use pbft_message::ReplicaId;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -70,7 +70,7 @@ pub fn make_cluster(
         service_options: ServiceOptions::with_protocol(protocol_version),
         tuning,
     };
-    Cluster::new(output, testnet::make(output, &plan)?.genesis, addresses, links).map_err(Failure::io)
+    Cluster::new(output, network::make(output, &plan)?.genesis, addresses, links).map_err(Failure::io)
 }
 
 /// Starts a replica on its existing home; a Byzantine one if `lie` names a strategy.

@@ -1,8 +1,8 @@
 //! The options with which `pbft devnet` and `pbft bench` emulate a network.
 
-use crate::failure::Failure;
+use pbft_command::failure::Failure;
 use pbft_localnet::{Link, Links};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::time::Duration;

@@ -1,13 +1,14 @@
 //! Creates the files of a test network: a genesis, and a home for each replica, each client and one operator.
 
-use crate::failure::Failure;
-use crate::profile::Tuning;
-use crate::service_options::ServiceOptions;
 use clap::ValueEnum;
-use pbft_crypto::SecretKey;
-use pbft_localnet::{Keys, write_home, write_replica_home, write_toml};
+use pbft_ceremony::home::{Keys, write_home, write_replica_home, write_toml};
+use pbft_ceremony::profile::Tuning;
+use pbft_ceremony::service_options::ServiceOptions;
+use pbft_command::failure::Failure;
+use pbft_files::paths::make_folder;
 use pbft_message::{Genesis, Parameters, ReplicaId, ServiceParameters};
-use pbft_node::{ExitCode, LimitsConfig, NetworkConfig, ReplicaConfig};
+use pbft_node::{LimitsConfig, NetworkConfig, ReplicaConfig};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -81,11 +82,6 @@ struct ConfigFile<T> {
     network: NetworkConfig,
 }
 
-/// Generates a secret key.
-pub fn random_key() -> Result<SecretKey, Failure> {
-    SecretKey::generate().map_err(|error| Failure::io(format!("cannot generate a key: {error}")))
-}
-
 /// Creates a network's files in `output`, which must be missing or empty.
 pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     let keys = |count| (0..count).map(|_| Keys::generate()).collect::<io::Result<Vec<_>>>().map_err(Failure::io);
@@ -139,18 +135,13 @@ fn make_empty_folder(path: &Path) -> Result<(), Failure> {
         );
         return Err(Failure::new(ExitCode::Io, "Exists", message));
     }
-    make_folder(path)
-}
-
-/// Durably creates a directory and its parents, if they are missing.
-pub fn make_folder(path: &Path) -> Result<(), Failure> {
-    pbft_files::create_directory(path).map_err(|error| Failure::io(format!("cannot create {}: {error}", path.display())))
+    Ok(make_folder(path)?)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::profile::Profile;
+    use pbft_ceremony::profile::Profile;
     use pbft_client::ClientHome;
     use pbft_node::Home;
 

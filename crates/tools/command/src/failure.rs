@@ -1,6 +1,6 @@
 //! The error type shared by all commands.
 
-use pbft_process::ExitCode;
+use pbft_process::{CodedError, ExitCode};
 
 /// A failed command's exit code, error code and message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -25,5 +25,12 @@ impl Failure {
 
     pub fn configuration(message: impl ToString) -> Self {
         Self::new(ExitCode::Configuration, "Configuration", message)
+    }
+}
+
+impl<E: CodedError> From<E> for Failure {
+    fn from(error: E) -> Self {
+        let (exit, code) = error.codes();
+        Self::new(exit, code, error)
     }
 }

@@ -1,7 +1,7 @@
 //! Signal handling for the commands that run a local cluster in the foreground.
 
 use crate::failure::Failure;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use procfs_core::FromRead;
 use procfs_core::process::Status;
 use std::io::IsTerminal;

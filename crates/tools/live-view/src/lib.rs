@@ -13,7 +13,7 @@ pub mod monitor;
 pub mod server;
 pub mod trace;
 
-use pbft_node::escape;
+use pbft_process::escape;
 use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,8 +1,8 @@
 //! The options that name an account's clients and rights.
 
 use crate::commands::client::read_entry;
+use pbft_command::failure::Failure;
 use pbft_services::kv::{AccountEdit, Interval, KeyRange, RangeEnd, Right};
-use pbft_toolkit::failure::Failure;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]

@@ -3,14 +3,14 @@
 use crate::commands::client::suspended_keys;
 use crate::commands::kv::{guard_json, interval_json, require_store, sealed_range_json, store_failure};
 use crate::membership::policy_text::{guard_text, sealed_text};
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_table, print_text};
 use pbft_files::size;
 use pbft_kv::Store;
 use pbft_message::ClientId;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Account, AccountUsage, DEFAULT_ACCOUNT, Guard, KeySet, Policy, PolicyReport, Right};
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_table, print_text};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

@@ -1,10 +1,10 @@
 //! Checks what a change of the policy does to the protection that the policy does not show: passwords, and the clients' roles and keys (R28).
 
 use crate::membership::policy_warnings::{UNKNOWN_LOGINS, is_strict};
+use pbft_command::client_home::Cluster;
+use pbft_diagnosis::observer::Observer;
 use pbft_message::{ClientId, ClientRole, ClientStatus, Configuration, MembershipOperation, MembershipResult};
 use pbft_services::kv::{Account, AccountEdit, AccountId, AccountStatus, Move, PolicyEdit, Transition};
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::observer::Observer;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The replicas' reports about logins. It is empty without a network.

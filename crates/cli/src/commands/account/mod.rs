@@ -13,13 +13,13 @@ pub use propose::{CurrentPolicy, approve_policy, report_if_done, submit_policy};
 pub use secret_reuse::past_seals;
 
 use arguments::{Keys, Rights};
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{ClientId, MAX_NAME_BYTES};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit, SealedRange, SecretId};
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
 use propose::PolicyOptions;
 
 /// Give each organisation its own keys, ranges and quota.

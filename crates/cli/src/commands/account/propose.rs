@@ -10,18 +10,18 @@ use crate::membership::policy_warnings::{Assessment, assess, first_policy};
 use crate::membership::proposal::{Proposal, Subject, operators_of};
 use crate::membership::propose::print_next_steps;
 use crate::membership::signers::Signers;
+use pbft_ceremony::Names;
+use pbft_command::client_home::{ClientOptions, Cluster, known_chain};
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_kv::{SEALING_DELAY, Store};
 use pbft_message::{Approval, Chain, Configuration, PolicyChange, PostedChange, codec};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{
     ACCESS_STORE_VERSION, ApprovedAction, Policy, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, SealedRange,
     StoreError, Transition,
 };
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::{ClientOptions, Cluster, known_chain};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{Format, print_text, print_warning};
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

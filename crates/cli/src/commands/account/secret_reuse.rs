@@ -1,9 +1,9 @@
 //! Refuses to seal a range with a secret that others may hold for another purpose (R38).
 
+use pbft_command::failure::Failure;
 use pbft_kv::{Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{ApprovedAction, PolicyEdit, RegisterQuery, RegisterScope, SealedRange};
-use pbft_toolkit::failure::Failure;
 
 /// All seals that the cluster's policy has had, oldest first.
 pub async fn past_seals(store: &Store) -> Result<Vec<SealedRange>, Error> {

@@ -2,12 +2,12 @@
 
 use humantime_serde::re::humantime::format_rfc3339_seconds;
 use pbft_backup::{Description, FetchOptions, Repository, scratch_directory};
+use pbft_command::client_home::{parse_time, run_until_interrupted};
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, escape_path, print_table, print_text};
+use pbft_files::paths::rename;
 use pbft_files::{duration, parent_directory};
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::{parse_time, run_until_interrupted};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::rename;
-use pbft_toolkit::output::{FormatOption, escape_path, print_table, print_text};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -136,6 +136,6 @@ impl Fetch {
         }
         let unfinished = scratch_directory(parent_directory(&self.directory))?;
         let backup = self.fetch.fetch_into(&self.options.repository, None, unfinished.path())?;
-        rename(unfinished.path(), &self.directory).map(|()| backup)
+        Ok(rename(unfinished.path(), &self.directory).map(|()| backup)?)
     }
 }

@@ -1,8 +1,8 @@
 //! Reports the result of a backup in a file, which node_exporter's textfile collector serves to Prometheus.
 
+use pbft_command::failure::Failure;
+use pbft_files::paths::{PathError, write_file};
 use pbft_files::{Kind, Limit, read_text};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{path_failure, write_file};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -25,5 +25,5 @@ pub fn write(path: &Path, success: Option<SystemTime>) -> Result<(), Failure> {
     write_file(KIND, path, failed + &gauge(LAST_SUCCESS, "Start of the last successful backup.", time))?;
     // The collector runs as another user.
     let shared = if path.is_file() { fs::set_permissions(path, Permissions::from_mode(0o644)) } else { Ok(()) };
-    shared.map_err(|error| path_failure("set the mode of", path, &error))
+    Ok(shared.map_err(|error| PathError::new("set the mode of", path, error))?)
 }

@@ -5,7 +5,7 @@ mod metrics;
 mod run;
 mod staging;
 
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 
 /// The default staging directory, in the replica's home.
 pub const STAGING_DIRECTORY: &str = "backup-staging";

@@ -2,13 +2,13 @@
 
 use crate::commands::data::data_directory;
 use indicatif::HumanBytes;
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
 use pbft_crypto::Digest;
-use pbft_node::ExitCode;
+use pbft_files::paths::PathError;
+use pbft_files::paths::make_folder;
+use pbft_process::ExitCode;
 use pbft_storage::{CHUNK_DIRECTORY, is_segment, is_snapshot};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::path_failure;
-use pbft_toolkit::output::print_warning;
-use pbft_toolkit::testnet::make_folder;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -24,7 +24,7 @@ pub struct Staging {
 impl Staging {
     pub fn lock(path: &Path, cluster: Digest) -> Result<Self, Failure> {
         make_folder(path)?;
-        let parent = File::open(path).map_err(|error| path_failure("open", path, &error))?;
+        let parent = File::open(path).map_err(|error| PathError::new("open", path, error))?;
         let message = |error| format!("cannot lock {} ({error}): wait for the other backup to end", path.display());
         parent.try_lock().map_err(|error| Failure::new(ExitCode::Io, "Locked", message(error)))?;
         Ok(Self { directory: path.join(cluster.to_string()), parent })
@@ -33,7 +33,7 @@ impl Staging {
     /// Calls `save` for the replica in `home`. The earlier copy may be damaged or take too much space, so a failure is tried again without it.
     pub fn update<T>(&self, home: &Path, save: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
         let attempt = || {
-            let saved = self.check_space(home).and_then(|()| make_folder(&self.directory)).and_then(|()| save());
+            let saved = self.check_space(home).and_then(|()| Ok(make_folder(&self.directory)?)).and_then(|()| save());
             saved.inspect_err(|_| _ = fs::remove_dir_all(&self.directory))
         };
         if !self.directory.exists() {

@@ -3,11 +3,11 @@
 use super::home::Adoption;
 use super::summary::Summary;
 use clap::ValueEnum;
+use pbft_ceremony::{Card, ClusterFile, Role};
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, FormatOption, escape_path, print_text};
 use pbft_files::parent_directory;
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Card, ClusterFile, Role};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{Format, FormatOption, escape_path, print_text};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, stdin};

@@ -5,15 +5,16 @@ use crate::commands::key::public_keys;
 use crate::commands::keygen::{create_journal_for, write_keys};
 use crate::commands::member::parse_address;
 use crate::replica_key::{ReplicaKey, used_before};
+use pbft_ceremony::{Card, MAX_NAME_BYTES, Role, parse_name};
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_command::signing_key::random_key;
+use pbft_command::signing_key::{OpenSshKey, SigningKey};
 use pbft_crypto::{SecretKey, write_secret_key};
 use pbft_files::Kind;
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Card, MAX_NAME_BYTES, Role, parse_name};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{copy_file, rename, temporary_directory};
-use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
-use pbft_toolkit::signing_key::{OpenSshKey, SigningKey};
-use pbft_toolkit::testnet::{make_folder, random_key};
+use pbft_files::paths::make_folder;
+use pbft_files::paths::{copy_file, rename, temporary_directory};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -182,7 +183,7 @@ impl MakeCard {
         if role == Role::Replica {
             create_journal_for(home, [&signing, &transport])?;
         }
-        rename(home, &self.home(role))
+        Ok(rename(home, &self.home(role))?)
     }
 }
 
@@ -194,7 +195,7 @@ pub fn set_replica_aside(home: &Path) -> Result<(), Failure> {
     check_stopped(home)?;
     let old =
         (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}"))).find(|old| !old.exists()).unwrap_or_default();
-    rename(home, &old).map(|()| print_stderr(&format!("The old replica's home is now {}.", escape_path(&old))))
+    Ok(rename(home, &old).map(|()| print_stderr(&format!("The old replica's home is now {}.", escape_path(&old))))?)
 }
 
 pub fn check_stopped(home: &Path) -> Result<(), Failure> {

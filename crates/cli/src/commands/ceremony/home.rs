@@ -3,16 +3,16 @@
 use super::settings::{apply_changes, settings};
 use crate::commands::genesis::finalised;
 use crate::membership::proposal::Proposal;
+use pbft_ceremony::{Card, ClusterFile, Names, Role};
+use pbft_command::client_home::{local_chain, read_toml};
+use pbft_command::failure::Failure;
+use pbft_command::signing_key::SigningKey;
 use pbft_crypto::PublicKey;
+use pbft_files::paths::{PathError, copy_file, rename, write_file};
 use pbft_files::{Kind, Limit};
 use pbft_message::Chain;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::INITIAL_STATE_FILE;
-use pbft_toolkit::ceremony::{Card, ClusterFile, Names, Role};
-use pbft_toolkit::client_home::{local_chain, read_toml};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{copy_file, path_failure, rename, write_failure, write_file};
-use pbft_toolkit::signing_key::SigningKey;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 
@@ -69,7 +69,7 @@ impl<'a> Adoption<'a> {
         let founds_successor = file.genesis().initial_state().is_some() && file.founder_with(key).is_some();
         let initial_state = (founds_successor && matches!(origin, Origin::None)).then(|| source.join(INITIAL_STATE_FILE));
         if let Some(path) = &initial_state {
-            path.metadata().map_err(|error| path_failure("find the successor's state", path, &error))?;
+            path.metadata().map_err(|error| PathError::new("find the successor's state", path, error))?;
         }
         let earlier = ClusterFile::of_home(home)?;
         if let (Some(earlier), Origin::Same(chain)) = (&earlier, &origin) {
@@ -123,11 +123,11 @@ impl<'a> Adoption<'a> {
         let chain = if let Origin::Same(longest) = &self.origin { longest } else { &self.file.chain };
         if !chain.hand_offs().is_empty() {
             let path = self.home.join(Chain::FILE);
-            chain.write_file(&path).map_err(|error| write_failure(&path, &error))?;
+            chain.write_file(&path).map_err(|error| PathError::write(&path, error))?;
         }
         match self.origin {
             Origin::Same(_) => Ok(()),
-            _ => write_file(HOME_FILE, &self.home.join("genesis.toml"), finalised(self.file.genesis())?),
+            _ => Ok(write_file(HOME_FILE, &self.home.join("genesis.toml"), finalised(self.file.genesis())?)?),
         }
     }
 
@@ -144,7 +144,11 @@ impl<'a> Adoption<'a> {
         if config == self.config {
             return Ok(());
         }
-        write_file(CONFIG_FILE, &self.home.join("config.toml"), toml::to_string_pretty(&config).map_err(Failure::configuration)?)
+        Ok(write_file(
+            CONFIG_FILE,
+            &self.home.join("config.toml"),
+            toml::to_string_pretty(&config).map_err(Failure::configuration)?,
+        )?)
     }
 
     /// Keeps the lost cluster's genesis and hand-offs, which still verify its backups, receipts and evidence.
@@ -153,7 +157,7 @@ impl<'a> Adoption<'a> {
         copy_file(HOME_FILE, &self.home.join("genesis.toml"), &self.home.join(format!("genesis-{id}.toml")))?;
         let directories = ["."].into_iter().chain(self.config.get("state_directory").and_then(Value::as_str));
         let mut files = directories.map(|directory| self.home.join(directory).join(Chain::FILE)).filter(|path| path.exists());
-        files.try_for_each(|path| rename(&path, &path.with_file_name(format!("{}-{id}", Chain::FILE))))
+        Ok(files.try_for_each(|path| rename(&path, &path.with_file_name(format!("{}-{id}", Chain::FILE))))?)
     }
 }
 

@@ -11,9 +11,9 @@ pub use card::{check_stopped, set_replica_aside};
 pub use combine::current_cluster_file;
 pub use settings::{listen_settings, settings};
 
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::ClusterFile;
-use pbft_toolkit::output::FormatOption;
+use pbft_ceremony::ClusterFile;
+use pbft_command::output::FormatOption;
+use pbft_process::ExitCode;
 use std::path::PathBuf;
 use summary::Summary;
 

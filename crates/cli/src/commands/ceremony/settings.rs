@@ -1,9 +1,9 @@
 //! The settings in `config.toml` that follow from a cluster file.
 
 use crate::commands::join::port;
+use pbft_ceremony::ClusterFile;
+use pbft_ceremony::profile::{Profile, Tuning};
 use pbft_crypto::PublicKey;
-use pbft_toolkit::ceremony::ClusterFile;
-use pbft_toolkit::profile::{Profile, Tuning};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use toml::{Table, Value};
 

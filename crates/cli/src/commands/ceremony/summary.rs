@@ -3,14 +3,14 @@
 use crate::commands::genesis::warnings;
 use crate::membership::describe::size;
 use crate::membership::policy_warnings::first_policy;
+use pbft_ceremony::profile::Profile;
+use pbft_ceremony::service_options::{describe_settings, enforced_quota};
+use pbft_ceremony::{Card, ClusterFile, Names, PublicKeys, Role};
+use pbft_command::output::{print_table, print_text, print_warning};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Parameters, ReplicaId, ServiceParameters};
-use pbft_node::escape;
+use pbft_process::escape;
 use pbft_services::kv::Account;
-use pbft_toolkit::ceremony::{Card, ClusterFile, Names, PublicKeys, Role};
-use pbft_toolkit::output::{print_table, print_text, print_warning};
-use pbft_toolkit::profile::Profile;
-use pbft_toolkit::service_options::{describe_settings, enforced_quota};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

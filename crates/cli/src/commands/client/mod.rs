@@ -12,15 +12,15 @@ use crate::public_keys::KeysFile;
 use clap::{Subcommand, ValueEnum};
 use names::{Selector, look_up_names, parse_name, set_name};
 use operator::check_operator;
+use pbft_ceremony::{Names, with_name};
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_table, print_text};
 use pbft_crypto::PublicKey;
 use pbft_message::{
     ClientEntry, ClientId, ClientRole, ClientStatus, MAX_NAME_BYTES, MembershipError, MembershipOperation, MembershipResult,
 };
-use pbft_node::{ExitCode, escape};
-use pbft_toolkit::ceremony::{self, Names, with_name};
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_table, print_text};
+use pbft_process::{ExitCode, escape};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -333,7 +333,7 @@ impl Row {
 
 /// Reads a client's public keys from a file.
 pub fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
-    KeysFile::read(file, ceremony::Role::Client).map(|file| file.keys.into())
+    KeysFile::read(file, pbft_ceremony::Role::Client).map(|file| file.keys.into())
 }
 
 /// Submits a membership operation and waits for its result.

@@ -2,10 +2,10 @@
 
 use super::operator::check_operator;
 use crate::id_prefix::ClientArgument;
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
+use pbft_diagnosis::submit_change::submit_action;
 use pbft_message::{ChangeError, ClientId, ClusterAction, ClusterOperation, codec};
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::submit_change::submit_action;
 use std::str::FromStr;
 
 /// A client on the command line.

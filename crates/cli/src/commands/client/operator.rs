@@ -1,8 +1,8 @@
 //! Checks that a command runs with an operator's home.
 
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_process::ExitCode;
 
 /// Refuses a home that is not an operator's, whose operations would go to the service.
 pub(super) async fn check_operator(cluster: &Cluster) -> Result<(), Failure> {

@@ -3,11 +3,11 @@
 use super::{Row, list_clients};
 use crate::commands::account::CurrentPolicy;
 use crate::commands::kv::store_failure;
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
 use pbft_kv::Store;
 use pbft_message::ClientId;
 use pbft_services::kv::Account;
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
 use std::collections::BTreeSet;
 
 /// An account's suspended clients. The home must be an operator's.

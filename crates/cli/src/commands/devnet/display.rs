@@ -3,8 +3,8 @@
 use super::events::{ReplicaState, ReplicaStatus};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use pbft_byzantine::Lie;
+use pbft_command::output::print_text;
 use pbft_message::{Configuration, Epoch, ReplicaId};
-use pbft_toolkit::output::print_text;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 

@@ -2,15 +2,15 @@
 
 use pbft_bench::strategies::parse_liar;
 use pbft_byzantine::{Lie, Strategy};
+use pbft_ceremony::profile::Profile;
+use pbft_command::failure::Failure;
+use pbft_command::output::FormatOption;
 use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_live_view::control::{MAX_REPLICAS, Spare};
 use pbft_live_view::server::DEFAULT_PORT;
 use pbft_localnet::{Link, Links};
 use pbft_message::ReplicaId;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::link_options::{LinkOptions, start_links};
-use pbft_toolkit::output::FormatOption;
-use pbft_toolkit::profile::Profile;
+use pbft_testnet::link_options::{LinkOptions, start_links};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 

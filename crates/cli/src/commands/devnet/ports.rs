@@ -1,8 +1,8 @@
 //! Checks the ports that `--base-port` selects.
 
+use pbft_command::failure::Failure;
 use pbft_localnet::check_port;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
+use pbft_process::ExitCode;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 

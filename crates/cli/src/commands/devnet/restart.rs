@@ -2,13 +2,14 @@
 
 use super::options::Devnet;
 use crate::commands::replica::load;
+use pbft_ceremony::profile::Profile;
+use pbft_command::client_home::read_genesis;
+use pbft_command::failure::Failure;
+use pbft_command::output::print_stderr;
 use pbft_localnet::{Cluster, check_port};
 use pbft_message::Chain;
-use pbft_node::{ExitCode, Home};
-use pbft_toolkit::client_home::read_genesis;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_stderr;
-use pbft_toolkit::profile::Profile;
+use pbft_node::Home;
+use pbft_process::ExitCode;
 use std::net::SocketAddr;
 use std::path::Path;
 

@@ -1,13 +1,13 @@
 //! Checks that the cluster can do without a replica.
 
+use pbft_command::client_home::run_until_interrupted;
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
+use pbft_diagnosis::doctor::observation::{is_voting, name_replicas};
+use pbft_diagnosis::observer::LocalReplica;
+use pbft_diagnosis::voters::able_voters;
 use pbft_message::{ReplicaId, ReplicaReport};
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::run_until_interrupted;
-use pbft_toolkit::doctor::observation::{is_voting, name_replicas};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::observer::LocalReplica;
-use pbft_toolkit::output::print_warning;
-use pbft_toolkit::voters::able_voters;
+use pbft_process::ExitCode;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;

@@ -2,15 +2,15 @@
 
 use super::list::collect;
 use crate::id_prefix::find_by_prefix;
+use pbft_ceremony::Names;
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::{escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
+use pbft_diagnosis::evidence::{Proof, file};
 use pbft_files::is_stream;
 use pbft_message::{Chain, Epoch};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::evidence::{Proof, file};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{escape_path, print_stderr, print_text};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,10 +1,10 @@
 //! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
 
+use pbft_ceremony::{Names, with_name};
+use pbft_command::output::{escape_path, print_table, print_text};
 use pbft_crypto::PublicKey;
+use pbft_diagnosis::evidence::{Proof, describe_kind};
 use pbft_message::EvidenceKind;
-use pbft_toolkit::ceremony::{Names, with_name};
-use pbft_toolkit::evidence::{Proof, describe_kind};
-use pbft_toolkit::output::{escape_path, print_table, print_text};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

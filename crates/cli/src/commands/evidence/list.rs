@@ -1,13 +1,13 @@
 //! `pbft evidence list`: fetches and verifies the replicas' evidence, and saves it to files.
 
 use super::{Item, print_items};
+use pbft_ceremony::Names;
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_stderr, print_text};
+use pbft_diagnosis::evidence::{Proof, file};
 use pbft_message::{Chain, Epoch, Lie};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::evidence::{Proof, file};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_text};
+use pbft_process::ExitCode;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -7,7 +7,7 @@ mod verify;
 
 pub use item::{Item, print_items};
 
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 
 /// List, export and verify proofs that a replica misbehaved.
 #[derive(clap::Args)]

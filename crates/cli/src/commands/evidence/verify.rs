@@ -1,15 +1,15 @@
 //! `pbft evidence verify`: checks an evidence file offline against a genesis.
 
+use pbft_ceremony::Names;
+use pbft_command::client_home::find_genesis;
+use pbft_command::failure::Failure;
+use pbft_command::input::input_name;
+use pbft_command::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
+use pbft_diagnosis::evidence::{Proof, file};
 use pbft_files::ReadError;
 use pbft_message::{Chain, Genesis};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::find_genesis;
-use pbft_toolkit::evidence::{Proof, file};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::input_name;
-use pbft_toolkit::output::{FormatOption, by_ok, print_text};
+use pbft_process::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;

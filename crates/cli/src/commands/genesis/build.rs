@@ -4,17 +4,19 @@ use super::draft;
 use super::output::Output;
 use crate::commands::keygen::development_keys;
 use crate::public_keys::KeysFile;
+use pbft_ceremony::service_options::ServiceOptions;
+use pbft_ceremony::{PublicKeys, Role};
+use pbft_command::client_home::read_genesis;
+use pbft_command::failure::Failure;
+use pbft_command::input::input_name;
+use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_crypto::PublicKey;
+use pbft_files::paths::PathError;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
-use pbft_node::{BUILT_IN_SERVICES, ExitCode, genesis_warnings};
+use pbft_node::{BUILT_IN_SERVICES, genesis_warnings};
+use pbft_process::ExitCode;
 use pbft_services::kv::ACCESS_STORE_VERSION;
-use pbft_toolkit::ceremony::{PublicKeys, Role};
-use pbft_toolkit::client_home::read_genesis;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{input_name, write_failure};
-use pbft_toolkit::output::{FormatOption, escape_path, print_text, print_warning};
-use pbft_toolkit::service_options::ServiceOptions;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -88,7 +90,7 @@ impl Add {
         let edited = draft::with_member(&text, list, keys).filter(|edited| parse_toml::<Genesis>(edited).is_ok());
         let edited = edited
             .ok_or_else(|| Failure::configuration(format!("{}: write the {list} as [[{list}]] tables", self.draft.display())))?;
-        DRAFT.write(&self.draft, edited.as_bytes()).map_err(|error| write_failure(&self.draft, &error))?;
+        DRAFT.write(&self.draft, edited.as_bytes()).map_err(|error| PathError::write(&self.draft, error))?;
         Ok(number)
     }
 
@@ -202,7 +204,7 @@ pub fn check_accounts(genesis: &Genesis) -> Result<(), &'static str> {
 
 /// Writes a finalised genesis to a new file.
 pub fn write_finalised(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
-    GENESIS.write(path, draft::finalised(genesis)?.as_bytes()).map_err(|error| write_failure(path, &error))
+    Ok(GENESIS.write(path, draft::finalised(genesis)?.as_bytes()).map_err(|error| PathError::write(path, error))?)
 }
 
 /// The reasons to think twice before founding a cluster with this genesis.

@@ -1,8 +1,8 @@
 //! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
 
+use pbft_ceremony::PublicKeys;
+use pbft_command::failure::Failure;
 use pbft_message::{Genesis, Parameters, ServiceParameters};
-use pbft_toolkit::ceremony::PublicKeys;
-use pbft_toolkit::failure::Failure;
 use std::path::Path;
 use toml::de::DeTable;
 

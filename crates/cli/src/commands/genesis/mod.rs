@@ -8,9 +8,9 @@ pub use build::{check_accounts, warnings, write_finalised};
 pub use draft::finalised;
 
 use output::{Output, print};
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::find_genesis;
-use pbft_toolkit::output::FormatOption;
+use pbft_command::client_home::find_genesis;
+use pbft_command::output::FormatOption;
+use pbft_process::ExitCode;
 use std::path::PathBuf;
 
 /// Create a genesis from the participants' public keys, or inspect one.

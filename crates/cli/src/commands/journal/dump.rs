@@ -2,9 +2,9 @@
 
 use super::read::read;
 use super::record;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{Format, record_write_error};
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, record_write_error};
+use pbft_process::ExitCode;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 

@@ -5,7 +5,7 @@ mod read;
 mod record;
 mod verify;
 
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 
 /// Verify or print the journal of a stopped replica, without changing it.
 #[derive(clap::Args)]

@@ -1,11 +1,11 @@
 //! Reads a journal's records up to the first damage.
 
 use crate::commands::data::{data_directory, open_to_read};
+use pbft_command::failure::Failure;
 use pbft_message::codec;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_protocol::agreement::Record;
 use pbft_storage::{Inspection, Journal, Location, OpenError};
-use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 use std::path::Path;
 

@@ -3,12 +3,12 @@
 use super::read::{Damage, read};
 use super::record;
 use crate::commands::data::open_to_read;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::NeededSnapshot;
 use pbft_storage::{Inspection, SnapshotError, TornTail};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, by_ok, print_text};
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::path::PathBuf;

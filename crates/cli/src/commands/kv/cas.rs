@@ -4,10 +4,10 @@ use super::errors::{ErrorBody, MISMATCH, unexpected};
 use super::input::{bytes, value_bytes};
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, line};
-use pbft_node::ExitCode;
+use pbft_command::failure::Failure;
+use pbft_command::output::{by_ok, print_stderr, print_text};
+use pbft_process::ExitCode;
 use pbft_services::kv::{Entry, Expected, KvResult, Operation};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{by_ok, print_stderr, print_text};
 use serde::Serialize;
 
 /// Set a key only if it has the expected value or revision (compare-and-swap).

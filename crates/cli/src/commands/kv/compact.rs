@@ -1,9 +1,9 @@
 //! `pbft compact`: discards the history before a revision.
 
 use super::connection::{StoreOptions, with_store};
-use pbft_node::ExitCode;
+use pbft_command::output::print_text;
+use pbft_process::ExitCode;
 use pbft_services::kv::Command;
-use pbft_toolkit::output::print_text;
 use serde_json::json;
 
 /// Discard the history before a revision.

@@ -7,12 +7,12 @@ use super::keys::Keys;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::EntryJson;
+use pbft_command::failure::Failure;
+use pbft_command::output::{by_ok, print_stderr};
+use pbft_command::store_access::has_commands;
 use pbft_message::RequestRefusal;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, StepResult};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{by_ok, print_stderr};
-use pbft_toolkit::store_access::has_commands;
 use serde::Serialize;
 
 const NO_SUCH_KEY: ErrorBody = ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" };

@@ -1,11 +1,11 @@
 //! `pbft delete --in-parts`: removes a range of any size, in many revisions.
 
 use super::connection::{StoreOptions, with_store};
+use pbft_command::output::print_text;
 use pbft_kv::{Error, Store};
 use pbft_message::Blob;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Command, Interval, KeyRange, Range, RangeEnd, Refusal, ResponseBody};
-use pbft_toolkit::output::print_text;
 use serde::Serialize;
 
 /// The most keys of a part. Other clients wait only briefly for it.

@@ -4,12 +4,12 @@ use super::errors::error_message;
 use super::register_text::entry_lines;
 use super::registered_versions::{OlderVersion, versions_before};
 use super::text::{author_text, lease_hex, quote, time_text};
+use pbft_ceremony::Names;
 use pbft_services::kv::{
     Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, Invocation, JointState, JointWrite, KeyVersion,
     KvResult, Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody,
     SortField, Step, StepResult, Target, TimedHistory, Transaction,
 };
-use pbft_toolkit::ceremony::Names;
 
 /// Describes an operation and its result, in one line each.
 pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, String) {

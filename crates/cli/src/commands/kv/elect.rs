@@ -4,12 +4,12 @@ use super::connection::{Signals, until_signal, with_signals};
 use super::contender::{HolderJson, LeaseOptions, give_up, hold};
 use super::stream::Lines;
 use super::text::EntryJson;
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::Format;
 use pbft_kv::{Election, Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::StoreError;
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::Format;
 use serde_json::json;
 
 /// Campaign in a leader election, or follow its leaders.

@@ -1,8 +1,8 @@
 //! The failures that the key-value commands share.
 
-use pbft_node::ExitCode;
+use pbft_command::failure::Failure;
+use pbft_process::ExitCode;
 use pbft_services::kv::KvError;
-use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 
 /// The `error` object in the JSON output of an operation that was executed but did not succeed.

@@ -6,10 +6,10 @@ use super::keys::Keys;
 use super::list::Listing;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, KeyJson, line};
-use pbft_node::ExitCode;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_bytes, print_stderr, print_text};
+use pbft_process::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, Range, StepResult};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_bytes, print_stderr, print_text};
 use serde::Serialize;
 use std::io::{IsTerminal, stdout};
 

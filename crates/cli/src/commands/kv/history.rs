@@ -5,11 +5,11 @@ use super::connection::{StoreOptions, with_store};
 use super::describe::version_text;
 use super::input::bytes;
 use super::registered_versions::{OlderVersion, versions_before};
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_stderr, print_text};
 use pbft_kv::{Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{PURGE_STORE_VERSION, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, TimedHistory};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_text};
 use serde_json::{Value, json};
 
 /// Show who wrote a key: each kept version and deletion, newest first, with its revision, time, account and signing key.

@@ -3,10 +3,10 @@
 use super::errors::usage;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_command::failure::Failure;
+use pbft_command::input::{input_name, read_input};
 use pbft_files::{Limit, ReadError, decode_text};
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{input_name, read_input};
+use pbft_process::ExitCode;
 use std::path::Path;
 
 /// The largest value that any genesis allows.

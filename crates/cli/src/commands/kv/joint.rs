@@ -9,15 +9,15 @@ use super::text::{author_text, lease_hex, parse_lease};
 use super::txn::parse_joint;
 use crate::membership::policy_text::guard_text;
 use futures_util::{StreamExt, stream};
+use pbft_command::client_home::parse_time;
+use pbft_command::output::{by_ok, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_kv::{Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{
     ApprovedAction, JointError, JointState, JointWrite, LeaseId, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry,
     RegisterQuery, RegisterScope, StoreError,
 };
-use pbft_toolkit::client_home::parse_time;
-use pbft_toolkit::output::{by_ok, print_text, print_warning};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;

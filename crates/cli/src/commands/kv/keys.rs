@@ -1,8 +1,8 @@
 //! The arguments that select a key or a range of keys, as etcdctl spells them.
 
 use super::input::bytes;
+use pbft_command::failure::Failure;
 use pbft_services::kv::{KeyRange, RangeEnd};
-use pbft_toolkit::failure::Failure;
 
 /// A key or a range of keys.
 #[derive(clap::Args)]

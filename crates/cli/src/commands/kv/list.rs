@@ -4,10 +4,10 @@ use super::connection::{StoreOptions, with_store};
 use super::stream::Lines;
 use super::text::EntryJson;
 use clap::ValueEnum;
+use pbft_command::failure::Failure;
+use pbft_command::output::Format;
 use pbft_kv::{Error, Store};
 use pbft_services::kv::{KeyRange, Range, RangeResult, SecretId, Sort, SortField};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::Format;
 use serde_json::json;
 
 /// The options that make `get` print a listing.

@@ -2,13 +2,13 @@
 
 use super::{require_data_access, store_failure};
 use crate::commands::account::parse_range;
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_text;
 use pbft_kv::{Purged, Store};
 use pbft_message::{ReplicaId, SequenceNumber};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::Interval;
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
 use serde::Serialize;
 
 /// The copies that no command of a client can reach.

@@ -6,12 +6,12 @@ use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::{EntryJson, parse_lease};
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_command::store_access::has_commands;
 use pbft_kv::Store;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, SEALING_OVERHEAD, SecretId, StepResult};
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::store_access::has_commands;
 use serde::Serialize;
 use std::io::{IsTerminal, stdin};
 

@@ -6,13 +6,13 @@ use super::input::bytes;
 use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, cells};
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_table, print_text};
+use pbft_command::store_access::has_commands;
 use pbft_kv::{Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{self, Entry, KeyRange, KvResult, Operation, RangeEnd, RangeResult, StepResult};
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_table, print_text};
-use pbft_toolkit::store_access::has_commands;
 use serde::Serialize;
 
 /// Read a range of keys.

@@ -1,12 +1,12 @@
 //! The `--receipt` option of the key-value commands, and the file that it writes.
 
 use pbft_client::{Client, Receipt, ReceiptError};
+use pbft_command::client_home::client_failure;
+use pbft_command::failure::Failure;
+use pbft_files::paths::PathError;
 use pbft_files::{Kind, Limit, Output};
 use pbft_kv::Store;
-use pbft_node::ExitCode;
-use pbft_toolkit::client_home::client_failure;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
+use pbft_process::ExitCode;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -42,9 +42,9 @@ impl ReceiptOption {
         let output = RECEIPT.create(&path).map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists => {
                 let problem = "it exists, and a receipt replaces no file, so nothing was sent; choose another name";
-                write_failure(&path, &io::Error::new(ErrorKind::AlreadyExists, problem))
+                Failure::from(PathError::write(&path, io::Error::new(ErrorKind::AlreadyExists, problem)))
             }
-            _ => write_failure(&path, &error),
+            _ => PathError::write(&path, error).into(),
         })?;
         Ok(Some(ReceiptFile { path, output, text: Arc::default() }))
     }

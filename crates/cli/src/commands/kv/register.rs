@@ -3,15 +3,15 @@
 use super::connection::{StoreOptions, failure};
 use super::input::bytes;
 use super::register_text::{change_json, change_text, entry_json, entry_lines};
+use pbft_ceremony::Names;
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_stderr, print_text, print_warning};
+use pbft_command::store_access::{require_data_access, require_store};
 use pbft_kv::Store;
 use pbft_message::{Chain, HandOff};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{ApprovedAction, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterQuery, RegisterScope};
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_text, print_warning};
-use pbft_toolkit::store_access::{require_data_access, require_store};
 use serde_json::{Value, json};
 
 /// List who approved what: each joint write, and each change of the policy or the members, oldest first.

@@ -3,9 +3,9 @@
 use super::text::{KeyJson, author_text, quote, time_text};
 use crate::membership::amendment_text::amendment_text;
 use crate::membership::policy_text::edit_text;
+use pbft_ceremony::{Names, with_name};
 use pbft_message::{AccessEvent, Change, ClientId, HandOff};
 use pbft_services::kv::{ApprovedAction, ChangedKey, JointRecord, RecordedVersion, RegisterEntry};
-use pbft_toolkit::ceremony::{Names, with_name};
 use serde_json::{Value, json};
 
 /// A heading, and a line for each fact.

@@ -4,15 +4,15 @@ use super::connection;
 use super::errors::{error_message, error_name, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
+use pbft_command::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
+use pbft_command::failure::Failure;
+use pbft_command::store_access::require_data_access;
 use pbft_kv::{Retries, Store};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{
     Action, ActionResult, Command, KvResult, Operation, Refusal, Response, ResponseBody, Setback, Step, StoreError,
 };
-use pbft_toolkit::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::store_access::require_data_access;
 use serde::Serialize;
 
 /// Options shared by the key-value commands.

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use humantime_serde::re::humantime::format_rfc3339_micros;
-use pbft_node::escape;
+use pbft_process::escape;
 use pbft_services::kv::{Author, Entry, LeaseId, SecretId, StepResult};
 use serde::Serialize;
 use std::time::{Duration, UNIX_EPOCH};

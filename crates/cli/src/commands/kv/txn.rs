@@ -6,14 +6,14 @@ use super::input::{bytes, read_text};
 use super::request::{Position, RequestOptions};
 use super::text::{StepJson, step_line};
 use crate::json::parse_json;
+use pbft_command::failure::Failure;
+use pbft_command::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{
     Action, Compare, Condition, JointError, KeyRange, KvResult, Operand, Operation, Put, RangeEnd, Relation, Step, StepResult,
     Target, Transaction,
 };
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{by_ok, print_stderr, print_text};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::fmt;

@@ -4,11 +4,11 @@ use super::connection::until_signal;
 use super::keys::Keys;
 use super::stream::Lines;
 use super::text::{EntryJson, KeyJson};
+use pbft_command::client_home::ClientOptions;
+use pbft_command::output::Format;
 use pbft_kv::{Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Event, KeyRange, Revision, StoreError};
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::output::Format;
 use serde::Serialize;
 use serde_json::json;
 

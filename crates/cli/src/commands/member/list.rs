@@ -1,15 +1,15 @@
 //! `pbft member list` and `export`: show the current configuration, and write the hand-offs that prove it.
 
+use pbft_ceremony::service_options::{describe_settings, enforced_quota};
+use pbft_ceremony::{Names, with_name};
+use pbft_command::client_home::warn_of_stale_chain;
+use pbft_command::failure::Failure;
+use pbft_command::output::{escape_path, print_table, print_text};
 use pbft_crypto::{Digest, PublicKey};
+use pbft_diagnosis::observer::{Observer, ObserverOptions};
+use pbft_files::paths::PathError;
 use pbft_message::{Chain, ClientId, Parameters};
-use pbft_node::{ExitCode, escape};
-use pbft_toolkit::ceremony::{Names, with_name};
-use pbft_toolkit::client_home::warn_of_stale_chain;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
-use pbft_toolkit::observer::{Observer, ObserverOptions};
-use pbft_toolkit::output::{escape_path, print_table, print_text};
-use pbft_toolkit::service_options::{describe_settings, enforced_quota};
+use pbft_process::{ExitCode, escape};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -93,7 +93,7 @@ impl Export {
             let (current, chain) = (catch_up(&observer).await?, observer.chain());
             // A chain that may be stale must not replace a longer one.
             let chain = chain.extend_from_file(&self.file).ok().filter(|_| !current).unwrap_or(chain);
-            chain.write_file(&self.file).map_err(|error| write_failure(&self.file, &error))?;
+            chain.write_file(&self.file).map_err(|error| PathError::write(&self.file, error))?;
             Ok((Exported { ok: true, epoch: chain.epoch().0, current, file: self.file.clone() }, ExitCode::Yes))
         });
         let show = |done: &Exported| print_text(&format!("{}: the hand-offs up to epoch {}", escape_path(&done.file), done.epoch));

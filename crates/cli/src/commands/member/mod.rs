@@ -10,11 +10,11 @@ use crate::id_prefix::MIN_KEY_DIGITS;
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Removals;
 use crate::public_keys::KeysFile;
+use pbft_ceremony::{Card, Role};
+use pbft_command::failure::Failure;
 use pbft_files::address_mistake;
 use pbft_message::{Address, Amendment, Chain, Configuration, ReplicaEntry, ReplicaId};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Card, Role};
-use pbft_toolkit::failure::Failure;
+use pbft_process::ExitCode;
 use std::path::{Path, PathBuf};
 use target::{ReplicaArgument, Target};
 

@@ -3,12 +3,12 @@
 use super::new_home::ADMISSION_FILE;
 use crate::commands::ceremony::check_stopped;
 use crate::commands::keygen::create_journal_for;
+use pbft_command::failure::Failure;
+use pbft_command::output::{escape_path, print_stderr};
 use pbft_crypto::SecretKey;
+use pbft_files::paths::make_folder;
+use pbft_files::paths::{PathError, copy_file, rename, temporary_directory};
 use pbft_files::{Kind, TEMPORARY_PREFIX, parent_directory};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{copy_file, path_failure, rename, temporary_directory};
-use pbft_toolkit::output::{escape_path, print_stderr};
-use pbft_toolkit::testnet::make_folder;
 use procfs_core::{FromRead, MountEntry};
 use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
@@ -83,7 +83,7 @@ fn set_aside(folder: &Path, except: &[&str]) -> Result<(), Failure> {
 }
 
 fn entries(folder: &Path, except: &[&str]) -> Result<Vec<PathBuf>, Failure> {
-    let unreadable = |error: std::io::Error| path_failure("list", folder, &error);
+    let unreadable = |error: std::io::Error| PathError::new("list", folder, error);
     let mut paths = Vec::new();
     for entry in folder.read_dir().map_err(unreadable)? {
         let name = entry.map_err(unreadable)?.file_name();
@@ -95,5 +95,5 @@ fn entries(folder: &Path, except: &[&str]) -> Result<Vec<PathBuf>, Failure> {
 }
 
 fn move_into(folder: &Path, paths: &[PathBuf]) -> Result<(), Failure> {
-    paths.iter().try_for_each(|path| rename(path, &folder.join(path.file_name().unwrap_or_default())))
+    Ok(paths.iter().try_for_each(|path| rename(path, &folder.join(path.file_name().unwrap_or_default())))?)
 }

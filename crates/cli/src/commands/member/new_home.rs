@@ -9,20 +9,21 @@ use crate::commands::keygen::{create_journal_for, write_keys};
 use crate::commands::volume::is_unused_journal;
 use crate::membership::proposal::{Proposal, Subject};
 use crate::replica_key::used_before;
+use pbft_ceremony::ClusterFile;
+use pbft_command::client_home::{known_chain, read_toml};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
+use pbft_command::signing_key::SigningKey;
+use pbft_command::signing_key::random_key;
 use pbft_crypto::{Digest, SecretKey};
+use pbft_diagnosis::submit_change::refusal;
+use pbft_files::paths::make_folder;
+use pbft_files::paths::{PathError, rename, temporary_directory};
 use pbft_files::{Limit, parent_directory};
 use pbft_message::{Address, Amendment, Chain, Change, ChangeError, ReplicaEntry, ReplicaId};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::{INITIAL_STATE_FILE, read_hand_offs};
 use pbft_storage::FileDisk;
-use pbft_toolkit::ceremony::ClusterFile;
-use pbft_toolkit::client_home::{known_chain, read_toml};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{path_failure, rename, temporary_directory};
-use pbft_toolkit::output::print_warning;
-use pbft_toolkit::signing_key::SigningKey;
-use pbft_toolkit::submit_change::refusal;
-use pbft_toolkit::testnet::{make_folder, random_key};
 use std::ffi::OsStr;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -139,7 +140,7 @@ impl NewHome<'_> {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             Err(_) if self.path.is_file() => return Err(self.not_its_home()),
-            Err(error) => return Err(path_failure("list", self.path, &error)),
+            Err(error) => return Err(PathError::new("list", self.path, error).into()),
         };
         let data = self.path.join("data");
         if data.is_symlink() && !data.exists() {

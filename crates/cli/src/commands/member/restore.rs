@@ -7,17 +7,17 @@ use crate::commands::ceremony::current_cluster_file;
 use crate::membership::propose::ProposeOptions;
 use crate::membership::repeat::Intent;
 use crate::replica_key::NextReplicaKey;
+use pbft_ceremony::{ClusterFile, Names};
+use pbft_command::failure::Failure;
+use pbft_command::output::{escape_path, print_stderr};
+use pbft_command::signing_key::SigningKey;
+use pbft_command::signing_key::random_key;
 use pbft_crypto::PublicKey;
+use pbft_diagnosis::doctor::observation::is_voting;
+use pbft_diagnosis::submit_change::refusal;
 use pbft_files::parent_directory;
 use pbft_message::{Amendment, Change, ChangeError, ClientId, ReplicaId};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{ClusterFile, Names};
-use pbft_toolkit::doctor::observation::is_voting;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{escape_path, print_stderr};
-use pbft_toolkit::signing_key::SigningKey;
-use pbft_toolkit::submit_change::refusal;
-use pbft_toolkit::testnet::random_key;
+use pbft_process::ExitCode;
 use std::path::{Path, PathBuf};
 
 /// Bring back your replica after it has lost its disk or its journal.

@@ -2,12 +2,12 @@
 
 use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use crate::membership::repeat::{Intent, Removals};
+use pbft_ceremony::{Names, parse_name};
+use pbft_command::failure::Failure;
 use pbft_crypto::PublicKey;
+use pbft_diagnosis::submit_change::newest_change;
 use pbft_message::{Amendment, Chain, Change, ReplicaEntry, ReplicaId};
-use pbft_node::ExitCode;
-use pbft_toolkit::ceremony::{Names, parse_name};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::submit_change::newest_change;
+use pbft_process::ExitCode;
 use std::path::Path;
 use std::str::FromStr;
 

@@ -3,12 +3,12 @@
 use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject, operators_of};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
+use pbft_ceremony::{ClusterFile, Names};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_text;
 use pbft_crypto::Digest;
 use pbft_message::{Chain, ClientId};
-use pbft_node::escape;
-use pbft_toolkit::ceremony::{ClusterFile, Names};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
+use pbft_process::escape;
 use serde::Serialize;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};

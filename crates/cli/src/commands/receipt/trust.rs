@@ -1,9 +1,9 @@
 //! Decides whose signatures on a receipt or backup count, from the genesis and from the hand-offs that a home knows.
 
+use pbft_command::client_home::{find_genesis, local_chain};
+use pbft_command::failure::Failure;
 use pbft_files::parent_directory;
 use pbft_message::{Chain, Epoch, HandOff, InvalidReceipt, Receipt, Verified};
-use pbft_toolkit::client_home::{find_genesis, local_chain};
-use pbft_toolkit::failure::Failure;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 

@@ -1,11 +1,11 @@
 //! The cluster file with which the organisations adopt a successor.
 
 use crate::public_keys::KeysFile;
+use pbft_ceremony::profile::Profile;
+use pbft_ceremony::{Addresses, Card, ClusterFile};
+use pbft_command::client_home::read_client_home;
+use pbft_command::failure::Failure;
 use pbft_message::{Chain, Genesis};
-use pbft_toolkit::ceremony::{Addresses, Card, ClusterFile};
-use pbft_toolkit::client_home::read_client_home;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::profile::Profile;
 use std::path::Path;
 use std::sync::Arc;
 

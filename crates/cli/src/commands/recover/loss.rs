@@ -1,7 +1,7 @@
 //! Describes what a recovery may have lost, and what each source has contributed to that verdict.
 
+use pbft_command::output::escape_path;
 use pbft_replica::{Doubt, Loss};
-use pbft_toolkit::output::escape_path;
 use serde::Serialize;
 use std::path::PathBuf;
 

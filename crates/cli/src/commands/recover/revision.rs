@@ -5,7 +5,7 @@
 //! the time of its recovery in microseconds, and no store issues a million revisions per second. Every store's revision therefore
 //! stays below the clock, and the next recovery starts above it. The numbers remain below 2^53 until the year 2255.
 
-use pbft_toolkit::failure::Failure;
+use pbft_command::failure::Failure;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The least jump if the clock cannot be trusted.

@@ -4,12 +4,12 @@ use super::loss::Source;
 use crate::commands::data::open_to_read;
 use crate::commands::snapshot;
 use pbft_backup::{FetchOptions, Local};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
 use pbft_crypto::Digest;
 use pbft_files::parent_directory;
 use pbft_replica::Salvage;
 use pbft_storage::ChunkFiles;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_warning;
 use std::path::{Path, PathBuf};
 
 pub struct Reader<'a> {

@@ -3,11 +3,11 @@
 //! They are in the output directory and outlast a failure, so a repeated recovery does not copy them again.
 
 use crate::commands::data::chunk_files;
-use pbft_node::ExitCode;
+use pbft_command::failure::Failure;
+use pbft_files::paths::make_folder;
+use pbft_process::ExitCode;
 use pbft_replica::INITIAL_STATE_FILE;
 use pbft_storage::{CHUNK_DIRECTORY, ChunkFiles};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::testnet::make_folder;
 use std::fs;
 use std::path::Path;
 

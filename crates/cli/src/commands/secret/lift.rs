@@ -2,12 +2,12 @@
 
 use crate::commands::account::parse_range;
 use crate::commands::kv::{interval_json, require_store, store_failure};
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::print_text;
 use pbft_kv::Store;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Interval, KeySet};
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::print_text;
 use serde_json::{Value, json};
 
 /// Accept that the operators have unsealed a range, or given it a secret that is or was in use elsewhere.

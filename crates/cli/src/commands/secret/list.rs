@@ -2,11 +2,11 @@
 
 use crate::commands::account::past_seals;
 use crate::commands::kv::{require_data_access, require_store, sealed_range_json, store_failure};
+use pbft_command::client_home::ClientOptions;
+use pbft_command::output::{print_table, print_text, print_warning};
 use pbft_kv::{Census, Error, Secret, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Interval, KeySet, REGISTER_STORE_VERSION, SealedRange, SealedRanges, SecretId, StoreError};
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::output::{print_table, print_text, print_warning};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

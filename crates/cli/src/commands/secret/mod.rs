@@ -7,12 +7,12 @@ mod reveal;
 mod share;
 
 use super::kv::seal_failure;
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text};
 use pbft_kv::Secret;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::SecretId;
-use pbft_toolkit::client_home::ClientOptions;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, escape_path, print_stderr, print_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

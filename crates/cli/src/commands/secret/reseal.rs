@@ -2,12 +2,12 @@
 
 use crate::commands::account::parse_range;
 use crate::commands::kv::{PurgeReport, quote, require_data_access, store_failure};
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::{by_ok, print_text, print_warning};
 use pbft_kv::{Error, Store};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{Interval, KeySet, SealedRange};
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{by_ok, print_text, print_warning};
 use serde::Serialize;
 
 /// Seal the values of a range that are still plain, or that an earlier secret has sealed, and erase their old forms.

@@ -3,13 +3,13 @@
 use super::{HomeOptions, held_secret};
 use crate::commands::kv::{RECEIPT_LIMIT, argument_bytes, quote, seal_failure};
 use crate::commands::receipt::{TrustOptions, decode_receipts, sealed_values_of};
+use pbft_command::failure::Failure;
+use pbft_command::input::{input_name, read_input};
+use pbft_command::output::{print_stderr, print_text};
 use pbft_kv::SealError;
 use pbft_message::Blob;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::{SealedFormat, SecretId};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::{input_name, read_input};
-use pbft_toolkit::output::{print_stderr, print_text};
 use serde::Serialize;
 use std::path::PathBuf;
 

@@ -1,10 +1,10 @@
 //! Opens a backup, and describes its contents and errors.
 
+use pbft_command::failure::Failure;
 use pbft_crypto::Digest;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::{BACKUP_FILE, BackupContents, BackupError, InvalidBackup, ReplayError};
 use pbft_storage::{FileDisk, SnapshotError, SnapshotReader};
-use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 use std::path::Path;
 

@@ -2,14 +2,14 @@
 
 use super::backup_file::{failure, try_open};
 use crate::commands::data::lock_failure;
+use pbft_command::failure::Failure;
 use pbft_crypto::Digest;
+use pbft_files::paths::PathError;
+use pbft_files::paths::make_folder;
 use pbft_files::{Kind, Output, is_stream, parent_directory};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::{BACKUP_FILE, Backup};
 use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, SnapshotError, is_segment};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::files::write_failure;
-use pbft_toolkit::testnet::make_folder;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
@@ -35,7 +35,7 @@ impl Destination {
     /// Opens a directory if `path` is one or ends with a slash, and otherwise a file. Fails if `path` holds anything but an earlier
     /// backup of the same `cluster`.
     pub fn open(path: &Path, cluster: Digest) -> Result<Self, Failure> {
-        let refused = |cause| Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
+        let refused = |cause| Err(Failure::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
         // A backup is not written sequentially.
         if is_stream(path) {
             return refused("a backup must be a regular file, not a pipe, a device or standard output");
@@ -47,7 +47,7 @@ impl Destination {
             return refused("it is in a replica's data directory; choose another directory");
         }
         if !path.is_dir() && !path.as_os_str().as_encoded_bytes().ends_with(b"/") {
-            let output = BACKUP.create(path).map_err(|error| write_failure(path, &error))?;
+            let output = BACKUP.create(path).map_err(|error| PathError::write(path, error))?;
             reach_of_earlier(path, cluster)?;
             return Ok(Self { path: path.to_owned(), cluster, place: Place::File(PendingFile { path: path.to_owned(), output }) });
         }
@@ -104,7 +104,7 @@ fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Failure> {
     };
     if earlier.identity().cluster != cluster {
         let cause = "it holds the backup of another cluster; choose another name";
-        return Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, cause)));
+        return Err(Failure::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
     }
     Ok(earlier.sequence().saturating_add(earlier.take_attachments().len() as u64))
 }
@@ -128,7 +128,7 @@ impl PendingFile {
     /// Makes the backup durable under its name, and returns its size.
     fn commit(self) -> Result<u64, Failure> {
         let size = self.output.file().metadata().map(|metadata| metadata.len());
-        self.output.commit().and(size).map_err(|error| write_failure(&self.path, &error))
+        Ok(self.output.commit().and(size).map_err(|error| PathError::write(&self.path, error))?)
     }
 
     fn error(&self, operation: &'static str, source: io::Error) -> DiskError {

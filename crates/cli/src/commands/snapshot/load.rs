@@ -7,10 +7,13 @@ use crate::commands::kv::{require_data_access, store_failure};
 use crate::commands::receipt::Trust;
 use futures_util::future::try_join_all;
 use pbft_backup::FetchOptions;
+use pbft_command::client_home::{ClientOptions, Cluster};
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_stderr, print_text};
 use pbft_gateway::import::{CopyCheck, Protection, login_for_copy};
 use pbft_kv::{Retries, Store, Waves};
 use pbft_message::{Authenticator, Blob, Configuration, Genesis, ServiceParameters};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_protocol::execution::saved_hand_offs;
 use pbft_protocol::service::Service;
 use pbft_replica::replay_backup;
@@ -20,9 +23,6 @@ use pbft_services::kv::{
     Transaction,
 };
 use pbft_storage::ChunkFiles;
-use pbft_toolkit::client_home::{ClientOptions, Cluster};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{print_stderr, print_text};
 use serde::Serialize;
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -388,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_request_holds_as_many_keys_as_fit_and_none_is_left_out() {
-        let mut genesis = pbft_toolkit::doctor::fixture::healthy().genesis.as_ref().clone();
+        let mut genesis = pbft_diagnosis::doctor::fixture::healthy().genesis.as_ref().clone();
         genesis.parameters = Parameters { max_operations: 3, max_request_bytes: 4096, ..Parameters::default() };
         let entry = |number: u8, bytes| Entry {
             key: Blob::from(vec![number]),

@@ -11,7 +11,7 @@ mod verify;
 pub use backup_file::{failure, invalid, is_backup_directory, open};
 pub use save::save;
 
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 
 /// Save, verify and restore backups of a replica's state.
 #[derive(clap::Args)]

@@ -4,13 +4,13 @@ use super::backup_file::{Extent, failure, invalid, open};
 use crate::commands::data::lock_failure;
 use crate::commands::replica::{home_failure, load};
 use pbft_backup::FetchOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, print_text};
+use pbft_files::paths::make_folder;
 use pbft_message::Authenticator;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::{RestoredInto, restore_backup, verify_backup};
 use pbft_storage::{FileDisk, Journal};
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, print_text};
-use pbft_toolkit::testnet::make_folder;
 use serde::Serialize;
 use std::path::PathBuf;
 

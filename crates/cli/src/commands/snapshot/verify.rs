@@ -3,12 +3,12 @@
 use super::backup_file::{Extent, invalid, open, untrusted};
 use crate::commands::receipt::Trust;
 use pbft_backup::FetchOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{FormatOption, print_text};
 use pbft_crypto::Digest;
 use pbft_message::Authenticator;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_replica::verify_backup;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::output::{FormatOption, print_text};
 use serde::Serialize;
 use std::path::PathBuf;
 

@@ -1,9 +1,9 @@
 //! The JSON output of `pbft status`, and the check behind `--wait-stable`.
 
+use pbft_ceremony::Names;
 use pbft_crypto::Digest;
+use pbft_diagnosis::observer::{NOT_VOTING, RaisedTimeout, RaisedTimeouts, Reports};
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::observer::{NOT_VOTING, RaisedTimeout, RaisedTimeouts, Reports};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -161,8 +161,8 @@ pub fn instability(reports: &[&ReplicaReport]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_diagnosis::doctor::fixture::healthy;
     use pbft_message::SequenceNumber;
-    use pbft_toolkit::doctor::fixture::healthy;
 
     fn report(replica: u32, executed: u64, stable: u64, root: u8) -> ReplicaReport {
         ReplicaReport {

@@ -4,13 +4,13 @@ mod document;
 
 use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument, instability};
+use pbft_ceremony::{Names, with_name};
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_stderr, print_table, print_text};
+use pbft_diagnosis::doctor::observation::is_voting;
+use pbft_diagnosis::observer::{NOT_VOTING, Observer, ObserverOptions, QUERY_TIMEOUT, Reports, accused, seen_by_note};
 use pbft_message::{Genesis, ReplicaReport};
-use pbft_node::{ExitCode, escape};
-use pbft_toolkit::ceremony::{Names, with_name};
-use pbft_toolkit::doctor::observation::is_voting;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::observer::{NOT_VOTING, Observer, ObserverOptions, QUERY_TIMEOUT, Reports, accused, seen_by_note};
-use pbft_toolkit::output::{print_stderr, print_table, print_text};
+use pbft_process::{ExitCode, escape};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -164,9 +164,9 @@ fn row(status: &ReplicaStatus, is_faulty: bool) -> Vec<Cell> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_diagnosis::doctor::fixture::without;
+    use pbft_diagnosis::doctor::observation::Observation;
     use pbft_message::ReplicaId;
-    use pbft_toolkit::doctor::fixture::without;
-    use pbft_toolkit::doctor::observation::Observation;
 
     #[test]
     fn non_voting_replicas_do_not_count_towards_a_quorum() {

@@ -1,9 +1,9 @@
 //! Draws the `pbft top` screen.
 
 use super::history::History;
+use pbft_diagnosis::observer::{accused, seen_by_note};
 use pbft_message::{Genesis, ReplicaReport};
-use pbft_node::escape;
-use pbft_toolkit::observer::{accused, seen_by_note};
+use pbft_process::escape;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Style, Stylize};
@@ -133,8 +133,8 @@ fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_diagnosis::doctor::fixture::healthy;
     use pbft_message::{EvidenceKind, ReplicaId, View};
-    use pbft_toolkit::doctor::fixture::healthy;
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;
     use std::time::Duration;

@@ -4,10 +4,10 @@ mod draw;
 mod history;
 
 use history::History;
-use pbft_node::ExitCode;
-use pbft_toolkit::failure::Failure;
-use pbft_toolkit::observer::{Observer, ObserverOptions, Reports};
-use pbft_toolkit::output::Format;
+use pbft_command::failure::Failure;
+use pbft_command::output::Format;
+use pbft_diagnosis::observer::{Observer, ObserverOptions, Reports};
+use pbft_process::ExitCode;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -31,7 +31,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[command(after_help = "Examples:\n  pbft top --home net/client-0\n  pbft top --interval 2s")]
 pub struct Top {
     /// Refresh interval.
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = pbft_toolkit::client_home::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = pbft_command::client_home::parse_time)]
     interval: Duration,
     #[command(flatten)]
     options: ObserverOptions,

@@ -1,10 +1,10 @@
 //! Tests the effects that approvers are told of, for each way of taking something over.
 
 use super::*;
+use pbft_ceremony::Names;
 use pbft_crypto::SecretKey;
 use pbft_message::ClientEntry;
 use pbft_services::kv::{AccountEdit, PolicyEdit};
-use pbft_toolkit::ceremony::Names;
 
 const ALPHA: u8 = 1;
 const DELTA: u8 = 2;

@@ -27,8 +27,8 @@ pub use finding::{Diagnosis, Finding, Severity};
 
 use crate::observer::Observer;
 use crate::postings::wall_clock;
-use crate::service_options::enforced_quota;
 use observation::Observation;
+use pbft_ceremony::service_options::enforced_quota;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

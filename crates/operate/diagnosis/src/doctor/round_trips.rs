@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Severity};
 use super::observation::{Observation, name_replicas};
-use crate::profile::{Profile, Tuning};
+use pbft_ceremony::profile::{Profile, Tuning};
 use pbft_files::{duration, size};
 use pbft_message::{LinkReport, ReplicaId};
 use pbft_network::NetworkConfig;

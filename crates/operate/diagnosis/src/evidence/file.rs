@@ -2,10 +2,11 @@
 //! A third party needs only this file and the genesis to verify it.
 
 use super::Proof;
-use crate::failure::Failure;
-use crate::files::{read_input, write_failure, write_file};
-use crate::testnet::make_folder;
+use pbft_command::failure::Failure;
+use pbft_command::input::read_input;
 use pbft_crypto::Digest;
+use pbft_files::paths::make_folder;
+use pbft_files::paths::{PathError, write_file};
 use pbft_files::{Kind, Limit, ReadError, armor, decode_text, is_stream};
 use pbft_message::{Evidence, HandOff, codec};
 use std::io::{self, ErrorKind};
@@ -46,13 +47,13 @@ pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
 /// Writes a proof to `path`, unless that holds anything else.
 pub fn write(path: &Path, proof: &Proof) -> Result<(), Failure> {
     check_replaceable(path, proof)?;
-    write_file(EVIDENCE, path, encode_proof(proof))
+    Ok(write_file(EVIDENCE, path, encode_proof(proof))?)
 }
 
 /// Like [`write()`], in the text form.
 pub fn write_text(path: &Path, proof: &Proof) -> Result<(), Failure> {
     check_replaceable(path, proof)?;
-    write_file(EVIDENCE, path, to_text(proof))
+    Ok(write_file(EVIDENCE, path, to_text(proof))?)
 }
 
 /// A file may be the last copy of another proof.
@@ -61,7 +62,7 @@ fn check_replaceable(path: &Path, proof: &Proof) -> Result<(), Failure> {
     let held = || Some(decode(&read(path).ok()?).ok()?.1);
     if has_contents && held().is_none_or(|evidence| evidence.id() != proof.evidence.id()) {
         let problem = "it exists and does not hold this proof, so it was left unchanged; choose another name";
-        return Err(write_failure(path, &io::Error::new(ErrorKind::AlreadyExists, problem)));
+        return Err(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, problem)).into());
     }
     Ok(())
 }

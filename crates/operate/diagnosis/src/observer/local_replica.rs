@@ -1,10 +1,11 @@
 //! Reads a cluster's state from one replica's HTTP endpoint.
 
-use crate::client_home::{known_chain, local_chain};
-use crate::failure::Failure;
+use pbft_command::client_home::{known_chain, local_chain};
+use pbft_command::failure::Failure;
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
-use pbft_node::{ExitCode, Home, LocalReport, PeerStatus, ReplicaConfig, local_report};
+use pbft_node::{Home, LocalReport, PeerStatus, ReplicaConfig, local_report};
+use pbft_process::ExitCode;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

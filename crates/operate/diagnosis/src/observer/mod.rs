@@ -7,15 +7,15 @@ pub(crate) use local_replica::MAX_SILENCE_MS;
 pub use local_replica::{LocalReplica, NOT_VOTING, Reports};
 pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
-use crate::client_home::{ClientOptions, client_failure, run_until_interrupted};
 use crate::evidence::Proof;
-use crate::failure::Failure;
 use crate::postings::Postings;
 use pbft_client::{Client, ClientHome, HomeError};
+use pbft_command::client_home::{ClientOptions, client_failure, run_until_interrupted};
+use pbft_command::failure::Failure;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Address, Chain, Epoch, Evidence, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
 use pbft_network::DialProblem;
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_protocol::service::Usage;
 use pbft_services::kv::{ACCESS_STORE_VERSION, AccountStatus, Query};
 use serde::Serialize;

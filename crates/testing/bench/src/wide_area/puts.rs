@@ -5,8 +5,8 @@ use crate::operations::{Format, Operations};
 use crate::target::Target;
 use crate::traffic::Traffic;
 use pbft_client::Client;
+use pbft_command::failure::Failure;
 use pbft_localnet::{Link, wait_until};
-use pbft_toolkit::failure::Failure;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

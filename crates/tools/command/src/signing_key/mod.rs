@@ -53,3 +53,8 @@ impl From<OpenSshKey> for ExternalSigner {
         Self::new(key.public, move |digest| key.sign(digest).inspect_err(|failure| print_warning(&failure.message)).ok())
     }
 }
+
+/// Generates a secret key.
+pub fn random_key() -> Result<SecretKey, Failure> {
+    SecretKey::generate().map_err(Failure::io)
+}

@@ -1,7 +1,7 @@
 //! The body of `POST /api/control`, and its answer.
 
+use pbft_command::failure::Failure;
 use pbft_message::{ReplicaId, SequenceNumber};
-use pbft_toolkit::failure::Failure;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;

@@ -4,11 +4,11 @@ use super::action::ControlError;
 use super::testbed::{Member, QUERY_TIMEOUT, Testbed};
 use crate::monitor::{ProcessState, never_votes};
 use pbft_byzantine::{Lie, UnknownStrategy};
+use pbft_command::failure::Failure;
+use pbft_diagnosis::doctor::observation::{is_voting, name_replicas};
 use pbft_localnet::{ClusterStatus, Link, Signal, wait_until};
 use pbft_message::ReplicaReport;
-use pbft_toolkit::cluster::start_replica;
-use pbft_toolkit::doctor::observation::{is_voting, name_replicas};
-use pbft_toolkit::failure::Failure;
+use pbft_testnet::cluster::start_replica;
 use std::cell::Cell;
 use std::time::Duration;
 

@@ -4,10 +4,10 @@ use super::supervisor::Supervisor;
 use crate::hub::Hub;
 use crate::now;
 use crate::trace::Summary;
+use pbft_ceremony::Names;
 use pbft_crypto::PublicKey;
+use pbft_diagnosis::evidence::{Proof, file};
 use pbft_message::{Chain, Configuration, Epoch, Evidence, Lie, ReplicaId, Statement};
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::evidence::{Proof, file};
 use serde::Serialize;
 use std::collections::BTreeSet;
 

@@ -5,11 +5,11 @@ use super::supervisor::{Local, ProcessState};
 use super::throughput::vouched;
 use crate::{now, shorten};
 use pbft_byzantine::Strategy;
+use pbft_ceremony::Names;
+use pbft_diagnosis::doctor::Finding;
+use pbft_diagnosis::doctor::observation::{is_fetching_state, is_voting, non_voting_reason};
+use pbft_diagnosis::observer::Reports;
 use pbft_message::{Chain, ReplicaReport};
-use pbft_toolkit::ceremony::Names;
-use pbft_toolkit::doctor::Finding;
-use pbft_toolkit::doctor::observation::{is_fetching_state, is_voting, non_voting_reason};
-use pbft_toolkit::observer::Reports;
 use serde_json::{Value, json};
 
 /// Maximum number of characters shown of a replica's claim, and of a finding, which may quote one.

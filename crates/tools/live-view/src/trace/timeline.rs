@@ -199,7 +199,7 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_toolkit::doctor::fixture::without;
+    use pbft_diagnosis::doctor::fixture::without;
 
     const SUSPECT: Summary = Summary::new(Kind::Suspect);
 

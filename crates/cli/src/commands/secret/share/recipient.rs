@@ -1,11 +1,11 @@
 //! Asks the cluster whether the keys for which a secret is to be encrypted belong to an authorised client.
 
 use pbft_client::Client;
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
 use pbft_message::{ClientEntry, ClientQuestion, ClientStatus, codec};
-use pbft_node::ExitCode;
+use pbft_process::ExitCode;
 use pbft_services::kv::Command;
-use pbft_toolkit::client_home::Cluster;
-use pbft_toolkit::failure::Failure;
 use tokio::time::timeout;
 
 /// Fails unless the cluster authorises exactly these keys as a client's.

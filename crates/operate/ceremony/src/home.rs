@@ -23,8 +23,7 @@ pub struct Keys {
 impl Keys {
     /// Generates random keys.
     pub fn generate() -> io::Result<Self> {
-        let key = || SecretKey::generate().map_err(|error| io::Error::other(format!("cannot generate a key: {error}")));
-        Ok(Self { signing: key()?, transport: key()? })
+        Ok(Self { signing: SecretKey::generate()?, transport: SecretKey::generate()? })
     }
 
     /// The genesis entry of a replica with these keys.

@@ -1,0 +1,1 @@
+//! Proposes, approves and applies the changes of a PBFT cluster.

@@ -1,0 +1,1 @@
+//! Saves, examines and restores the data of PBFT replicas, and founds a successor cluster.

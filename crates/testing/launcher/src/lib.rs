@@ -1,0 +1,1 @@
+//! The commands of pbft that launch test networks and liars.

@@ -1,0 +1,1 @@
+//! Internal to the PBFT programs: the table of the built-in services.
