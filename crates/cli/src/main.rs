@@ -10,8 +10,7 @@ mod replica_key;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use commands::{
-    audit, devnet, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, sim, snapshot, status,
-    testnet_command, top, version,
+    audit, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, snapshot, status, top, version,
 };
 use pbft_command::{output, usage};
 
@@ -31,9 +30,9 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    Demo(pbft_demo::Demo),
-    Devnet(devnet::Devnet),
-    Testnet(testnet_command::Testnet),
+    Demo(pbft_launcher::Demo),
+    Devnet(pbft_launcher::Devnet),
+    Testnet(pbft_launcher::Testnet),
     Ceremony(commands::ceremony::CeremonyCommand),
     Keygen(keygen::Keygen),
     Genesis(genesis::GenesisCommand),
@@ -77,9 +76,9 @@ enum Command {
     Recover(commands::recover::Recover),
     Volume(commands::volume::VolumeCommand),
     Replica(replica::Replica),
-    Byzantine(replica::Byzantine),
-    Sim(sim::Sim),
-    Bench(pbft_bench::Bench),
+    Byzantine(pbft_launcher::Byzantine),
+    Sim(pbft_launcher::Sim),
+    Bench(pbft_launcher::Bench),
     Man(manual::Man),
     Completions(manual::Completions),
     Version(version::Version),

@@ -2,7 +2,6 @@
 
 mod quorum;
 
-use super::replica::home_failure;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, print_text};
 use pbft_node::Home;
@@ -63,7 +62,7 @@ impl Drain {
 
     fn drain(&self) -> Result<(Output, ExitCode), Failure> {
         // The keys may be systemd credentials, which only the service can read.
-        let replica = Home::read_config(&self.home).map_err(home_failure)?.replica.0;
+        let replica = Home::read_config(&self.home)?.replica.0;
         let data = self.home.join("data");
         let holder = match FileDisk::holder(&data) {
             Err(LockError::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => None,

@@ -1,6 +1,5 @@
 //! `pbft key`: shows a home's public keys, and does its owner's side of a key rotation.
 
-use super::replica::home_failure;
 use crate::public_keys::PREDECESSOR_COMMENT;
 use crate::replica_key::{NextReplicaKey, used_before};
 use pbft_ceremony::PublicKeys;
@@ -127,7 +126,7 @@ fn print_keys(output: FormatOption, keys: Result<PublicKeys, Failure>) -> ExitCo
 
 /// Creates a replica's next keys. Existing ones are reused, because operators may already have signed for them.
 fn next_replica_keys(home: &Path, option: &NextReplicaKey) -> Result<PublicKeys, Failure> {
-    Home::read_config(home).map_err(home_failure)?;
+    Home::read_config(home)?;
     if !home.join("keys/signing.key").exists() {
         let message = "the replica's keys are not in keys/, so it cannot switch them: replace it instead (pbft member replace)";
         return Err(Failure::configuration(message));

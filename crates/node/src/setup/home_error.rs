@@ -3,7 +3,7 @@
 use pbft_crypto::KeyFileError;
 use pbft_files::ReadError;
 use pbft_message::{GenesisError, ReplicaId};
-use pbft_process::ExitCode;
+use pbft_process::{CodedError, ExitCode};
 use pbft_storage::{CreateError, LockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -106,6 +106,12 @@ impl HomeError {
             Self::CreateData { .. } | Self::Lock(_) | Self::CreateJournal(_) => ExitCode::Io,
             _ => ExitCode::Configuration,
         }
+    }
+}
+
+impl CodedError for HomeError {
+    fn codes(&self) -> (ExitCode, &'static str) {
+        (self.exit_code(), "Home")
     }
 }
 

@@ -75,7 +75,11 @@ impl Cluster {
 
     /// Starts an honest replica on its existing home. It cannot outlive this process.
     pub fn start(&mut self, replica: ReplicaId) -> io::Result<()> {
-        self.start_supervised(replica, &["replica"])
+        match self.tap_socket {
+            None => self.start_supervised(replica, &["replica"]),
+            // A tap can make a replica lie, so `pbft replica` has none.
+            Some(_) => self.start_supervised(replica, &["byzantine", "--wait-for-strategy"]),
+        }
     }
 
     /// Starts a Byzantine replica on its existing home. It cannot outlive this process.

@@ -51,7 +51,7 @@ impl Hub {
     }
 
     /// Starts `work` whenever the first stream opens, and drops it when the last one closes. Never returns.
-    pub(crate) async fn while_watched<F: Future<Output = ()>>(&self, mut work: impl FnMut() -> F) {
+    pub async fn while_watched<F: Future<Output = ()>>(&self, mut work: impl FnMut() -> F) {
         let mut streams = self.streams.subscribe();
         while streams.wait_for(|streams| *streams > 0).await.is_ok() {
             let unwatched = async { streams.wait_for(|streams| *streams == 0).await.is_ok() };
@@ -62,14 +62,14 @@ impl Hub {
         }
     }
 
-    pub(crate) fn publish(&self, line: &impl Serialize) {
+    pub fn publish(&self, line: &impl Serialize) {
         let Ok(mut line) = serde_json::to_value(line) else { return };
         escape_strings(&mut line);
         let _ = self.lines.send(format!("{line}\n").into()); // fails if no stream is open
     }
 
     /// Publishes an entry of the page's event log.
-    pub(crate) fn event(&self, time: u64, kind: &str, replica: Option<ReplicaId>, view: Option<View>, text: &str) {
+    pub fn event(&self, time: u64, kind: &str, replica: Option<ReplicaId>, view: Option<View>, text: &str) {
         self.publish(&json!({ "type": "event", "time": time, "kind": kind, "replica": replica, "view": view, "text": text }));
     }
 

@@ -1,17 +1,17 @@
 //! The live view: a page in the browser that shows a cluster and, on a devnet, controls it.
 //!
-//! `monitor` and `trace` publish JSON lines to the `hub`, and `server` streams them to the page. `control` carries out its actions.
+//! `monitor` publishes JSON lines to the `hub`, and `server` streams them to the page. A devnet publishes its trace to the same
+//! hub, and adds closures: a [`monitor::Supervisor`] for its own knowledge, and [`server::Controls`] for the page's actions.
 //!
 //! This library is internal to `pbft`, and its API may change in any release.
 
 #![allow(missing_docs, reason = "an internal library")]
 
 mod assets;
-pub mod control;
 pub mod hub;
 pub mod monitor;
 pub mod server;
-pub mod trace;
+pub mod summary;
 
 use pbft_process::escape;
 use serde_json::Value;
@@ -19,16 +19,17 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The wall clock, in microseconds since 1970.
-fn now() -> u64 {
+pub fn now() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| u64::try_from(time.as_micros()).unwrap_or(u64::MAX))
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// Locks a mutex, even a poisoned one.
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Shortens text of unknown length, such as a key or a replica's claim.
-fn shorten(text: &str, characters: usize) -> String {
+pub fn shorten(text: &str, characters: usize) -> String {
     let mut short: String = text.chars().take(characters).collect();
     if short.len() < text.len() {
         short.push('…');

@@ -2,12 +2,12 @@
 
 use super::backup_file::{Extent, failure, invalid, open};
 use crate::commands::data::lock_failure;
-use crate::commands::replica::{home_failure, load};
 use pbft_backup::FetchOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, print_text};
 use pbft_files::paths::make_folder;
 use pbft_message::Authenticator;
+use pbft_node::Home;
 use pbft_process::ExitCode;
 use pbft_replica::{RestoredInto, restore_backup, verify_backup};
 use pbft_storage::{FileDisk, Journal};
@@ -43,14 +43,14 @@ impl Restore {
     }
 
     fn restore(&self) -> Result<Output, Failure> {
-        let home = load(&self.home)?;
+        let home = Home::load(&self.home)?;
         let authenticator = Authenticator::new(home.genesis.clone());
         let backup = self.fetch.fetch(&self.file, home.genesis.cluster_id(), &self.home)?;
         let contents = verify_backup(open(backup.path())?, &authenticator).map_err(invalid)?;
         let data = home.data();
         make_folder(&data)?;
         let disk = FileDisk::open(&data).map_err(lock_failure)?;
-        let identity = home.data_identity().map_err(home_failure)?;
+        let identity = home.data_identity()?;
         // The journal of a replica that has never started is not bound to a cluster yet.
         Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
         let into = restore_backup((disk.share(), disk), &identity, open(backup.path())?, &contents).map_err(failure)?;

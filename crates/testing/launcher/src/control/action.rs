@@ -1,6 +1,5 @@
 //! The body of `POST /api/control`, and its answer.
 
-use pbft_command::failure::Failure;
 use pbft_message::{ReplicaId, SequenceNumber};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -61,18 +60,5 @@ pub(crate) struct Outcome {
 impl Outcome {
     pub(crate) const fn text(text: String) -> Self {
         Self { text, sequence: None, value: None, latency_ms: None }
-    }
-}
-
-pub(crate) enum ControlError {
-    /// The action makes no sense, and nothing was done.
-    Invalid(String),
-    /// The action did not succeed, but may later.
-    Failed(String),
-}
-
-impl From<Failure> for ControlError {
-    fn from(failure: Failure) -> Self {
-        Self::Failed(failure.message)
     }
 }

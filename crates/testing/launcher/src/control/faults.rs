@@ -1,11 +1,11 @@
 //! Injects faults into a devnet, and removes them again.
 
-use super::action::ControlError;
 use super::testbed::{Member, QUERY_TIMEOUT, Testbed};
-use crate::monitor::{ProcessState, never_votes};
 use pbft_byzantine::{Lie, UnknownStrategy};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::{is_voting, name_replicas};
+use pbft_live_view::monitor::{ProcessState, never_votes};
+use pbft_live_view::server::ControlError;
 use pbft_localnet::{ClusterStatus, Link, Signal, wait_until};
 use pbft_message::ReplicaReport;
 use pbft_testnet::cluster::start_replica;

@@ -1,6 +1,5 @@
 //! Adds and replaces a devnet's replicas, as its operator (R22).
 
-use super::action::ControlError;
 use super::faults::WAIT_TIMEOUT;
 use super::testbed::{MAX_REPLICAS, Member, Testbed, unused_port};
 use pbft_command::client_home::{connect, load_client_home, read_toml};
@@ -8,6 +7,7 @@ use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::is_voting;
 use pbft_diagnosis::submit_change::submit_change;
 use pbft_files::Limit;
+use pbft_live_view::server::ControlError;
 use pbft_localnet::{Keys, write_replica_home};
 use pbft_message::{Address, Amendment, ReplicaId, SignedChange};
 use pbft_testnet::cluster::start_replica;

@@ -1,9 +1,10 @@
 //! The requests that the page sends: single puts and gets, and a steady load.
 
-use super::action::{ControlError, Outcome, RequestAction};
-use crate::lock;
+use super::action::{Outcome, RequestAction};
 use crate::trace::{Collector, describe_operation};
 use pbft_client::{Client, ClientError};
+use pbft_live_view::lock;
+use pbft_live_view::server::ControlError;
 use pbft_message::Blob;
 use pbft_services::kv::{ActionResult, Command, KeyRange, Put, Range, Response, ResponseBody};
 use std::sync::{Arc, Mutex};

@@ -3,19 +3,20 @@
 //! The [`Cluster`] and its links number replicas in order of creation. Such a *slot* differs from the replica's id once a member has
 //! been removed, so ids are translated through the signing key.
 
-use super::action::{ClusterAction, ControlError};
+use super::action::ClusterAction;
+use super::dispatch::{Job, controls};
 use super::logs::follow_logs;
 use super::requests::Requests;
-use super::{Controls, Job, QUEUE_CAPACITY};
-use crate::hub::Hub;
-use crate::monitor::{Local, LocalReplica, Monitor, ProcessState, Supervisor};
-use crate::now;
-use crate::server::Server;
 use crate::trace::Collector;
+use pbft_byzantine::Strategy;
 use pbft_ceremony::Names;
 use pbft_client::Client;
 use pbft_command::failure::Failure;
 use pbft_crypto::PublicKey;
+use pbft_live_view::hub::Hub;
+use pbft_live_view::monitor::{KnownStrategy, Local, LocalReplica, Monitor, ProcessState, Supervisor};
+use pbft_live_view::now;
+use pbft_live_view::server::{ControlError, Server};
 use pbft_localnet::{Cluster, Link};
 use pbft_message::{Chain, Epoch, ReplicaId};
 use pbft_testnet::cluster::{configured_client, free_ports};
@@ -107,18 +108,23 @@ impl<'a, 'c> Testbed<'a, 'c> {
 
     /// Serves the page. Never returns.
     pub async fn run(&self, server: Server) {
-        let (jobs, queue) = mpsc::channel(QUEUE_CAPACITY);
-        let controls = Controls { requests: self.requests.clone(), jobs };
+        let (controls, queue) = controls(self.requests.clone());
         let _server = AbortOnDropHandle::new(tokio::spawn(server.serve(self.hub.clone(), Some(controls))));
         let _collector = AbortOnDropHandle::new(tokio::spawn(self.collector.clone().run(self.hub.clone())));
         let addresses = self.cluster.borrow().addresses.iter().map(SocketAddr::to_string).collect();
+        let supervisor = Supervisor {
+            local: &|chain| self.local(chain),
+            recipients: &|signature| self.collector.recipients(signature),
+            set_rate: &|rate, executed| self.collector.set_rate(rate, executed),
+            take_latencies: &|| self.requests.take_latencies(),
+        };
         let monitor = Monitor {
             hub: &self.hub,
             client: self.observer.clone(),
             addresses,
             names: Names::default(),
             timeout: QUERY_TIMEOUT,
-            supervisor: Some(self),
+            supervisor: Some(supervisor),
         };
         let logs = self.hub.while_watched(|| follow_logs(&self.hub, &self.observer, || self.logs()));
         tokio::join!(monitor.run(), logs, self.perform_jobs(queue), self.follow_epochs());
@@ -194,33 +200,22 @@ impl<'a, 'c> Testbed<'a, 'c> {
     fn logs(&self) -> Vec<(ReplicaId, PathBuf)> {
         self.members().iter().map(|member| (member.id, self.cluster.borrow().log_path(member.slot))).collect()
     }
-}
 
-impl Supervisor for Testbed<'_, '_> {
     fn local(&self, chain: &Chain) -> Local {
         let members = self.members_in(chain);
         let id = |slot: &ReplicaId| members.iter().find(|member| member.slot == *slot).map(|member| member.id);
         let replica = |member: &Member| {
-            let (lie, is_traced) = (self.collector.lie(member.key), self.collector.is_tracing(member.key));
+            let lie = self.collector.lie(member.key).map(|lie| lie.to_string());
+            let is_traced = self.collector.is_tracing(member.key);
             (member.id, LocalReplica { process: self.process(*member), lie, is_traced })
         };
+        let known = |strategy: &Strategy| KnownStrategy { name: strategy.name(), description: strategy.summary() };
         Local {
             replicas: members.iter().map(replica).collect(),
             cut: self.slots.borrow().cut.iter().filter_map(|(a, b)| id(a).zip(id(b))).collect(),
             load: self.requests.has_load(),
             busy: self.busy.borrow().clone(),
+            strategies: Strategy::ALL.iter().map(known).collect(),
         }
-    }
-
-    fn recipients(&self, signature: &str) -> BTreeSet<ReplicaId> {
-        self.collector.recipients(signature)
-    }
-
-    fn set_rate(&self, rate: u64, executed: u64) {
-        self.collector.set_rate(rate, executed);
-    }
-
-    fn take_latencies(&self) -> Vec<Duration> {
-        self.requests.take_latencies()
     }
 }

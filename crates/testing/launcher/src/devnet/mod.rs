@@ -8,6 +8,8 @@ mod restart;
 
 pub use options::Devnet;
 
+use crate::control::{MAX_REPLICAS, Testbed};
+use crate::trace::Collector;
 use display::StatusDisplay;
 use events::{Event, Rates};
 use options::{BASE_PORT, CLIENTS, REPLICAS};
@@ -19,9 +21,7 @@ use pbft_command::output::{Format, print_json, print_text};
 use pbft_command::signals::exit_signal;
 use pbft_gateway::{Gateway, GatewayConfig};
 use pbft_gateway_program::bind as bind_gateway;
-use pbft_live_view::control::{MAX_REPLICAS, Testbed};
 use pbft_live_view::server::Server;
-use pbft_live_view::trace::Collector;
 use pbft_localnet::{Cluster, ClusterStatus, Link, QUERY_TIMEOUT};
 use pbft_message::{Chain, ReplicaId};
 use pbft_process::{ExitCode, escape};

@@ -1,12 +1,12 @@
 //! The options of `pbft devnet`.
 
+use crate::control::{MAX_REPLICAS, Spare};
 use pbft_bench::strategies::parse_liar;
 use pbft_byzantine::{Lie, Strategy};
 use pbft_ceremony::profile::Profile;
 use pbft_command::failure::Failure;
 use pbft_command::output::FormatOption;
 use pbft_gateway_program::DEFAULT_ADDRESS;
-use pbft_live_view::control::{MAX_REPLICAS, Spare};
 use pbft_live_view::server::DEFAULT_PORT;
 use pbft_localnet::{Link, Links};
 use pbft_message::ReplicaId;

@@ -1,7 +1,6 @@
 //! Finds the network that an earlier `pbft devnet` or `pbft testnet` left in a directory.
 
 use super::options::Devnet;
-use crate::commands::replica::load;
 use pbft_ceremony::profile::Profile;
 use pbft_command::client_home::read_genesis;
 use pbft_command::failure::Failure;
@@ -21,7 +20,7 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     let refuse = |problem: String| Failure::new(ExitCode::Io, "Exists", format!("{} holds a network {problem}", folder.display()));
     let genesis = read_genesis(&folder.join("genesis.toml"))?;
     let loaded: Vec<Home> =
-        genesis.replica_ids().map(|id| load(&folder.join(format!("replica-{id}")))).collect::<Result<_, _>>()?;
+        genesis.replica_ids().map(|id| Home::load(&folder.join(format!("replica-{id}")))).collect::<Result<_, _>>()?;
     let addresses: Vec<SocketAddr> = loaded.iter().map(|home| home.config.listen_clients.unwrap_or(home.config.listen)).collect();
     if !genesis.test_network || !addresses.iter().all(|address| address.ip().is_loopback()) {
         return Err(refuse("that is not a local test network: start its replicas with pbftd start".to_owned()));

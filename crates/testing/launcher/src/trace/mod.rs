@@ -9,4 +9,3 @@ mod timeline;
 
 pub use collector::Collector;
 pub(crate) use describe::describe_operation;
-pub(crate) use record::Summary;

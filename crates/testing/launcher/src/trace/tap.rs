@@ -3,11 +3,12 @@
 //! The strategy changes while the replica runs, because a primary that restarts leaves its view (R15) and so could never lie in it.
 
 use super::describe::{sent_message, sent_reply};
-use super::record::{Applied, Record, Settings, Summary, signature_hex};
+use super::record::{Applied, Record, Settings};
 use super::sampling::Sampling;
-use crate::lock;
 use pbft_byzantine::Lie;
 use pbft_crypto::PublicKey;
+use pbft_live_view::lock;
+use pbft_live_view::summary::{Summary, signature_hex};
 use pbft_message::{Chain, HandOff, Message, NULL_DIGEST, ReplicaId, ReplicaMessage, Reply, codec};
 use pbft_protocol::{Now, Outbound, Outgoing, Traffic};
 use std::io::{self, BufRead, BufReader, BufWriter, Write};

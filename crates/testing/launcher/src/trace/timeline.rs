@@ -1,6 +1,7 @@
 //! Joins the records of senders, receivers and the devnet's client into the messages that the page draws.
 
-use super::record::{BatchedRequest, Kind, Sent, Summary};
+use super::record::{BatchedRequest, Sent};
+use pbft_live_view::summary::{Kind, Summary};
 use pbft_message::{Chain, ClientId, Configuration, Epoch, ReplicaId, View};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};

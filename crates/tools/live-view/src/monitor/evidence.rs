@@ -1,9 +1,8 @@
 //! The verified evidence that the page shows and offers for download.
 
-use super::supervisor::Supervisor;
 use crate::hub::Hub;
 use crate::now;
-use crate::trace::Summary;
+use crate::summary::Summary;
 use pbft_ceremony::Names;
 use pbft_crypto::PublicKey;
 use pbft_diagnosis::evidence::{Proof, file};
@@ -73,9 +72,9 @@ impl Proofs {
     }
 
     /// Adds the recipients that the trace knows by now. Its records may arrive after the evidence, and are later forgotten.
-    pub fn learn_recipients(&mut self, supervisor: &dyn Supervisor) {
+    pub fn learn_recipients(&mut self, recipients: impl Fn(&str) -> BTreeSet<ReplicaId>) {
         for SentStatement { summary, sent_to } in self.0.iter_mut().flat_map(|item| &mut item.statements) {
-            sent_to.extend(summary.signature.iter().flat_map(|signature| supervisor.recipients(signature)));
+            sent_to.extend(summary.signature.iter().flat_map(|signature| recipients(signature)));
         }
     }
 

@@ -5,9 +5,8 @@ mod state;
 mod supervisor;
 mod throughput;
 
-pub(crate) use state::never_votes;
-pub use supervisor::{Local, Supervisor};
-pub(crate) use supervisor::{LocalReplica, ProcessState};
+pub use state::never_votes;
+pub use supervisor::{KnownStrategy, Local, LocalReplica, ProcessState, Supervisor};
 
 use super::hub::Hub;
 use super::{now, shorten};
@@ -50,7 +49,7 @@ pub struct Monitor<'a> {
     /// Time allowed for a quorum's reports.
     pub timeout: Duration,
     /// `None` for a real cluster.
-    pub supervisor: Option<&'a dyn Supervisor>,
+    pub supervisor: Option<Supervisor<'a>>,
 }
 
 /// The results of the latest queries.
@@ -79,8 +78,10 @@ impl Monitor<'_> {
 
     fn publish_state(&self, latest: &Latest, proofs: &mut Proofs) {
         let Some((chain, reports)) = &latest.reports else { return };
-        self.supervisor.into_iter().for_each(|supervisor| proofs.learn_recipients(supervisor));
-        let local = self.supervisor.map(|supervisor| supervisor.local(chain));
+        if let Some(supervisor) = self.supervisor {
+            proofs.learn_recipients(supervisor.recipients);
+        }
+        let local = self.supervisor.map(|supervisor| (supervisor.local)(chain));
         let mut findings = latest.findings.clone();
         if self.client.is_locked_out() {
             // The replicas may well be healthy.
@@ -117,7 +118,7 @@ impl Monitor<'_> {
             let f = chain.head().amended().max_faulty();
             let rates = throughput.measure(time, &fresh, f);
             if let Some(supervisor) = self.supervisor {
-                supervisor.set_rate(rates.batches, vouched(fresh.values().map(|report| report.executed.0), f).unwrap_or(0));
+                (supervisor.set_rate)(rates.batches, vouched(fresh.values().map(|report| report.executed.0), f).unwrap_or(0));
             }
             if time.duration_since(sampled) >= MIN_SAMPLE_INTERVAL {
                 sampled = time;
@@ -166,7 +167,7 @@ impl Monitor<'_> {
     }
 
     fn publish_sample(&self, per_second: u64) {
-        let mut latencies = self.supervisor.map(Supervisor::take_latencies).unwrap_or_default();
+        let mut latencies = self.supervisor.map(|supervisor| (supervisor.take_latencies)()).unwrap_or_default();
         latencies.sort_unstable();
         let percentile = |percent: usize| {
             latencies.get(latencies.len().saturating_mul(percent) / 100).map(|latency| latency.as_micros() as f64 / 1e3)

@@ -4,7 +4,6 @@ use super::evidence::Proofs;
 use super::supervisor::{Local, ProcessState};
 use super::throughput::vouched;
 use crate::{now, shorten};
-use pbft_byzantine::Strategy;
 use pbft_ceremony::Names;
 use pbft_diagnosis::doctor::Finding;
 use pbft_diagnosis::doctor::observation::{is_fetching_state, is_voting, non_voting_reason};
@@ -60,12 +59,11 @@ pub fn line(
             "high_watermark": report.map(|report| report.condition.high_watermark),
             "lag": report.zip(executed).map(|(report, executed)| executed.saturating_sub(report.executed.0)),
             "health": report.map_or_else(|| "does not answer".to_owned(), health),
-            "strategy": own.and_then(|own| own.lie).map(|lie| lie.to_string()),
+            "strategy": own.and_then(|own| own.lie.as_ref()),
             "traced": own.is_some_and(|own| own.is_traced),
             "accused": proofs.accuses(key),
         }));
     }
-    let strategy = |strategy: &Strategy| json!({ "name": strategy.name(), "description": strategy.summary() });
     let finding = |Finding { severity, code, message, action, .. }: &Finding| json!({ "severity": severity, "code": code, "message": shorten(message, MAX_FINDING), "advice": action });
     json!({
         "type": "state",
@@ -81,7 +79,7 @@ pub fn line(
         "replicas": replicas,
         "cut": local.map(|local| local.cut.clone()).unwrap_or_default(),
         "faults": faults,
-        "strategies": Strategy::ALL.iter().filter(|_| local.is_some()).map(strategy).collect::<Vec<_>>(),
+        "strategies": local.map(|local| local.strategies.as_slice()).unwrap_or_default(),
         "findings": findings.iter().map(finding).collect::<Vec<_>>(),
         "members": listed,
         "evidence": proofs.items(current),
@@ -89,7 +87,7 @@ pub fn line(
 }
 
 /// Whether a replica reports that it has stopped voting for good.
-pub(crate) fn never_votes(report: &ReplicaReport) -> bool {
+pub fn never_votes(report: &ReplicaReport) -> bool {
     matches!(report.condition.silence.as_deref(), Some("learner" | "halted"))
 }
 

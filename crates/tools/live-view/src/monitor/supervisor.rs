@@ -1,40 +1,48 @@
 //! The information that a devnet gives the monitor in addition to the replicas' reports.
 
-use pbft_byzantine::Lie;
 use pbft_message::{Chain, ReplicaId};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// The knowledge that a devnet has beyond its replicas' reports.
-pub trait Supervisor {
-    fn local(&self, chain: &Chain) -> Local;
+#[derive(Clone, Copy)]
+pub struct Supervisor<'a> {
+    pub local: &'a dyn Fn(&Chain) -> Local,
     /// The replicas to which the message with this signature was sent.
-    fn recipients(&self, signature: &str) -> BTreeSet<ReplicaId>;
-    /// Reports the batches a second and the last executed sequence number.
-    fn set_rate(&self, rate: u64, executed: u64);
+    pub recipients: &'a dyn Fn(&str) -> BTreeSet<ReplicaId>,
+    /// Receives the batches a second and the last executed sequence number.
+    pub set_rate: &'a dyn Fn(u64, u64),
     /// The latencies of its own requests since the last call.
-    fn take_latencies(&self) -> Vec<Duration>;
+    pub take_latencies: &'a dyn Fn() -> Vec<Duration>,
 }
 
 /// The state of a devnet's processes and links, with the ids of the current epoch.
 pub struct Local {
     /// The members that the devnet started.
-    pub(crate) replicas: BTreeMap<ReplicaId, LocalReplica>,
-    pub(crate) cut: BTreeSet<(ReplicaId, ReplicaId)>,
-    pub(crate) load: bool,
-    pub(crate) busy: Option<String>,
+    pub replicas: BTreeMap<ReplicaId, LocalReplica>,
+    pub cut: BTreeSet<(ReplicaId, ReplicaId)>,
+    pub load: bool,
+    pub busy: Option<String>,
+    pub strategies: Vec<KnownStrategy>,
 }
 
-pub(crate) struct LocalReplica {
-    pub(crate) process: ProcessState,
-    pub(crate) lie: Option<Lie>,
-    pub(crate) is_traced: bool,
+/// A way to lie that the page offers.
+#[derive(Serialize)]
+pub struct KnownStrategy {
+    pub name: &'static str,
+    pub description: &'static str,
+}
+
+pub struct LocalReplica {
+    pub process: ProcessState,
+    pub lie: Option<String>,
+    pub is_traced: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(crate) enum ProcessState {
+pub enum ProcessState {
     Running,
     Paused,
     Killed,

@@ -1,12 +1,14 @@
 //! The HTTP server of the live view: its port, its connections and their limits.
 
 mod connection;
+mod controls;
 mod guard;
 mod response;
 mod routes;
 mod stream;
 
-use super::control::Controls;
+pub use controls::{ControlError, Controls};
+
 use super::hub::Hub;
 use connection::Connection;
 use guard::Token;

@@ -1,18 +1,17 @@
 //! Answers a request: the page's files for anyone, and `/api` for holders of the token.
 
 use super::connection::Connection;
+use super::controls::{ControlError, Controls};
 use super::guard::{Token, check_site};
 use super::response::{Response, document, error, file};
 use super::stream;
 use crate::assets::ASSETS;
-use crate::control::{ControlError, Controls};
 use crate::hub::Hub;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{CONTENT_DISPOSITION, HeaderValue};
 use hyper::{Method, Request, StatusCode};
-use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -55,12 +54,8 @@ impl Routes {
         let Some(controls) = &self.controls else {
             return error(StatusCode::FORBIDDEN, "this view is read-only: only pbft devnet --web has controls");
         };
-        let action = match serde_json::from_slice(&bytes) {
-            Ok(action) => action,
-            Err(problem) => return error(StatusCode::BAD_REQUEST, &format!("not a control: {problem}")),
-        };
-        match controls.perform(action).await {
-            Ok(outcome) => document(StatusCode::OK, &json!(outcome)),
+        match controls(bytes).await {
+            Ok(outcome) => document(StatusCode::OK, &outcome),
             Err(ControlError::Invalid(text)) => error(StatusCode::BAD_REQUEST, &text),
             Err(ControlError::Failed(text)) => error(StatusCode::SERVICE_UNAVAILABLE, &text),
         }
