@@ -21,46 +21,28 @@ use pbft_files::size;
 use pbft_message::{Chain, NEWEST_PROTOCOL};
 use pbft_network::BindError;
 use pbft_protocol::agreement::NonVotingReason;
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
-use pbft_services::kv::KeyValueStore;
-use pbft_services::null::NullService;
+use pbft_protocol::service::Service;
 use pbft_storage::{ChunkFiles, FileDisk, Identity, LockError, Overlay};
 use rustix::fs::{Access, access};
 use std::io::ErrorKind;
 use std::net::{TcpListener, UdpSocket};
-use std::sync::Arc;
 
 /// Less free space than this may not hold the journal's next segment.
 const MIN_FREE_BYTES: u64 = 64 << 20;
 
-/// Returns the error that starting a replica from this home would give, or else a list of warnings.
+/// Returns the error that starting a replica of `service` from this home would give, or else a list of warnings.
 ///
-/// Any service name is accepted, because the caller supplies the service. Use [`check_with`] to let that service examine the saved
-/// state too. The data and ports of a running replica are not examined, and a warning says so.
-pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
-    match home.genesis.service.name.as_str() {
-        "kv" => check_with(home, KeyValueStore::new(&home.genesis.service)),
-        "null" => check_with(home, NullService),
-        _ => check_home(home, UnknownService::default(), Replay::Ignored),
-    }
-}
-
-/// Like [`check`], for a replica of `service`, which must be in its initial state.
+/// The service must be in its initial state. Checking `service.name` in the genesis is up to the caller. The data and ports of a
+/// running replica are not examined, and a warning says so.
 ///
 /// It recovers the replica as a start does, and so takes as much time and memory. All changes to the data stay in memory. It also
 /// fails if the batches of an ended epoch give another state than the replicas certified.
 pub fn check_with<S: Service>(home: &Home, service: S) -> Result<Vec<String>, RunError> {
-    check_home(home, service, Replay::Compared)
+    check(home, Box::new(service), Vec::new())
 }
 
-/// Whether the replayed state must be the certified one. A stand-in for the service cannot reach that state.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Replay {
-    Compared,
-    Ignored,
-}
-
-fn check_home<S: Service>(home: &Home, mut service: S, replay: Replay) -> Result<Vec<String>, RunError> {
+/// Like [`check_with`], and lists the caller's warnings about the service's settings among those about the genesis.
+pub fn check(home: &Home, mut service: Box<dyn Service>, service_warnings: Vec<String>) -> Result<Vec<String>, RunError> {
     home.check_data()?;
     let config = home.path.join("config.toml");
     if let Some(address) = home.config.repeated_address() {
@@ -84,7 +66,8 @@ fn check_home<S: Service>(home: &Home, mut service: S, replay: Replay) -> Result
     let replicas = &home.config.replicas;
     let of_config =
         [config_warnings(&home.config), unused_routes(&routes, replicas, &chain), overruled_addresses(&routes, replicas, &chain)];
-    for (file, found) in [(config, of_config.concat()), (home.path.join("genesis.toml"), genesis_warnings(&home.genesis))] {
+    let of_genesis = [genesis_warnings(&home.genesis), service_warnings];
+    for (file, found) in [(config, of_config.concat()), (home.path.join("genesis.toml"), of_genesis.concat())] {
         warnings.extend(found.into_iter().map(|warning| format!("{}: {warning}", file.display())));
     }
     if chain.head().replica_with(home.signing_key.public()).is_none() && next_keys.is_none() {
@@ -105,7 +88,7 @@ fn check_home<S: Service>(home: &Home, mut service: S, replay: Replay) -> Result
         check_limits(home, &chain)?;
         warnings.push(format!("{} was not examined, because the replica is running: stop it and check again", data.display()));
     } else {
-        warnings.extend(try_recovery(home, (chain, identity), service, replay)?);
+        warnings.extend(try_recovery(home, (chain, identity), service)?);
         warnings.extend(check_ports(home)?);
         warnings.extend(tcp::check(home)?);
     }
@@ -144,19 +127,14 @@ fn check_versions(home: &Home, chain: &Chain, service: &impl Service) -> Result<
 }
 
 /// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote.
-fn try_recovery<S: Service>(
-    home: &Home,
-    (chain, identity): (Chain, Identity),
-    service: S,
-    replay: Replay,
-) -> Result<Vec<String>, RunError> {
+fn try_recovery(home: &Home, (chain, identity): (Chain, Identity), service: Box<dyn Service>) -> Result<Vec<String>, RunError> {
     let path = home.data();
     let writable = access(&path, Access::WRITE_OK).map_err(|error| LockError::Io { directory: path.clone(), source: error.into() });
     writable.and_then(|()| FileDisk::check_lock_file(&path)).map_err(HomeError::Lock)?;
     let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
     let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
     let recovered = recover_replica((home, &identity, disks), service, chain, Clock::start(), &verification_pool()?)?;
-    if let Some(sequence) = recovered.diverged.filter(|_| replay == Replay::Compared) {
+    if let Some(sequence) = recovered.diverged {
         return Err(RunError::ReplayDiffers { path, sequence });
     }
     let damaged =
@@ -189,39 +167,4 @@ fn check_ports(home: &Home) -> Result<Vec<String>, RunError> {
         Err(source) => return Err(HttpError::Socket { address, source }.into()),
     }
     Ok(warnings)
-}
-
-/// Stands in for a service that this program does not contain. It accepts any state and any version.
-#[derive(Clone, Copy, Debug, Default)]
-struct UnknownService {
-    chunks: u32,
-}
-
-impl Service for UnknownService {
-    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
-        Vec::new()
-    }
-
-    fn snapshot(&self) -> Arc<dyn Snapshot> {
-        Arc::new(*self)
-    }
-
-    fn max_version(&self) -> u32 {
-        u32::MAX
-    }
-
-    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        self.chunks = u32::try_from(chunks.len()).unwrap_or(u32::MAX);
-        Ok(())
-    }
-}
-
-impl Snapshot for UnknownService {
-    fn chunk_count(&self) -> u32 {
-        self.chunks
-    }
-
-    fn chunk(&self, _index: u32) -> Vec<u8> {
-        Vec::new()
-    }
 }

@@ -17,9 +17,6 @@ pub enum RunError {
     /// The home is not usable.
     #[error(transparent)]
     Home(#[from] HomeError),
-    /// The service that the genesis names is not built in.
-    #[error("the genesis names the service {0:?}, but this program has only kv and null")]
-    UnknownService(String),
     /// The journal could not be opened.
     #[error(
         "the journal in {path} is not usable: {source}. If it is lost, run pbft member restore. Or move {path} away and start \
@@ -119,7 +116,7 @@ impl RunError {
         match self {
             Self::Home(error) => error.exit_code(),
             // A disk failure may be gone at the next start; damaged or foreign data will not be.
-            Self::UnknownService(_) | Self::Journal { .. } | Self::ReplayDiffers { .. } => ExitCode::Configuration,
+            Self::Journal { .. } | Self::ReplayDiffers { .. } => ExitCode::Configuration,
             Self::Recovery { source, .. } => recovery_exit_code(source),
             _ => ExitCode::Io,
         }

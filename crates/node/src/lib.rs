@@ -33,11 +33,9 @@ mod version;
 
 pub use check::{check, check_with};
 pub use error::RunError;
-pub use lifecycle::{BUILT_IN_SERVICES, run, run_named_service, run_with};
+pub use lifecycle::{run, run_with};
 pub use pbft_network::NetworkConfig;
-#[doc(hidden)]
-pub use pbft_process::unknown_variables;
-pub use pbft_process::{ExitCode, LogFormat, escape, escape_json, parse_command_line, print_error, start_logging, stop_on_signals};
+pub use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
 pub use setup::arguments;
 pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig};
 pub use setup::home::{Home, initialise_data, is_development_key};

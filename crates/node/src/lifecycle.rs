@@ -16,8 +16,6 @@ use pbft_network::BindError;
 use pbft_process::NonBlockingLog;
 use pbft_protocol::Outbound;
 use pbft_protocol::service::Service;
-use pbft_services::kv::KeyValueStore;
-use pbft_services::null::NullService;
 use pbft_storage::{Identity, LockError};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -29,33 +27,6 @@ use tokio_util::sync::CancellationToken;
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(30);
 const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The services that [`run_named_service`] can run.
-pub const BUILT_IN_SERVICES: [&str; 2] = ["kv", "null"];
-
-/// Runs a replica of the built-in service that its genesis names, until `stop` is cancelled.
-pub async fn run_named_service(home: Home, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
-    named_service(home, outbound, stop).await
-}
-
-/// The box has the daemon compiled once, here. A bare future would be compiled again in each program that awaits it.
-#[inline(never)]
-fn named_service(
-    home: Home,
-    outbound: Option<Outbound>,
-    stop: CancellationToken,
-) -> Pin<Box<dyn Future<Output = Result<(), RunError>> + Send>> {
-    Box::pin(async move {
-        match home.genesis.service.name.as_str() {
-            "kv" => {
-                let parameters = home.genesis.service.clone();
-                run_with(home, || KeyValueStore::new(&parameters), outbound, stop).await
-            }
-            "null" => run_with(home, || NullService, outbound, stop).await,
-            other => Err(RunError::UnknownService(other.to_owned())),
-        }
-    })
-}
-
 /// Runs one replica of `service` until `stop` is cancelled or a change removes it. Needs a multi-threaded tokio runtime.
 ///
 /// `outbound` intercepts outgoing messages; an honest replica passes `None`. After a rotation of its keys, the replica must be
@@ -65,7 +36,13 @@ fn named_service(
 ///
 /// ```no_run
 /// use pbft_node::{Home, LogFormat, block_on, run, start_logging, stop_on_signals};
-/// # use pbft_services::null::NullService as YourService;
+/// # use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+/// # struct YourService;
+/// # impl Service for YourService {
+/// #     fn execute(&mut self, _: &Context, _: &[u8]) -> Vec<u8> { Vec::new() }
+/// #     fn snapshot(&self) -> std::sync::Arc<dyn Snapshot> { std::sync::Arc::new(Vec::<u8>::new()) }
+/// #     fn restore(&mut self, _: Vec<Vec<u8>>) -> Result<(), RestoreError> { Ok(()) }
+/// # }
 ///
 /// fn main() -> Result<(), Box<dyn std::error::Error>> {
 ///     start_logging(LogFormat::Text);
@@ -74,7 +51,7 @@ fn named_service(
 /// }
 /// ```
 pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
-    let mut service = Some(service);
+    let mut service: Option<Box<dyn Service>> = Some(Box::new(service));
     run_all_keys(home, || service.take(), outbound, stop).await
 }
 
@@ -86,12 +63,12 @@ pub async fn run_with<S: Service>(
     outbound: Option<Outbound>,
     stop: CancellationToken,
 ) -> Result<(), RunError> {
-    run_all_keys(home, || Some(new_service()), outbound, stop).await
+    run_all_keys(home, || Some(Box::new(new_service())), outbound, stop).await
 }
 
-async fn run_all_keys<S: Service>(
+async fn run_all_keys(
     mut home: Home,
-    mut new_service: impl FnMut() -> Option<S>,
+    mut new_service: impl FnMut() -> Option<Box<dyn Service>>,
     mut outbound: Option<Outbound>,
     stop: CancellationToken,
 ) -> Result<(), RunError> {
@@ -111,7 +88,7 @@ async fn run_all_keys<S: Service>(
         };
         require_signer(&home.signing_key);
         let service = new_service().ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
-        match run_with_keys(home.clone(), (chain.clone(), identity), service, outbound.take(), damaged_chunks, &stop).await {
+        match run_boxed(home.clone(), (chain.clone(), identity), service, outbound.take(), damaged_chunks, &stop).await {
             Ok(Ended::Stopped) => return Ok(()),
             Ok(Ended::Retired(newest)) => {
                 let Some(keys) = home.next_keys()?.filter(|[signing, _]| was_admitted(&newest, signing.public())) else {
@@ -139,6 +116,19 @@ async fn run_all_keys<S: Service>(
             Err(error) => return Err(error),
         }
     }
+}
+
+/// The box has the daemon compiled once, here. A bare future would be compiled again in each program that awaits it.
+#[inline(never)]
+fn run_boxed(
+    home: Arc<Home>,
+    membership: (Chain, Identity),
+    service: Box<dyn Service>,
+    outbound: Option<Outbound>,
+    damaged_chunks: u64,
+    stop: &CancellationToken,
+) -> Pin<Box<dyn Future<Output = Result<Ended, RunError>> + Send + '_>> {
+    Box::pin(run_with_keys(home, membership, service, outbound, damaged_chunks, stop))
 }
 
 /// Finds the keys to run with, a chain that admits them, and the identity of the data.

@@ -1,10 +1,12 @@
 //! `pbftd`, the daemon that runs one honest replica.
 
+use pbft_built_in::Constructor;
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
-use pbft_node::{
-    BUILT_IN_SERVICES, ExitCode, Home, LogFormat, ReplicaConfig, RunError, block_on, escape, healthcheck, parse_command_line,
-    print_error, rejoin, repair, run_named_service, start_logging, stop_on_signals, unknown_variables,
+use pbft_node::{Home, ReplicaConfig, block_on, healthcheck, rejoin, repair, run_with};
+use pbft_process::{
+    ExitCode, LogFormat, escape, parse_command_line, print_error, start_logging, stop_on_signals, unknown_variables,
 };
+use pbft_services::kv;
 use std::io::{ErrorKind, Write};
 
 // jemalloc is faster than glibc's allocator and uses less memory (docs/internals/performance.md). Other systems use their own.
@@ -65,8 +67,9 @@ fn print_warnings(warnings: &[String]) {
 
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
-    let warnings =
-        check_service(&home).and_then(|()| pbft_node::check(&home)).map_err(|error| (error.to_string(), error.exit_code()))?;
+    let service = constructor(&home)?(&home.genesis.service);
+    let checked = pbft_node::check(&home, service, kv::genesis_warnings(&home.genesis));
+    let warnings = checked.map_err(|error| (error.to_string(), error.exit_code()))?;
     print_warnings(&warnings);
     let chain = home.chain().map_err(|error| (error.to_string(), error.exit_code()))?;
     let (members, cluster) = (chain.head().amended(), chain.cluster_id());
@@ -88,9 +91,8 @@ fn check(arguments: &HomeArguments) -> Outcome {
 }
 
 /// Refuses a service that this program does not contain.
-fn check_service(home: &Home) -> Result<(), RunError> {
-    let service = &home.genesis.service.name;
-    if BUILT_IN_SERVICES.contains(&service.as_str()) { Ok(()) } else { Err(RunError::UnknownService(service.clone())) }
+fn constructor(home: &Home) -> Result<Constructor, (String, ExitCode)> {
+    pbft_built_in::constructor(&home.genesis.service.name).map_err(|error| (error.to_string(), ExitCode::Configuration))
 }
 
 fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
@@ -117,7 +119,8 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
     let outcome = block_on(async {
         let stop = stop_on_signals().map_err(io_error)?;
         let home = prepare(arguments, as_learner)?;
-        run_named_service(home, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
+        let (new_service, parameters) = (constructor(&home)?, home.genesis.service.clone());
+        run_with(home, || new_service(&parameters), None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
     });
     outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
 }

@@ -3,6 +3,9 @@
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::sync::Arc;
 
+/// The null service's name in a genesis.
+pub const NAME: &str = "null";
+
 /// Ignores every operation and returns an empty result. Its state is one empty chunk that never changes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NullService;

@@ -6,13 +6,18 @@ use crate::offline::testnet;
 use pbft_crypto::Digest;
 use pbft_localnet::free_ports;
 use pbft_message::SequenceNumber;
-use pbft_node::{Home, RunError, check, check_with, initialise_data};
+use pbft_node::{Home, RunError, check_with, initialise_data};
 use pbft_protocol::service::{Context, Service};
 use pbft_services::kv::{KeyValueStore, Operation};
 use serde_json::json;
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::sync::Arc;
+
+/// Checks the home of a replica of the store.
+pub fn check(home: &Home) -> Result<Vec<String>, RunError> {
+    check_with(home, KeyValueStore::new(&home.genesis.service))
+}
 
 #[test]
 fn drain_needs_no_keys() {

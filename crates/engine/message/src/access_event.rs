@@ -1,18 +1,18 @@
-//! The changes of access rights that the executor reports to the key-value store, from store version 5 on (R37).
+//! The changes of access rights that the executor reports to a service that has a policy (R37).
 
 use crate::{Approval, Change, ClientId, PolicyChange};
 
 /// An event whose signatures the executor has verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AccessEvent {
-    /// Enough operators have approved a change of the policy, which the store is to apply and record.
+    /// Enough operators have approved a change of the policy, which the service is to apply and record.
     PolicyChange {
         /// The change.
         change: PolicyChange,
         /// The operators that have signed it.
         approvers: Vec<ClientId>,
     },
-    /// A change of the configuration has been executed, and the store is to record it.
+    /// A change of the configuration has been executed, and the service is to record it.
     ConfigurationChange {
         /// The change.
         change: Change,

@@ -88,6 +88,9 @@ fn only_in_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32
     if deserializer.is_human_readable() { Option::deserialize(deserializer) } else { Ok(None) }
 }
 
+/// The service of a genesis that names none. Existing genesis files and their cluster ids depend on this value.
+pub(crate) const DEFAULT_SERVICE: &str = "kv";
+
 /// The replicated service and its limits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -129,7 +132,7 @@ impl Default for Parameters {
 impl Default for ServiceParameters {
     fn default() -> Self {
         Self {
-            name: "kv".to_owned(),
+            name: DEFAULT_SERVICE.to_owned(),
             max_key_bytes: 4 << 10,
             max_value_bytes: 1 << 20,
             max_range_entries: 1000,

@@ -7,12 +7,13 @@
 //! The name is stored data and part of the cluster id, so every name must keep its meaning, however odd it is. Add no suffix: a
 //! further setting is an ordinary field that is left out while it has its default, like `parameters.first_threshold`.
 
+use crate::genesis::DEFAULT_SERVICE;
 use crate::{FAST_PATH_PROTOCOL, Genesis, QUOTA_BYTES, ServiceSettings};
 use pbft_crypto::Digest;
 use std::ops::Range;
 
 const OPEN: &str = " (";
-const STORE: &str = "store ";
+const SETTINGS: &str = "store ";
 const QUOTA: &str = ", quota ";
 const PROTOCOL: &str = "protocol version ";
 const ACCOUNTS: &str = "with accounts";
@@ -22,7 +23,7 @@ const STATE: &str = ", from state ";
 /// The suffixes of a name. Only the last of each kind counts, and if that one is malformed, the name has none of its kind.
 #[derive(Default)]
 struct Suffixes<'a> {
-    store: Option<Suffix<ServiceSettings>>,
+    settings: Option<Suffix<ServiceSettings>>,
     protocol: Option<Suffix<u16>>,
     has_accounts: bool,
     /// Names that are separated by commas.
@@ -45,8 +46,8 @@ impl<'a> Suffixes<'a> {
             let closed = rest.split_once(')');
             let text = closed.map(|(text, _)| text);
             let place = start..name.len().saturating_sub(closed.map_or(0, |(_, after)| after.len()));
-            if rest.starts_with(STORE) {
-                suffixes.store = text.and_then(parse_store).map(|value| Suffix { value, place });
+            if rest.starts_with(SETTINGS) {
+                suffixes.settings = text.and_then(parse_settings).map(|value| Suffix { value, place });
             } else if rest.starts_with(PROTOCOL) {
                 suffixes.protocol = text.and_then(parse_protocol).map(|value| Suffix { value, place });
             } else if rest.starts_with(FOUNDERS) {
@@ -59,8 +60,8 @@ impl<'a> Suffixes<'a> {
     }
 }
 
-fn parse_store(text: &str) -> Option<ServiceSettings> {
-    let (version, quota) = text.strip_prefix(STORE)?.split_once(QUOTA)?;
+fn parse_settings(text: &str) -> Option<ServiceSettings> {
+    let (version, quota) = text.strip_prefix(SETTINGS)?.split_once(QUOTA)?;
     let settings = ServiceSettings { version: version.parse().ok()?, quota_bytes: quota.parse().ok()? };
     (settings.version > 0 && QUOTA_BYTES.contains(&settings.quota_bytes)).then_some(settings)
 }
@@ -81,10 +82,15 @@ impl Genesis {
         Suffixes::parse(&self.name)
     }
 
-    /// The settings of epoch 0. Only the key-value store can start with others than the default.
+    /// Whether the name can hold the service's settings. The format gives that suffix a meaning only for the default service.
+    pub fn has_service_settings(&self) -> bool {
+        self.service.name == DEFAULT_SERVICE
+    }
+
+    /// The settings of epoch 0.
     pub fn service_settings(&self) -> ServiceSettings {
-        let store = self.suffixes().store.filter(|_| self.service.name == "kv");
-        store.map(|suffix| suffix.value).unwrap_or_default()
+        let settings = self.suffixes().settings.filter(|_| self.has_service_settings());
+        settings.map(|suffix| suffix.value).unwrap_or_default()
     }
 
     /// The protocol version of epoch 0. For an [amended](crate::Configuration::amended) genesis, it is that of its epoch.
@@ -123,8 +129,8 @@ impl Genesis {
         if let Some(protocol) = Suffixes::parse(&name).protocol {
             name.replace_range(protocol.place, "");
         }
-        if let Some(store) = Suffixes::parse(&name).store {
-            name.replace_range(store.place, "");
+        if let Some(settings) = Suffixes::parse(&name).settings {
+            name.replace_range(settings.place, "");
         }
         match Suffixes::parse(&name).founders {
             Some(founders) => name.replace(&format!("{OPEN}{FOUNDERS}{founders})"), ""),
@@ -135,8 +141,8 @@ impl Genesis {
     /// Makes the cluster start with these settings, which changes its id. The quota must be within [`QUOTA_BYTES`].
     pub fn set_service_settings(&mut self, settings: ServiceSettings) {
         let ServiceSettings { version, quota_bytes } = settings;
-        let text = (settings != ServiceSettings::default()).then(|| format!("{STORE}{version}{QUOTA}{quota_bytes}"));
-        self.write_suffix(self.suffixes().store.map(|suffix| suffix.place), text);
+        let text = (settings != ServiceSettings::default()).then(|| format!("{SETTINGS}{version}{QUOTA}{quota_bytes}"));
+        self.write_suffix(self.suffixes().settings.map(|suffix| suffix.place), text);
     }
 
     /// Makes the cluster start with this protocol version, which changes its id.
@@ -178,7 +184,7 @@ impl Genesis {
 mod tests {
     use super::*;
 
-    const SMALL_STORE: ServiceSettings = ServiceSettings { version: 2, quota_bytes: 1024 };
+    const SMALL_QUOTA: ServiceSettings = ServiceSettings { version: 2, quota_bytes: 1024 };
 
     /// A genesis with this name, in which `ROOT` stands for a digest.
     fn named(name: &str) -> Genesis {
@@ -190,13 +196,13 @@ mod tests {
     #[test]
     fn all_suffixes_share_the_name() {
         let mut genesis = named("a");
-        genesis.set_service_settings(SMALL_STORE);
+        genesis.set_service_settings(SMALL_QUOTA);
         genesis.set_protocol_version(2);
         genesis.require_accounts();
         genesis.add_founders(&["b", "c"]);
         genesis.set_initial_state(Digest::ZERO);
         assert_eq!(genesis, named("a (store 2, quota 1024) (protocol version 2) (with accounts) (founders b,c), from state ROOT"));
-        assert_eq!((genesis.service_settings(), genesis.protocol_version()), (SMALL_STORE, 2));
+        assert_eq!((genesis.service_settings(), genesis.protocol_version()), (SMALL_QUOTA, 2));
         assert_eq!((genesis.has_accounts(), genesis.founders(), genesis.initial_state()), (true, Some("b,c"), Some(Digest::ZERO)));
         assert_eq!(genesis.display_name(), named("a (with accounts), from state ROOT").name);
 
@@ -237,7 +243,7 @@ mod tests {
 
     #[test]
     fn odd_names_keep_their_meaning() {
-        for (name, store, protocol, founders, displayed) in [
+        for (name, version, protocol, founders, displayed) in [
             ("é (store +02, quota 01024)é", 2, 1, None, "éé"),
             ("a (store 3, quota 2048) (store 2, quota 1024)", 2, 1, None, "a (store 3, quota 2048)"),
             ("a (protocol version 9) b (store 99, quota 1024)", 99, 9, None, "a b"),
@@ -247,7 +253,7 @@ mod tests {
             ("a (founders )", 1, 1, Some(""), "a"),
         ] {
             let genesis = named(name);
-            assert_eq!((genesis.service_settings().version, genesis.protocol_version()), (store, protocol), "{name}");
+            assert_eq!((genesis.service_settings().version, genesis.protocol_version()), (version, protocol), "{name}");
             assert_eq!((genesis.founders(), &*genesis.display_name()), (founders, displayed), "{name}");
         }
     }

@@ -15,7 +15,9 @@ mod now;
 mod outbound;
 pub mod service;
 pub mod session;
+mod token_bucket;
 
 pub use bandwidth::Bandwidth;
 pub use now::Now;
 pub use outbound::{Outbound, Outgoing, Traffic};
+pub use token_bucket::Bucket;

@@ -1,10 +1,10 @@
 //! Signs attestations of executed requests, for the clients that ask for a receipt (R27).
 
 use crate::execution::ExecutionStage;
-use crate::token_bucket::Bucket;
 use crate::waiting::WaitingList;
 use pbft_crypto::SecretKey;
 use pbft_message::{Attestation, ClientId, Configuration, Outcome, ReplicaMessage, Reply, Signed, Signer, Timestamp, View, codec};
+use pbft_protocol::Bucket;
 use pbft_protocol::service::Service;
 use pbft_storage::Disk;
 use std::collections::BTreeMap;

@@ -37,7 +37,6 @@ mod snapshots;
 mod state_server;
 mod successor;
 mod throttle;
-mod token_bucket;
 mod waiting;
 
 pub use attester::{AttestationQuery, Attester, MAX_WAITING_ATTESTATIONS};
@@ -67,4 +66,3 @@ pub use successor::{
     Doubt, INITIAL_STATE_FILE, InitialStateError, Loss, Salvage, Salvaged, unpack_initial_state, write_initial_state,
 };
 pub use throttle::Throttle;
-pub use token_bucket::Bucket;

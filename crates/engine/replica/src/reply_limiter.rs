@@ -1,8 +1,8 @@
 //! Per-client limits on resending the replies to executed requests (R19, R24).
 
-use crate::Bucket;
 use pbft_message::{ClientId, LARGE_BODY_BYTES, Outcome, Reply, Timestamp};
 use pbft_protocol::Bandwidth;
+use pbft_protocol::Bucket;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

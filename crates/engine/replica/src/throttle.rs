@@ -1,7 +1,7 @@
 //! Per-peer rate limit on expensive replica messages (R19).
 
-use crate::Bucket;
 use pbft_message::{Item, Message, Notice, ReplicaId};
+use pbft_protocol::Bucket;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Per-client rate limiting with token buckets (R19).
 
 use pbft_crypto::PublicKey;
-use pbft_replica::Bucket;
+use pbft_protocol::Bucket;
 use std::collections::HashMap;
 use std::time::Duration;
 

@@ -2,7 +2,7 @@
 
 use crate::shared::Shared;
 use pbft_message::{Message, Proposal, ReplicaId, VerifiedMessage, batch_digest};
-use pbft_replica::Bucket;
+use pbft_protocol::Bucket;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -45,7 +45,7 @@ pub fn config_warnings(config: &ReplicaConfig) -> Vec<String> {
     warnings
 }
 
-/// Describes each doubtful setting of a genesis in a sentence that names it.
+/// Describes each doubtful setting of a genesis in a sentence that names it. The service's own settings are not examined.
 pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
     let mut warnings = Vec::new();
     if genesis.display_name().trim().is_empty() {
@@ -55,11 +55,6 @@ pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
         (true, true) => warnings.push("there are no clients and no operators, so nobody can ever use this cluster".to_owned()),
         (false, true) => warnings.push("there are no operators, so clients can never be added or revoked".to_owned()),
         _ => {}
-    }
-    let (value, request) = (genesis.service.max_value_bytes, genesis.parameters.max_request_bytes);
-    if genesis.service.name == "kv" && value >= request {
-        let (value, request) = (size::display(value as u64), size::display(request as u64));
-        warnings.push(format!("service.max_value_bytes is {value}, but parameters.max_request_bytes allows only {request} in all"));
     }
     warnings
 }

@@ -1,1 +1,55 @@
 //! Internal to the PBFT programs: the table of the built-in services.
+//!
+//! A new built-in service needs one row in `SERVICES`.
+
+use pbft_message::ServiceParameters;
+use pbft_protocol::service::Service;
+use pbft_services::kv::{self, KeyValueStore};
+use pbft_services::null::{self, NullService};
+
+/// Creates a service in its initial state.
+pub type Constructor = fn(&ServiceParameters) -> Box<dyn Service>;
+
+/// Each service, by its name in a genesis.
+const SERVICES: [(&str, Constructor); 2] =
+    [(kv::NAME, |parameters| Box::new(KeyValueStore::new(parameters))), (null::NAME, |_| Box::new(NullService))];
+
+/// A genesis names a service that is not built in.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the genesis names the service {0:?}, but this program has only {names}", names = listed_names())]
+pub struct UnknownService(pub String);
+
+/// The constructor of the service with this name.
+pub fn constructor(name: &str) -> Result<Constructor, UnknownService> {
+    let row = SERVICES.into_iter().find(|(known, _)| *known == name);
+    row.map(|(_, constructor)| constructor).ok_or_else(|| UnknownService(name.to_owned()))
+}
+
+/// The names of the built-in services.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    SERVICES.into_iter().map(|(name, _)| name)
+}
+
+/// The names as part of a sentence, such as "kv and null".
+pub fn listed_names() -> String {
+    let [others @ .., last] = SERVICES.map(|(name, _)| name);
+    format!("{} and {last}", others.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_gives_its_service() {
+        let version = |name| constructor(name).unwrap()(&ServiceParameters::default()).max_version();
+        assert_eq!(names().collect::<Vec<_>>(), ["kv", "null"]);
+        assert_eq!((version("kv"), version("null")), (kv::NEWEST_STORE_VERSION, 1));
+    }
+
+    #[test]
+    fn another_name_is_refused_with_the_known_ones() {
+        let refusal = constructor("KV").unwrap_err();
+        assert_eq!(refusal.to_string(), "the genesis names the service \"KV\", but this program has only kv and null");
+    }
+}

@@ -5,7 +5,7 @@
 #![allow(missing_docs, reason = "an internal library")]
 
 use pbft_command::failure::Failure;
-use pbft_node::{Home, block_on, run_named_service};
+use pbft_node::{Home, block_on, run_with};
 use pbft_process::{ExitCode, LogFormat, escape, print_error, start_logging, stop_on_signals};
 use pbft_protocol::Outbound;
 use std::path::Path;
@@ -48,7 +48,12 @@ impl Foreground {
         if self.end_with_stdin {
             watch_stdin(stop.clone())?;
         }
-        run_named_service(home, outbound, stop).await.map_err(|error| Failure::new(error.exit_code(), "Replica", error))
+        let parameters = home.genesis.service.clone();
+        let new_service = pbft_built_in::constructor(&parameters.name)
+            .map_err(|error| Failure::new(ExitCode::Configuration, "Replica", error))?;
+        run_with(home, || new_service(&parameters), outbound, stop)
+            .await
+            .map_err(|error| Failure::new(error.exit_code(), "Replica", error))
     }
 }
 

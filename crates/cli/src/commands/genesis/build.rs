@@ -14,7 +14,7 @@ use pbft_crypto::PublicKey;
 use pbft_files::paths::PathError;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
-use pbft_node::{BUILT_IN_SERVICES, genesis_warnings};
+use pbft_node::genesis_warnings;
 use pbft_process::ExitCode;
 use pbft_services::kv::ACCESS_STORE_VERSION;
 use serde::Serialize;
@@ -180,7 +180,7 @@ impl Finalise {
     /// Refuses a valid genesis with which a member could not start.
     fn check_startable(&self, genesis: &Genesis) -> Result<(), Failure> {
         let (path, service) = (self.draft.display(), &genesis.service.name);
-        if let Some(meant) = BUILT_IN_SERVICES.iter().find(|name| *name != service && name.eq_ignore_ascii_case(service.trim())) {
+        if let Some(meant) = pbft_built_in::names().find(|name| *name != service && name.eq_ignore_ascii_case(service.trim())) {
             return Err(Failure::configuration(format!("{path}: there is no service {service:?}: write name = {meant:?}")));
         }
         let development: BTreeSet<PublicKey> =
@@ -210,9 +210,10 @@ pub fn write_finalised(path: &Path, genesis: &Genesis) -> Result<(), Failure> {
 /// The reasons to think twice before founding a cluster with this genesis.
 pub fn warnings(genesis: &Genesis) -> Vec<String> {
     let mut warnings = genesis_warnings(genesis);
+    warnings.extend(pbft_services::kv::genesis_warnings(genesis));
     warnings.extend(genesis.hazards().iter().map(ToString::to_string));
     let service = &genesis.service.name;
-    if !BUILT_IN_SERVICES.contains(&service.as_str()) {
+    if pbft_built_in::constructor(service).is_err() {
         warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
     }
     if is_open(genesis) {

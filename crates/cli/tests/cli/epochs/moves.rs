@@ -2,6 +2,7 @@
 
 use super::{AS_OPERATOR, assert_value, wait_for_epoch};
 use crate::harness::{Network, assert_contains, eventually};
+use crate::homes::check;
 use pbft_localnet::free_ports;
 use serde_json::Value;
 use std::net::SocketAddr;
@@ -25,7 +26,7 @@ fn finding(network: &Network, code: &str) -> Option<Value> {
 }
 
 fn check_warnings(network: &Network, replica: usize) -> String {
-    pbft_node::check(&pbft_node::Home::load(&network.home(replica)).unwrap()).unwrap().join("\n")
+    check(&pbft_node::Home::load(&network.home(replica)).unwrap()).unwrap().join("\n")
 }
 
 #[test]
@@ -90,6 +91,6 @@ fn a_tcp_port_that_monitoring_has_is_refused_with_the_remedy() {
     let port = pbft_node::Home::load(&home).unwrap().config.listen.port();
     let config = std::fs::read_to_string(home.join("config.toml")).unwrap();
     std::fs::write(home.join("config.toml"), format!("{config}\n[tcp]\nlisten = \"0.0.0.0:{port}\"\n")).unwrap();
-    let refusal = pbft_node::check(&pbft_node::Home::load(&home).unwrap()).unwrap_err();
+    let refusal = check(&pbft_node::Home::load(&home).unwrap()).unwrap_err();
     assert_contains(refusal.to_string(), "have the same TCP port: set http to another");
 }

@@ -97,7 +97,7 @@ pub enum ClusterOperation {
         /// The operators' signatures on its digest.
         approvals: Vec<Approval>,
     },
-    /// Shuts out a client until a change of the policy readmits it, from store version 4 on (R28). Its signer or any operator can
+    /// Shuts out a client until a change of the policy readmits it, if the service can (R28). Its signer or any operator can
     /// submit it. The result is [`ClusterOperation::DONE`].
     Suspend {
         /// The client.

@@ -2,7 +2,7 @@
 
 use crate::log::output;
 use crate::log::queue::LineQueue;
-use pbft_replica::Bucket;
+use pbft_protocol::Bucket;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::atomic::{AtomicU64, Ordering};

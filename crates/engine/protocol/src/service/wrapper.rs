@@ -18,7 +18,7 @@ macro_rules! wrapper {
         $(#[$documentation])*
         pub trait Wrapper: Send + 'static {
             /// The wrapped service.
-            type Inner: Service;
+            type Inner: Service + ?Sized;
 
             /// The wrapped service.
             fn inner(&self) -> &Self::Inner;
@@ -125,5 +125,17 @@ wrapper! {
         fn restore(chunks: Vec<Vec<u8>>) -> Result<(), RestoreError>;
         fn attach_storage(store: Arc<dyn ChunkStore>) -> bool;
         fn restore_stored(chunks: Vec<Chunk>) -> Result<(), RestoreError>;
+    }
+}
+
+impl Wrapper for Box<dyn Service> {
+    type Inner = dyn Service;
+
+    fn inner(&self) -> &Self::Inner {
+        &**self
+    }
+
+    fn inner_mut(&mut self) -> &mut Self::Inner {
+        &mut **self
     }
 }

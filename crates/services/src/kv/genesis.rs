@@ -1,0 +1,49 @@
+//! The store's part of a genesis.
+
+use pbft_files::size;
+use pbft_message::Genesis;
+
+/// The store's name in a genesis.
+pub const NAME: &str = "kv";
+
+/// Whether the cluster of this genesis replicates the store.
+pub fn is_store(genesis: &Genesis) -> bool {
+    genesis.service.name == NAME
+}
+
+/// Describes each doubtful setting of the store in a sentence that names it. The genesis of another service has none.
+pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
+    let (value, request) = (genesis.service.max_value_bytes, genesis.parameters.max_request_bytes);
+    if !is_store(genesis) || value < request {
+        return Vec::new();
+    }
+    let (value, request) = (size::display(value as u64), size::display(request as u64));
+    vec![format!("service.max_value_bytes is {value}, but parameters.max_request_bytes allows only {request} in all")]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn genesis() -> Genesis {
+        let (name, parameters, service) = Default::default();
+        Genesis { name, test_network: true, parameters, service, replicas: vec![], operators: vec![], clients: vec![] }
+    }
+
+    #[test]
+    fn a_genesis_that_names_no_service_replicates_the_store() {
+        assert!(is_store(&genesis()));
+    }
+
+    #[test]
+    fn only_the_store_warns_of_values_that_fit_no_request() {
+        let mut genesis = genesis();
+        assert_eq!(genesis_warnings(&genesis), [""; 0]);
+        genesis.service.max_value_bytes = genesis.parameters.max_request_bytes;
+        let limit = size::display(2 << 20);
+        let expected = format!("service.max_value_bytes is {limit}, but parameters.max_request_bytes allows only {limit} in all");
+        assert_eq!(genesis_warnings(&genesis), [expected]);
+        genesis.service.name = "counter".to_owned();
+        assert_eq!(genesis_warnings(&genesis), [""; 0]);
+    }
+}
