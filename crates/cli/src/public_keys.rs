@@ -1,7 +1,7 @@
 //! Reads a member's public keys from a card, or in the forms that `pbft keygen` and `pbft key` print.
 
 use crate::json::parse_json;
-use pbft_ceremony::{Card, PublicKeys, Role};
+use pbft_ceremony::{Card, CardError, PublicKeys, Role};
 use pbft_command::failure::Failure;
 use pbft_command::input::{input_name, read_input};
 use pbft_crypto::PublicKey;
@@ -37,7 +37,11 @@ impl KeysFile {
             Failure::configuration(format!("{name}: {error}; expected the output of pbft keygen or pbft key show, or a card"))
         };
         let text = read_input(path, Limit::KEY).and_then(|bytes| decode_text(&bytes)).map_err(invalid)?;
-        let card = Card::parse(&text).map_err(|problem| Failure::configuration(format!("{name}: {problem}")))?;
+        let card = match Card::parse(&text) {
+            Ok(card) => Some(card),
+            Err(CardError::NotACard) => None,
+            Err(error) => return Err(Failure::configuration(format!("{name}: {error}"))),
+        };
         let keys = match &card {
             Some(card) => card.member(role).ok_or_else(|| {
                 let message = format!("{name}: the card of {} has no {role}: ask for one made with --roles {role}", card.name);

@@ -2,13 +2,13 @@
 
 use super::data::open_to_read;
 use super::evidence::{Item, print_items};
-use pbft_ceremony::Names;
 use pbft_command::client_home::read_genesis;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_diagnosis::evidence::{Proof, file};
 use pbft_message::{Authenticator, Chain, Epoch, codec};
+use pbft_options::find_names;
 use pbft_process::ExitCode;
 use pbft_protocol::agreement::Record;
 use pbft_replica::{Audit, EpochCursor, NeededSnapshot, read_hand_offs};
@@ -124,7 +124,7 @@ impl AuditCommand {
 
     fn item(&self, proof: &Proof) -> Result<Item, Failure> {
         let file = self.export.as_ref().map(|folder| file::write_into(folder, proof)).transpose()?;
-        Ok(Item::new(proof, &Names::find(Some(&self.genesis), None), file))
+        Ok(Item::new(proof, &find_names(Some(&self.genesis), None), file))
     }
 }
 

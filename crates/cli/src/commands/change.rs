@@ -1,9 +1,10 @@
 //! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
 
 use crate::membership::propose::ProposeOptions;
-use pbft_ceremony::service_options::{STORE_VERSION, parse_quota, quota_range};
+use pbft_ceremony::service_options::STORE_VERSION;
 use pbft_command::failure::Failure;
 use pbft_message::{Amendment, Configuration, Parameters};
+use pbft_options::{parse_quota, quota_range};
 use pbft_process::ExitCode;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use toml::{Table, Value};

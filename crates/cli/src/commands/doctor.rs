@@ -5,6 +5,7 @@ use pbft_command::failure::Failure;
 use pbft_command::output::{by_ok, print_stderr, print_text};
 use pbft_diagnosis::doctor::{Diagnosis, FastPathUse, Finding, Severity, diagnose};
 use pbft_diagnosis::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::time::Duration;
@@ -41,7 +42,7 @@ struct Output {
 
 impl Doctor {
     pub fn run(self) -> ExitCode {
-        let names = Names::of_home(&self.options.client.home);
+        let names = home_names(&self.options.client.home);
         self.options.client.format.end(self.options.run(async |observer| examine(observer, &names).await), show)
     }
 }

@@ -4,9 +4,10 @@ use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use crate::membership::propose::ProposeOptions;
 use crate::membership::threshold::kept_threshold;
 use crate::public_keys::KeysFile;
-use pbft_ceremony::{Names, Role, parse_name};
+use pbft_ceremony::{Role, parse_name};
 use pbft_command::failure::Failure;
 use pbft_message::{Amendment, ClientEntry, ClientId, Configuration};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -111,7 +112,7 @@ fn find(argument: &ClientArgument, current: &Configuration) -> Result<ClientId, 
 
 /// The organisation's operator, or its last one if it has left, so that a repeated removal is recognised.
 fn of_organisation(name: &str, current: &Configuration, home: &Path) -> Result<ClientId, Failure> {
-    let names = Names::of_home(home);
+    let names = home_names(home);
     for configuration in current.history() {
         let operators = configuration.amended().operators.iter().map(|entry| entry.signing_key);
         let own: Vec<ClientId> = operators.filter(|key| names.of_key(key.0).as_deref() == Some(name)).collect();

@@ -1,6 +1,5 @@
 //! `pbft web`: serves the read-only live view of a cluster.
 
-use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, connect, load_client_home};
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, print_json, print_text};
@@ -8,6 +7,7 @@ use pbft_command::signals::exit_signal;
 use pbft_live_view::hub::Hub;
 use pbft_live_view::monitor::Monitor;
 use pbft_live_view::server::{DEFAULT_PORT, Server};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use std::net::SocketAddr;
 use tokio::runtime::Runtime;
@@ -57,7 +57,7 @@ impl Web {
             hub: &hub,
             client,
             addresses: home.config.addresses,
-            names: Names::of_home(&self.client.home),
+            names: home_names(&self.client.home),
             timeout: self.client.timeout,
             supervisor: None,
         };

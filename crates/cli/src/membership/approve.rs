@@ -1,7 +1,6 @@
 //! Signs a change with a home's operator key, and collects the other operators' signatures through the cluster (R36).
 
 use super::withdraw::reinstate;
-use pbft_ceremony::Names;
 use pbft_command::client_home::Cluster;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_text, print_warning};
@@ -10,6 +9,7 @@ use pbft_crypto::Digest;
 use pbft_diagnosis::postings::Postings;
 use pbft_diagnosis::submit_change::refusal;
 use pbft_message::{Approval, ChangeError, PostedChange};
+use pbft_options::home_names;
 use serde::Serialize;
 use std::path::Path;
 
@@ -42,7 +42,7 @@ pub async fn approve(cluster: &Cluster, home: &Path, change: PostedChange, offli
     let withdrawn = reinstate(cluster, &change).await?;
     for void in approvals.extract_if(.., |approval| withdrawn.contains(&approval.operator)) {
         let warning = format!("{} has withdrawn its approval, so its signature in the file does not count", void.operator);
-        print_warning(&Names::of_home(home).annotate(&warning));
+        print_warning(&home_names(home).annotate(&warning));
     }
     if approvals.len() >= configuration.threshold() as usize {
         return Ok(Approved::Fully(approvals));

@@ -5,12 +5,12 @@ use super::describe::Description;
 use super::liars::Liars;
 use super::proposal::{Proposal, Subject};
 use super::repeat::{Intent, Removals, Stage};
-use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, Cluster, warn_of_stale_chain};
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, escape_path, is_output_lost, print_stderr, print_text, print_warning};
 use pbft_diagnosis::submit_change::{MadeBy, newest_change, refusal, submit_change};
 use pbft_message::{Amendment, Approval, Chain, Change, ChangeError, Configuration, PostedChange, SignedChange};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -126,7 +126,7 @@ impl Outcome {
     pub fn report(outcome: Result<Self, Failure>, options: &ClientOptions) -> ExitCode {
         let made = outcome.as_ref().ok().and_then(|outcome| outcome.made.clone());
         let named = |outcome: Self| {
-            let names = Names::of_home(&options.home).following(&outcome.chain);
+            let names = home_names(&options.home).following(&outcome.chain);
             Self { description: outcome.description.named(&names), ..outcome }
         };
         let code = options.format.end(outcome.map(|outcome| (named(outcome), ExitCode::Yes)), Self::print);
@@ -209,7 +209,7 @@ impl ProposeOptions {
         current.apply(&change).and_then(|next| next.check_hazards()).map_err(|error| refusal(&error))?;
         let mut description = Description::of(&Subject::Change(change.clone()), &chain)?;
         if Liars::matter_to(&change.amendment) && !cluster.client.connected().is_empty() {
-            let names = Names::of_home(&self.client.home).following(&chain);
+            let names = home_names(&self.client.home).following(&chain);
             Liars::fetch(&cluster).await.explain(&mut description, &change.amendment, current, &names);
         }
         if !self.writes_file(current, &cluster) {

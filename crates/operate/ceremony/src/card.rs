@@ -3,30 +3,79 @@
 //! Every signing key on a card signs the whole card. Nobody can therefore change a role or an address on the way, or put another
 //! organisation's signing key on their own card.
 
-use clap::ValueEnum;
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
+use crate::document::{CONFIGURATION, FormatError, InvalidFile, has_format};
 use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
-use pbft_files::paths::write_file;
-use pbft_files::{Kind, Limit, address_mistake, decode_text, parse_toml};
+use pbft_files::paths::{PathError, write_file};
+use pbft_files::{Kind, Limit, ReadError, address_mistake, parse_toml, read_text};
 use pbft_message::{ClientEntry, ClientId, ReplicaEntry, codec};
+use pbft_process::{CodedError, ExitCode};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
-use toml::Table;
 
 const FORMAT: u32 = 1;
-const LIMIT: Limit = Limit { name: "a card", bytes: Limit::KEY.bytes };
 const HEADER: &str = "# pbft card. It holds no secrets. An edit voids its signatures.";
 const KIND: Kind =
-    Kind { name: LIMIT.name, private: false, replaces: Some(|start| String::from_utf8_lossy(start).contains(HEADER)) };
+    Kind { name: Card::LIMIT.name, private: false, replaces: Some(|start| String::from_utf8_lossy(start).contains(HEADER)) };
+/// The maximum length of the name of an organisation or a cluster.
 pub const MAX_NAME_BYTES: usize = 32;
 /// The longest host name, with a port.
 const MAX_ADDRESS_BYTES: usize = 259;
 
+/// The reason why a card is invalid, or cannot be written.
+#[derive(Debug, thiserror::Error)]
+pub enum CardError {
+    /// The text is unreadable or malformed.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// The format is not understood.
+    #[error(transparent)]
+    Format(#[from] FormatError),
+    /// The text is another kind of file.
+    #[error("it is not a card: pbft ceremony card writes those")]
+    NotACard,
+    /// The organisation's name is not allowed.
+    #[error(transparent)]
+    Name(#[from] NameError),
+    /// A signature is missing or wrong on the card of this organisation.
+    #[error("the card of {0} was changed after it was signed: ask its owner to send it again")]
+    Changed(String),
+    /// The card of this organisation has a replica without a usable address, or an address without a replica.
+    #[error("the card of {0} needs an address of at most {MAX_ADDRESS_BYTES} characters if it has a replica, and else none")]
+    UnsuitableAddresses(String),
+    /// An address cannot be reached.
+    #[error("the card of {name}: {mistake}")]
+    Address {
+        /// The organisation.
+        name: String,
+        /// The address and its mistake.
+        mistake: String,
+    },
+    /// The card cannot be expressed in TOML.
+    #[error(transparent)]
+    Encode(#[from] toml::ser::Error),
+    /// The file cannot be written.
+    #[error(transparent)]
+    Path(#[from] PathError),
+}
+
+impl CodedError for CardError {
+    fn codes(&self) -> (ExitCode, &'static str) {
+        match self {
+            Self::Path(error) => error.codes(),
+            _ => CONFIGURATION,
+        }
+    }
+}
+
+/// A name that [`parse_name`] refuses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a name has at most {MAX_NAME_BYTES} lower-case letters, digits and inner hyphens, such as north-bank")]
+pub struct NameError;
+
 /// The purpose of a pair of keys. It is also the name of their home in an organisation's directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// A replica stores the data and votes.
@@ -35,6 +84,11 @@ pub enum Role {
     Operator,
     /// A client reads and writes, or runs a gateway.
     Client,
+}
+
+impl Role {
+    /// Every role.
+    pub const ALL: [Self; 3] = [Self::Replica, Self::Operator, Self::Client];
 }
 
 impl fmt::Display for Role {
@@ -51,7 +105,9 @@ impl fmt::Display for Role {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PublicKeys {
+    /// Verifies votes or requests.
     pub signing_key: PublicKey,
+    /// Authenticates connections.
     pub transport_key: PublicKey,
 }
 
@@ -73,55 +129,66 @@ impl From<PublicKeys> for ClientEntry {
     }
 }
 
+/// The signed introduction of an organisation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Card {
     #[serde(rename = "card_format")]
     format: u32,
+    /// The organisation's name.
     pub name: String,
     /// The address at which the others reach the replica. `None` if the card has no replica.
     pub address: Option<String>,
     /// The address at which clients reach it, if that differs.
     pub client_address: Option<String>,
+    /// The keys for each of the organisation's roles.
     pub keys: BTreeMap<Role, PublicKeys>,
     signatures: BTreeMap<Role, Signature>,
 }
 
 impl Card {
+    /// The maximum size of a card's text.
+    pub const LIMIT: Limit = Limit { name: "a card", bytes: Limit::KEY.bytes };
+
     /// Creates a card, and has `sign` sign it once for each role.
-    pub fn new(
+    pub fn new<E: From<CardError>>(
         name: String,
         [address, client_address]: [Option<String>; 2],
         keys: BTreeMap<Role, PublicKeys>,
-        sign: impl Fn(Role, &Digest) -> Result<Signature, Failure>,
-    ) -> Result<Self, Failure> {
+        sign: impl Fn(Role, &Digest) -> Result<Signature, E>,
+    ) -> Result<Self, E> {
         let mut card = Self { format: FORMAT, name, address, client_address, keys, signatures: BTreeMap::new() };
-        card.signatures = card.keys.keys().map(|&role| Ok((role, sign(role, &card.digest())?))).collect::<Result<_, Failure>>()?;
-        card.check().map(|()| card).map_err(Failure::configuration)
-    }
-
-    /// Reads and verifies a card. `-` is standard input.
-    pub fn read(path: &Path) -> Result<Self, Failure> {
-        let text = read_input(path, LIMIT).and_then(|bytes| decode_text(&bytes)).map_err(|error| error.to_string());
-        let card =
-            text.and_then(|text| Self::parse(&text)?.ok_or_else(|| "it is not a card: pbft ceremony card writes those".to_owned()));
-        card.map_err(|problem| Failure::configuration(format!("{}: {problem}", input_name(path))))
-    }
-
-    /// Parses and verifies a card. Returns `None` if the text is another kind of file.
-    pub fn parse(text: &str) -> Result<Option<Self>, String> {
-        if !has_format(text, "card_format", FORMAT)? {
-            return Ok(None);
+        let digest = card.digest();
+        for &role in card.keys.keys() {
+            card.signatures.insert(role, sign(role, &digest)?);
         }
-        let card: Self = parse_toml(text).map_err(|error| error.to_string())?;
-        card.check().map(|()| Some(card))
+        card.check()?;
+        Ok(card)
+    }
+
+    /// Reads and verifies a card.
+    pub fn read(path: &Path) -> Result<Self, InvalidFile<CardError>> {
+        let text = read_text(path, Self::LIMIT).map_err(CardError::Read);
+        text.and_then(|text| Self::parse(&text)).map_err(|error| InvalidFile::new(path, error))
+    }
+
+    /// Parses and verifies a card.
+    pub fn parse(text: &str) -> Result<Self, CardError> {
+        if !has_format(text, "card_format", FORMAT)? {
+            return Err(CardError::NotACard);
+        }
+        let card: Self = parse_toml(text)?;
+        card.check()?;
+        Ok(card)
     }
 
     /// Writes the card. It replaces only another card.
-    pub fn write(&self, path: &Path) -> Result<(), Failure> {
-        Ok(write_file(KIND, path, format!("{HEADER}\n{}", toml::to_string_pretty(self).map_err(Failure::configuration)?))?)
+    pub fn write(&self, path: &Path) -> Result<(), CardError> {
+        let text = format!("{HEADER}\n{}", toml::to_string_pretty(self)?);
+        Ok(write_file(KIND, path, text)?)
     }
 
+    /// The keys for a role, if the organisation has it.
     pub fn member(&self, role: Role) -> Option<PublicKeys> {
         self.keys.get(&role).copied()
     }
@@ -140,7 +207,7 @@ impl Card {
         Digest::of("pbft card", &[&codec::encode(&(self.format, &self.name, &self.address, &self.client_address, &self.keys))])
     }
 
-    pub(super) fn check(&self) -> Result<(), String> {
+    pub(super) fn check(&self) -> Result<(), CardError> {
         let (name, digest) = (parse_name(&self.name)?, self.digest());
         let has_signed = |(role, member): (&Role, &PublicKeys)| {
             self.signatures
@@ -148,42 +215,25 @@ impl Card {
                 .is_some_and(|&signature| verify(&SignedDigest { key: member.signing_key, digest, signature }).is_ok())
         };
         if self.keys.is_empty() || !self.keys.iter().all(has_signed) {
-            return Err(format!("the card of {name} was changed after it was signed: ask its owner to send it again"));
+            return Err(CardError::Changed(name));
         }
         let addresses = || self.address.iter().chain(&self.client_address);
         let is_complete = if self.keys.contains_key(&Role::Replica) { self.address.is_some() } else { addresses().count() == 0 };
         if !is_complete
             || addresses().any(|address| address.len() > MAX_ADDRESS_BYTES || !address.bytes().all(|byte| byte.is_ascii_graphic()))
         {
-            return Err(format!(
-                "the card of {name} needs an address of at most {MAX_ADDRESS_BYTES} characters if it has a replica, and else none"
-            ));
+            return Err(CardError::UnsuitableAddresses(name));
         }
-        addresses()
-            .find_map(|address| address_mistake(address))
-            .map_or(Ok(()), |mistake| Err(format!("the card of {name}: {mistake}")))
-    }
-}
-
-/// Whether a document has the setting that marks its kind. Fails if that names another format than `expected`.
-pub(super) fn has_format(text: &str, setting: &str, expected: u32) -> Result<bool, String> {
-    // Any other file may be a secret key, which a parser's message would quote.
-    if !text.contains(setting) {
-        return Ok(false);
-    }
-    let document: Table =
-        parse_toml(text).map_err(|error| format!("{error}. If mail has quoted or wrapped it, ask for it as an attachment"))?;
-    match document.get(setting).and_then(toml::Value::as_integer) {
-        Some(format) if format != i64::from(expected) => Err(format!("it has format {format}: use the pbft that wrote it")),
-        format => Ok(format.is_some()),
+        let mistake = addresses().find_map(|address| address_mistake(address));
+        mistake.map_or(Ok(()), |mistake| Err(CardError::Address { name, mistake }))
     }
 }
 
 /// Accepts a name that is safe as a file name, and that cannot imitate another with look-alike letters of other scripts.
-pub fn parse_name(text: &str) -> Result<String, String> {
+pub fn parse_name(text: &str) -> Result<String, NameError> {
     let is_allowed = |char: char| char.is_ascii_lowercase() || char.is_ascii_digit();
     if text.len() <= MAX_NAME_BYTES && text.split('-').all(|part| !part.is_empty() && part.chars().all(is_allowed)) {
         return Ok(text.to_owned());
     }
-    Err(format!("a name has at most {MAX_NAME_BYTES} lower-case letters, digits and inner hyphens, such as north-bank"))
+    Err(NameError)
 }

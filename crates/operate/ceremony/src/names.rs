@@ -3,8 +3,8 @@
 //! They come from the cluster file that the home's owner has adopted, and from the operators' signatures on later changes. They never
 //! come from a replica, which could claim any name.
 
-use super::cluster_file::ClusterFile;
-use pbft_command::output::print_warning;
+use crate::cluster_file::{ClusterFile, ClusterFileError};
+use crate::document::InvalidFile;
 use pbft_crypto::PublicKey;
 use pbft_files::parent_directory;
 use pbft_message::{Amendment, Approval, Chain, Genesis, ReplicaId};
@@ -12,16 +12,17 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;
 
+/// The owner's name for each signing key.
 #[derive(Clone, Debug, Default)]
 pub struct Names(BTreeMap<PublicKey, String>);
 
 impl Names {
-    /// The names that a home knows. A damaged file gives only a warning, because every command works without names.
-    pub fn of_home(home: &Path) -> Self {
-        let file = ClusterFile::of_home(home).inspect_err(|failure| print_warning(&format!("no names are shown: {failure}")));
-        file.ok().flatten().map(|file| Self::of_file(&file)).unwrap_or_default()
+    /// The names that a home knows. It knows none unless it has adopted a cluster file.
+    pub fn of_home(home: &Path) -> Result<Self, InvalidFile<ClusterFileError>> {
+        Ok(ClusterFile::of_home(home)?.map(|file| Self::of_file(&file)).unwrap_or_default())
     }
 
+    /// The names that follow from a cluster file's cards and hand-offs.
     pub fn of_file(file: &ClusterFile) -> Self {
         let on_cards = file.cards.iter().flat_map(|card| card.keys.values().map(|member| (member.signing_key, card.name.clone())));
         Self::from_iter(on_cards).following(&file.chain)
@@ -48,19 +49,22 @@ impl Names {
     }
 
     /// The names in `home`, or else in the home that holds the genesis file. A cluster file outside a home was never confirmed.
-    pub fn find(genesis: Option<&Path>, home: Option<&Path>) -> Self {
+    pub fn find(genesis: Option<&Path>, home: Option<&Path>) -> Result<Self, InvalidFile<ClusterFileError>> {
         let beside_genesis = genesis.map(parent_directory).filter(|directory| directory.join("config.toml").exists());
-        home.or(beside_genesis).map(Self::of_home).unwrap_or_default()
+        home.or(beside_genesis).map_or_else(|| Ok(Self::default()), Self::of_home)
     }
 
+    /// The owner of a signing key.
     pub fn of_key(&self, signing_key: PublicKey) -> Option<String> {
         self.0.get(&signing_key).cloned()
     }
 
+    /// Whether any key belongs to this organisation.
     pub fn has_organisation(&self, name: &str) -> bool {
         self.0.values().any(|known| known == name)
     }
 
+    /// The owner of a replica among these members.
     pub fn of_replica(&self, members: &Genesis, replica: ReplicaId) -> Option<String> {
         self.of_key(members.replica(replica)?.signing_key)
     }

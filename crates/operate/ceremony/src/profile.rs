@@ -1,6 +1,5 @@
 //! Profiles: matching timers and minimum bandwidth for a kind of network.
 
-use clap::ValueEnum;
 use pbft_network::NetworkConfig;
 use pbft_node::TimingConfig;
 use pbft_protocol::Bandwidth;
@@ -8,23 +7,14 @@ use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 /// The kind of network between the replicas.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Profile {
     /// One site: the default settings.
     #[default]
     Lan,
     /// Distant sites.
-    #[value(help = wan_help())]
     Wan,
-}
-
-fn wan_help() -> String {
-    let timeout = Profile::Wan.tuning().timing.base_timeout;
-    let bandwidth = pbft_files::size::display(Bandwidth::WAN.bytes_per_second().into());
-    format!(
-        "Distant sites, with round trips of up to 400 ms: a base timeout of {timeout:?} and a minimum bandwidth of {bandwidth}/s"
-    )
 }
 
 /// The settings that depend on the network.

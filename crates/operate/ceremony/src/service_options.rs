@@ -1,24 +1,34 @@
 //! The options that set a new cluster's versions and quota.
 
-use pbft_command::failure::Failure;
 use pbft_files::size;
-use pbft_message::{
-    DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, Genesis, NEWEST_PROTOCOL, QUOTA_BYTES, SAFEGUARDS_PROTOCOL, ServiceSettings,
-};
-use pbft_process::ExitCode;
-use pbft_services::kv::NEWEST_STORE_VERSION;
+use pbft_message::{Genesis, NEWEST_PROTOCOL, ServiceSettings};
+use pbft_process::{CodedError, ExitCode};
+use pbft_services::kv::{NEWEST_STORE_VERSION, is_store};
 
 /// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;
 
 /// The quota and the protocol version of a new cluster. Its store always has the newest version.
-#[derive(Clone, Copy, Debug, Default, clap::Args)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct ServiceOptions {
-    #[arg(long = "quota", value_name = "SIZE", value_parser = parse_quota, help = quota_help())]
-    quota_bytes: Option<u64>,
-    #[arg(long, value_name = "NUMBER", help = protocol_help())]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=i64::from(NEWEST_PROTOCOL)))]
-    protocol_version: Option<u16>,
+    /// The quota on the store, or `None` for the default.
+    pub quota_bytes: Option<u64>,
+    /// The version of the protocol, or `None` for the newest.
+    pub protocol_version: Option<u16>,
+}
+
+/// A quota was given for a service that has none.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("--quota applies only to the key-value store (kv), not to {service:?}")]
+pub struct QuotaWithoutStore {
+    /// The service's name.
+    pub service: String,
+}
+
+impl CodedError for QuotaWithoutStore {
+    fn codes(&self) -> (ExitCode, &'static str) {
+        (ExitCode::Usage, "Usage")
+    }
 }
 
 impl ServiceOptions {
@@ -28,52 +38,27 @@ impl ServiceOptions {
     }
 
     /// Writes the settings into the genesis of a new cluster. A successor keeps the versions that its state needs.
-    pub fn apply(self, genesis: &mut Genesis) -> Result<(), Failure> {
-        let (present, service) = (genesis.service_settings(), &genesis.service.name);
+    pub fn apply(self, genesis: &mut Genesis) -> Result<(), QuotaWithoutStore> {
+        let present = genesis.service_settings();
         let (version, protocol) = match genesis.initial_state() {
             Some(_) => (present.version, genesis.protocol_version()),
             None => (NEWEST_STORE_VERSION, NEWEST_PROTOCOL),
         };
-        if service == "kv" {
+        if is_store(genesis) {
             // A draft that was copied from a genesis keeps that genesis's quota.
             let quota_bytes = self.quota_bytes.unwrap_or(present.quota_bytes);
             genesis.set_service_settings(ServiceSettings { version, quota_bytes });
         } else if self.quota_bytes.is_some() {
-            let message = format!("--quota applies only to the key-value store (kv), not to {service:?}");
-            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+            return Err(QuotaWithoutStore { service: genesis.service.name.clone() });
         }
         genesis.set_protocol_version(self.protocol_version.unwrap_or(protocol));
         Ok(())
     }
 }
 
-fn quota_help() -> String {
-    let default = size::display(DEFAULT_QUOTA_BYTES);
-    format!("The quota on the key-value store, such as 512MiB: {}. The default is {default}", quota_range())
-}
-
-/// The help of the option that sets a new cluster's protocol version.
-pub fn protocol_help() -> String {
-    format!(
-        "The version of the protocol. 1 always takes two rounds of votes, {FAST_PATH_PROTOCOL} takes one while all replicas take part, \
-         and {SAFEGUARDS_PROTOCOL} adds the operators' safeguards. The default is {NEWEST_PROTOCOL}"
-    )
-}
-
-/// The allowed quotas in words.
-pub fn quota_range() -> String {
-    format!("from {} to {}", size::display(*QUOTA_BYTES.start()), size::display(*QUOTA_BYTES.end()))
-}
-
-/// Parses a quota: a size within [`QUOTA_BYTES`].
-pub fn parse_quota(text: &str) -> Result<u64, String> {
-    let bytes = size::parse(text)?;
-    if QUOTA_BYTES.contains(&bytes) { Ok(bytes) } else { Err(format!("the quota must be {}", quota_range())) }
-}
-
 /// The quota in bytes, if the service enforces one with these settings.
 pub fn enforced_quota(genesis: &Genesis, settings: ServiceSettings) -> Option<u64> {
-    (genesis.service.name == "kv" && settings.version >= STORE_VERSION).then_some(settings.quota_bytes)
+    (is_store(genesis) && settings.version >= STORE_VERSION).then_some(settings.quota_bytes)
 }
 
 /// A version and a quota in words, such as `version 2, quota 2 GiB`.

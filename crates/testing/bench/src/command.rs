@@ -16,7 +16,6 @@ use crate::wide_area::{WideArea, cases};
 use crate::workload::{Grouping, Workload};
 use pbft_byzantine::{Lie, Strategy};
 use pbft_ceremony::profile::Profile;
-use pbft_ceremony::service_options::protocol_help;
 use pbft_command::client_home::parse_time;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, by_ok, print_stderr};
@@ -25,6 +24,7 @@ use pbft_files::paths::PathError;
 use pbft_gateway::EtcdClient;
 use pbft_localnet::{Link, Links};
 use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
+use pbft_options::{profile_parser, protocol_help};
 use pbft_process::ExitCode;
 use pbft_testnet::cluster::{keep_logs, run_until_signal};
 use pbft_testnet::link_options::LinkOptions;
@@ -88,7 +88,7 @@ pub struct Bench {
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = pbft_files::duration::parse)]
     warmup: Duration,
     /// The timers and the minimum bandwidth. [default: lan; with --wide-area, wan]
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = profile_parser())]
     profile: Option<Profile>,
     #[command(flatten)]
     links: LinkOptions,

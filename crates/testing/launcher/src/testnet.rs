@@ -1,10 +1,10 @@
 //! `pbft testnet`: turns the command line into a plan for [`pbft_testnet::network`], which writes the files.
 
 use pbft_ceremony::profile::Profile;
-use pbft_ceremony::service_options::ServiceOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text};
 use pbft_crypto::Digest;
+use pbft_options::{ServiceArguments, profile_parser};
 use pbft_process::ExitCode;
 use pbft_testnet::network::{self, Network, Plan, Service};
 use serde::Serialize;
@@ -45,9 +45,9 @@ pub struct Testnet {
     #[arg(long, value_enum, default_value_t)]
     service: Service,
     #[command(flatten)]
-    service_options: ServiceOptions,
+    service_options: ServiceArguments,
     /// The network between the replicas, which sets the timers and the minimum bandwidth.
-    #[arg(long, value_enum, default_value_t)]
+    #[arg(long, value_parser = profile_parser(), default_value = "lan")]
     profile: Profile,
     #[command(flatten)]
     format: FormatOption,
@@ -89,7 +89,7 @@ impl Testnet {
             reach: reach(&for_replicas),
             reach_clients: reach(for_clients.as_deref().unwrap_or(&for_replicas)),
             service: self.service,
-            service_options: self.service_options,
+            service_options: self.service_options.into(),
             tuning: self.profile.tuning(),
         };
         let Network { genesis, replicas, clients } = network::make(&self.output, &plan)?;

@@ -10,13 +10,13 @@ use crate::membership::policy_warnings::{Assessment, assess, first_policy};
 use crate::membership::proposal::{Proposal, Subject, operators_of};
 use crate::membership::propose::print_next_steps;
 use crate::membership::signers::Signers;
-use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, Cluster, known_chain};
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_kv::{SEALING_DELAY, Store};
 use pbft_message::{Approval, Chain, Configuration, PolicyChange, PostedChange, codec};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use pbft_services::kv::{
     ACCESS_STORE_VERSION, ApprovedAction, Policy, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, SealedRange,
@@ -97,7 +97,7 @@ impl PolicyOptions {
         }
         self.check_secrets(&edits, past_seals.iter())?;
         let change = PolicyChange::new(head, current.policy.revision, codec::encode(&edits));
-        let signers = Signers { names: Names::of_home(&self.client.home), operators: vec![cluster.client.id()] };
+        let signers = Signers { names: home_names(&self.client.home), operators: vec![cluster.client.id()] };
         Outcome::of(&edits, &current, &signers)?.approved(&cluster, &self.client, &change, &[]).await
     }
 
@@ -147,7 +147,7 @@ impl PolicyOptions {
 /// Submits a signed proposal, whose subject is `change`.
 pub fn submit_policy(proposal: &Proposal, change: &PolicyChange, options: &ClientOptions) -> ExitCode {
     let outcome = options.run(|cluster| async move {
-        let signers = Signers { names: Names::of_home(&options.home), operators: operators_of(&proposal.approvals) };
+        let signers = Signers { names: home_names(&options.home), operators: operators_of(&proposal.approvals) };
         let outcome = check(&cluster, proposal, change, &signers).await?;
         submit(&cluster, change, proposal.approvals.clone()).await.map(|()| outcome)
     });
@@ -345,7 +345,7 @@ impl Outcome {
     }
 
     fn report(outcome: Result<Self, Failure>, options: &ClientOptions) -> ExitCode {
-        let names = Names::of_home(&options.home);
+        let names = home_names(&options.home);
         let named = |outcome: Self| Self { effects: outcome.effects.iter().map(|line| names.annotate(line)).collect(), ..outcome };
         options.format.end(outcome.map(|outcome| (named(outcome), ExitCode::Yes)), |outcome| {
             outcome.effects.iter().for_each(|line| print_text(line));

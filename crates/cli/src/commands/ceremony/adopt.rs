@@ -2,7 +2,6 @@
 
 use super::home::Adoption;
 use super::summary::Summary;
-use clap::ValueEnum;
 use pbft_ceremony::{Card, ClusterFile, Role};
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, FormatOption, escape_path, print_text};
@@ -66,7 +65,7 @@ impl Adopt {
     }
 
     fn homes(&self) -> Result<Vec<PathBuf>, Failure> {
-        let inner = Role::value_variants().iter().map(|role| self.directory.join(role.to_string()));
+        let inner = Role::ALL.iter().map(|role| self.directory.join(role.to_string()));
         let homes: Vec<PathBuf> = inner.chain([self.directory.clone()]).filter(|home| home.join("keys").is_dir()).collect();
         if homes.is_empty() {
             let directory = self.directory.display();

@@ -14,6 +14,7 @@ use pbft_crypto::{SecretKey, write_secret_key};
 use pbft_files::Kind;
 use pbft_files::paths::make_folder;
 use pbft_files::paths::{copy_file, rename, temporary_directory};
+use pbft_options::role_parser;
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -42,7 +43,7 @@ pub struct MakeCard {
     #[arg(long, value_name = "HOST:PORT", value_parser = parse_address, requires = "address")]
     client_address: Option<String>,
     /// The organisation's roles, separated by commas.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "replica,operator,client")]
+    #[arg(long, value_parser = role_parser(), value_delimiter = ',', default_value = "replica,operator,client")]
     roles: Vec<Role>,
     /// An OpenSSH Ed25519 key for the operator: a private key, or the public half of a key that ssh-agent holds.
     #[arg(long, value_name = "FILE")]

@@ -5,11 +5,14 @@ use crate::commands::genesis::check_accounts;
 use crate::commands::join::ask_replicas;
 use pbft_ceremony::profile::Profile;
 use pbft_ceremony::service_options::ServiceOptions;
-use pbft_ceremony::{Addresses, Card, ClusterFile, Role, parse_name};
+use pbft_ceremony::{Addresses, Card, CardError, ClusterFile, Role, parse_name};
 use pbft_command::client_home::read_client_home;
 use pbft_command::failure::Failure;
+use pbft_command::input::{input_name, read_input};
 use pbft_command::output::{FormatOption, escape_path, print_text};
+use pbft_files::decode_text;
 use pbft_message::{Chain, Founders, Genesis, Parameters, ServiceParameters};
+use pbft_options::{ServiceArguments, profile_parser};
 use pbft_process::ExitCode;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -34,7 +37,7 @@ pub struct Combine {
     #[arg(long, default_value = "cluster", value_parser = parse_name)]
     name: String,
     /// The network between the replicas, which sets the timers. The default is wan, or with --join that of the home.
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = profile_parser())]
     profile: Option<Profile>,
     /// Give each organisation an account from the start, with the keys under NAME/ and shared/, and an equal part of the quota. This
     /// is the default.
@@ -50,7 +53,7 @@ pub struct Combine {
     #[arg(long)]
     test_network: bool,
     #[command(flatten)]
-    service_options: ServiceOptions,
+    service_options: ServiceArguments,
     /// The file to write. It replaces only another cluster file.
     #[arg(long, value_name = "FILE", default_value = ClusterFile::FILE)]
     output: PathBuf,
@@ -67,7 +70,7 @@ impl Combine {
     }
 
     fn combine(&self) -> Result<ClusterFile, Failure> {
-        let cards = self.cards.iter().map(|path| Card::read(path)).collect::<Result<Vec<_>, _>>()?;
+        let cards = self.cards.iter().map(|path| read_card(path)).collect::<Result<Vec<_>, _>>()?;
         let (mut seen, mut roles) =
             (BTreeSet::new(), cards.iter().flat_map(|card| card.keys.keys().map(|role| (&card.name, *role))));
         if let Some((name, role)) = roles.find(|named| !seen.insert(*named)) {
@@ -77,7 +80,8 @@ impl Combine {
             Some(home) => self.extend(home, cards)?,
             None => self.found(cards)?,
         };
-        file.write(&self.output).map(|()| file)
+        file.write(&self.output)?;
+        Ok(file)
     }
 
     fn found(&self, cards: Vec<Card>) -> Result<ClusterFile, Failure> {
@@ -91,7 +95,7 @@ impl Combine {
             operators: keys(Role::Operator).map(Into::into).collect(),
             clients: keys(Role::Client).map(Into::into).collect(),
         };
-        self.service_options.apply(&mut genesis)?;
+        ServiceOptions::from(self.service_options).apply(&mut genesis)?;
         if self.accounts {
             genesis.require_accounts();
         }
@@ -110,6 +114,13 @@ impl Combine {
         new_cards.into_iter().for_each(|card| file.add(card));
         Ok(file)
     }
+}
+
+/// Reads a card from a file, or from standard input if `path` is `-`.
+fn read_card(path: &Path) -> Result<Card, Failure> {
+    let text = read_input(path, Card::LIMIT).and_then(|bytes| decode_text(&bytes));
+    let card = text.map_err(CardError::Read).and_then(|text| Card::parse(&text));
+    card.map_err(|error| Failure::configuration(format!("{}: {error}", input_name(path))))
 }
 
 /// The organisations' names: first those with a client, in the order of the genesis's clients.

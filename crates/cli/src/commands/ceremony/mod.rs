@@ -48,7 +48,8 @@ impl CeremonyCommand {
             CeremonySubcommand::Card(command) => command.run(),
             CeremonySubcommand::Combine(command) => command.run(),
             CeremonySubcommand::Show { file, output } => {
-                output.format.end(ClusterFile::read(&file).map(|file| (Summary::of(&file), ExitCode::Yes)), Summary::print)
+                let file = ClusterFile::read(&file).map_err(Into::into);
+                output.format.end(file.map(|file| (Summary::of(&file), ExitCode::Yes)), Summary::print)
             }
             CeremonySubcommand::Adopt(command) => command.run(),
         }

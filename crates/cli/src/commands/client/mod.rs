@@ -12,7 +12,7 @@ use crate::public_keys::KeysFile;
 use clap::{Subcommand, ValueEnum};
 use names::{Selector, look_up_names, parse_name, set_name};
 use operator::check_operator;
-use pbft_ceremony::{Names, with_name};
+use pbft_ceremony::with_name;
 use pbft_command::client_home::ClientOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_table, print_text};
@@ -20,6 +20,7 @@ use pbft_crypto::PublicKey;
 use pbft_message::{
     ClientEntry, ClientId, ClientRole, ClientStatus, MAX_NAME_BYTES, MembershipError, MembershipOperation, MembershipResult,
 };
+use pbft_options::home_names;
 use pbft_process::{ExitCode, escape};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -295,7 +296,7 @@ fn row_of(client: ClientId, options: &ClientOptions) -> Option<Row> {
 }
 
 fn list_clients(options: &ClientOptions) -> Result<Vec<Row>, Failure> {
-    let organisations = Names::of_home(&options.home);
+    let organisations = home_names(&options.home);
     let mut rows = Vec::new();
     let mut after = None;
     loop {

@@ -2,7 +2,6 @@
 
 use super::list::collect;
 use crate::id_prefix::find_by_prefix;
-use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{escape_path, print_stderr, print_text};
@@ -10,6 +9,7 @@ use pbft_crypto::Digest;
 use pbft_diagnosis::evidence::{Proof, file};
 use pbft_files::is_stream;
 use pbft_message::{Chain, Epoch};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::fs;
@@ -74,7 +74,7 @@ impl Export {
             accused: evidence.accused().0.0,
             kind: evidence.kind().name(),
             file: self.file.clone(),
-            description: proof.describe(&Names::of_home(&self.options.home)),
+            description: proof.describe(&home_names(&self.options.home)),
         })
     }
 }

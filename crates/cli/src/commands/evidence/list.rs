@@ -7,6 +7,7 @@ use pbft_command::failure::Failure;
 use pbft_command::output::{print_stderr, print_text};
 use pbft_diagnosis::evidence::{Proof, file};
 use pbft_message::{Chain, Epoch, Lie};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,7 +32,7 @@ impl List {
         };
         self.options
             .format
-            .end(write_all(&folder, &proofs, &Names::of_home(&self.options.home)).map(|items| (items, ExitCode::Yes)), |items| {
+            .end(write_all(&folder, &proofs, &home_names(&self.options.home)).map(|items| (items, ExitCode::Yes)), |items| {
                 show(items, &proofs, &chain)
             })
     }

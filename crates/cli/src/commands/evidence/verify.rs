@@ -9,6 +9,7 @@ use pbft_crypto::{Digest, PublicKey};
 use pbft_diagnosis::evidence::{Proof, file};
 use pbft_files::ReadError;
 use pbft_message::{Chain, Genesis};
+use pbft_options::find_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -50,7 +51,7 @@ impl Verify {
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = find_genesis(self.genesis.as_deref(), self.home.as_deref())?;
         match file::read(&self.file) {
-            Ok(bytes) => Ok(verify_bytes(&Names::find(self.genesis.as_deref(), self.home.as_deref()), genesis, &bytes)),
+            Ok(bytes) => Ok(verify_bytes(&find_names(self.genesis.as_deref(), self.home.as_deref()), genesis, &bytes)),
             Err(ReadError::Io(error)) => Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Ok(not_evidence(&error.to_string())),
         }

@@ -15,6 +15,7 @@ use pbft_files::paths::PathError;
 use pbft_files::{Kind, Limit, parent_directory, parse_toml, read_text};
 use pbft_message::Genesis;
 use pbft_node::genesis_warnings;
+use pbft_options::{ServiceArguments, role_parser};
 use pbft_process::ExitCode;
 use pbft_services::kv::ACCESS_STORE_VERSION;
 use serde::Serialize;
@@ -35,7 +36,7 @@ pub struct Add {
     /// The draft genesis. It is created if it does not exist.
     draft: PathBuf,
     /// The role of the keys' owner.
-    #[arg(value_enum, value_name = "MEMBER")]
+    #[arg(value_parser = role_parser(), value_name = "MEMBER")]
     who: Role,
     /// File with the public keys, as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
     keys: PathBuf,
@@ -56,7 +57,7 @@ pub struct Finalise {
     #[arg(long, conflicts_with = "accounts")]
     open: bool,
     #[command(flatten)]
-    service_options: ServiceOptions,
+    service_options: ServiceArguments,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -142,7 +143,7 @@ impl Finalise {
         self.check_startable(&genesis)?;
         let text = read_text(&self.draft, Limit::GENESIS).map_err(|error| self.failure(error))?;
         let former_id = draft::may_be_finalised(&text, &genesis).then(|| genesis.cluster_id());
-        self.service_options.apply(&mut genesis)?;
+        ServiceOptions::from(self.service_options).apply(&mut genesis)?;
         if self.accounts {
             genesis.require_accounts();
         }

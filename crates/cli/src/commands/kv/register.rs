@@ -10,6 +10,7 @@ use pbft_command::output::{print_stderr, print_text, print_warning};
 use pbft_command::store_access::{require_data_access, require_store};
 use pbft_kv::Store;
 use pbft_message::{Chain, HandOff};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use pbft_services::kv::{ApprovedAction, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterQuery, RegisterScope};
 use serde_json::{Value, json};
@@ -59,7 +60,7 @@ impl Register {
             "earlier_changes": listing.earlier_changes.iter().map(change_json).collect::<Vec<Value>>(),
             "entries": listing.entries.iter().map(entry_json).collect::<Vec<Value>>(),
         });
-        format.end(Ok((output, ExitCode::Yes)), |_| listing.print(&Names::of_home(&self.options.client.home)))
+        format.end(Ok((output, ExitCode::Yes)), |_| listing.print(&home_names(&self.options.client.home)))
     }
 
     fn fetch(&self) -> Result<Listing, Failure> {

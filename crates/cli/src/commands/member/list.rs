@@ -9,6 +9,7 @@ use pbft_crypto::{Digest, PublicKey};
 use pbft_diagnosis::observer::{Observer, ObserverOptions};
 use pbft_files::paths::PathError;
 use pbft_message::{Chain, ClientId, Parameters};
+use pbft_options::home_names;
 use pbft_process::{ExitCode, escape};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -78,7 +79,7 @@ struct Exported {
 
 impl List {
     pub fn run(self) -> ExitCode {
-        let names = Names::of_home(&self.options.client.home);
+        let names = home_names(&self.options.client.home);
         let listed = self.options.run(async |observer| {
             let current = catch_up(&observer).await?;
             Ok(listing(&observer.chain(), &names.following(&observer.chain()), observer.addresses(), current))

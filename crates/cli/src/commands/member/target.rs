@@ -7,6 +7,7 @@ use pbft_command::failure::Failure;
 use pbft_crypto::PublicKey;
 use pbft_diagnosis::submit_change::newest_change;
 use pbft_message::{Amendment, Chain, Change, ReplicaEntry, ReplicaId};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use std::path::Path;
 use std::str::FromStr;
@@ -44,7 +45,7 @@ impl FromStr for ReplicaArgument {
 impl ReplicaArgument {
     /// An id or a key takes precedence, so that no organisation can capture another's replica by its choice of name.
     pub fn resolve(&self, chain: &Chain, home: &Path) -> Result<Target, Failure> {
-        self.0.parse().or_else(|_| Target::of_organisation(&self.0, chain, &Names::of_home(home)))
+        self.0.parse().or_else(|_| Target::of_organisation(&self.0, chain, &home_names(home)))
     }
 }
 

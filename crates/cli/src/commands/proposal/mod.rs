@@ -8,7 +8,6 @@ use super::recover::write_successor;
 use crate::membership::describe::Description;
 use crate::membership::proposal::{Proposal, Subject};
 use crate::membership::propose::Outcome;
-use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, known_chain, parse_time, read_genesis};
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text};
@@ -17,6 +16,7 @@ use pbft_crypto::Digest;
 use pbft_diagnosis::submit_change::refusal;
 use pbft_files::parent_directory;
 use pbft_message::{ChangeError, SignedChange};
+use pbft_options::{find_names, home_names};
 use pbft_process::ExitCode;
 use posted::{Approve, Export, Withdraw, as_id};
 use serde::Serialize;
@@ -129,7 +129,7 @@ impl Show {
         }
         let proposal = Proposal::read(&self.file)?;
         let (genesis, home) = (self.genesis.as_deref(), self.home.as_deref());
-        Shown::of_file(&proposal, &self.file, &proposal.chain(&known_chain(genesis, home)?)?, &Names::find(genesis, home))
+        Shown::of_file(&proposal, &self.file, &proposal.chain(&known_chain(genesis, home)?)?, &find_names(genesis, home))
     }
 }
 
@@ -140,7 +140,7 @@ impl Sign {
         let key = SigningKey::of_home(&self.home)?;
         proposal.is_approved(chain.head())?;
         proposal.add_approvals([key.approve(&proposal.subject.digest())?]);
-        let shown = Shown::of_file(&proposal, &self.file, &chain, &Names::of_home(&self.home))?;
+        let shown = Shown::of_file(&proposal, &self.file, &chain, &home_names(&self.home))?;
         proposal.update(&self.file)?;
         Ok(shown)
     }

@@ -17,6 +17,7 @@ use pbft_crypto::Digest;
 use pbft_diagnosis::postings::Postings;
 use pbft_diagnosis::submit_change::{newest_change, refusal};
 use pbft_message::{Approval, Chain, Change, ChangeError, ClientId, PendingChange, PostedChange};
+use pbft_options::home_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
 use serde_json::json;
@@ -166,7 +167,7 @@ fn fetch(options: &ClientOptions) -> Result<Pending, Failure> {
 }
 
 pub fn list(options: &ClientOptions) -> ExitCode {
-    let names = Names::of_home(&options.home);
+    let names = home_names(&options.home);
     let proposals = fetch(options).and_then(|all| all.changes.values().map(|pending| all.show(pending, &names)).collect());
     options.format.end(proposals.map(|proposals| (Listed { ok: true, proposals }, ExitCode::Yes)), |listed| {
         if listed.proposals.is_empty() {
@@ -178,7 +179,7 @@ pub fn list(options: &ClientOptions) -> ExitCode {
 
 pub fn show(id: Digest, options: &ClientOptions) -> Result<Shown, Failure> {
     let all = fetch(options)?;
-    all.show(all.find(id)?, &Names::of_home(&options.home))
+    all.show(all.find(id)?, &home_names(&options.home))
 }
 
 impl Approve {
@@ -218,7 +219,7 @@ impl Approve {
 
     /// Prints who has signed so far. Returns them with this operator, because an owner vouches with this very approval.
     fn signers(&self, proposal: &Proposal, all: &Pending) -> Result<Signers, Failure> {
-        let names = Names::of_home(&self.client.home).following(&all.chain);
+        let names = home_names(&self.client.home).following(&all.chain);
         let posted = all.changes.get(&proposal.subject.digest()).map(|pending| operators_of(&pending.approvals));
         let mut operators: BTreeSet<ClientId> = posted.into_iter().flatten().collect();
         let is_valid = |approval: &&Approval| approval.is_for(&proposal.subject.digest());
@@ -297,7 +298,7 @@ impl Export {
     fn export(&self) -> Result<(), Failure> {
         let all = fetch(&self.client)?;
         let mut proposal = all.proposal(all.find(self.id)?);
-        let names = Names::of_home(&self.client.home);
+        let names = home_names(&self.client.home);
         proposal.warnings = all.describe(&proposal.subject, &Signers { names, operators: Vec::new() }).warnings;
         proposal.create(&self.file)?;
         // An earlier copy keeps its own signatures.

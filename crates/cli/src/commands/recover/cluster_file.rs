@@ -19,5 +19,6 @@ pub fn of_successor(successor: &Genesis, replicas: &[KeysFile], home: &Path) -> 
     let (chain, addresses) = (Chain::new(Arc::new(successor.clone())), Addresses::of_cards(&new_cards));
     let mut file = ClusterFile { chain, profile, addresses, cards };
     new_cards.into_iter().for_each(|card| file.add(card));
-    file.text().map(|_| Some(file))
+    file.text()?;
+    Ok(Some(file))
 }

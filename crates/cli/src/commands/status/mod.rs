@@ -4,12 +4,13 @@ mod document;
 
 use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument, instability};
-use pbft_ceremony::{Names, with_name};
+use pbft_ceremony::with_name;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_stderr, print_table, print_text};
 use pbft_diagnosis::doctor::observation::is_voting;
 use pbft_diagnosis::observer::{NOT_VOTING, Observer, ObserverOptions, QUERY_TIMEOUT, Reports, accused, seen_by_note};
 use pbft_message::{Genesis, ReplicaReport};
+use pbft_options::home_names;
 use pbft_process::{ExitCode, escape};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -73,7 +74,7 @@ impl Status {
         }
         let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
         let faulty = accused(&observer.lies(&reports).await);
-        let names = Names::of_home(&self.options.client.home).following(&observer.chain());
+        let names = home_names(&self.options.client.home).following(&observer.chain());
         Ok((StatusDocument::new(&observer.chain(), &names, &reports, &raised_timeouts, observer.seen_by(), faulty, problem), code))
     }
 }

@@ -10,6 +10,7 @@ use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_live_view::server::DEFAULT_PORT;
 use pbft_localnet::{Link, Links};
 use pbft_message::ReplicaId;
+use pbft_options::profile_parser;
 use pbft_testnet::link_options::{LinkOptions, start_links};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -47,7 +48,7 @@ pub struct Devnet {
     #[arg(long, value_name = "P")]
     pub(super) base_port: Option<u16>,
     /// The network between the replicas, which sets the timers and the minimum bandwidth. [default: lan]
-    #[arg(long, value_enum)]
+    #[arg(long, value_parser = profile_parser())]
     pub(super) profile: Option<Profile>,
     #[arg(help = format!(
         "Also serve the etcd API on a loopback address, as the network's last client. [default: {DEFAULT_ADDRESS}]"

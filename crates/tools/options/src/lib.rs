@@ -1,0 +1,14 @@
+//! The command-line forms of the operating libraries' values, which `pbft` shares with the test networks.
+//!
+//! They are not in `pbft-command`, because the gateway links that crate and must not import the daemon. This library is internal, and
+//! its API may change in any release.
+
+mod names;
+mod profile;
+mod role;
+mod service;
+
+pub use names::{find_names, home_names};
+pub use profile::profile_parser;
+pub use role::role_parser;
+pub use service::{ServiceArguments, parse_quota, protocol_help, quota_range};
