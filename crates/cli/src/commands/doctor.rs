@@ -1,18 +1,9 @@
 //! `pbft doctor`: observes a cluster twice, and prints the findings that persist.
 
-use pbft_ceremony::Names;
-use pbft_command::failure::Failure;
 use pbft_command::output::{by_ok, print_stderr, print_text};
-use pbft_diagnosis::doctor::{Diagnosis, FastPathUse, Finding, Severity, diagnose};
-use pbft_diagnosis::observer::{Observer, ObserverOptions, QUERY_TIMEOUT, seen_by_note};
-use pbft_options::home_names;
+use pbft_diagnosis::doctor::{Examination, Finding, Severity, examine};
+use pbft_options::{ObserverOptions, home_names, seen_by_note};
 use pbft_process::ExitCode;
-use serde::Serialize;
-use std::time::Duration;
-use tokio::time::{Instant, sleep_until};
-
-/// Delay between the two observations; only findings present in both are reported. A normal view change is shorter.
-const RECHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// Diagnose a cluster and suggest fixes.
 ///
@@ -32,45 +23,21 @@ pub struct Doctor {
     options: ObserverOptions,
 }
 
-#[derive(Serialize)]
-struct Output {
-    #[serde(flatten)]
-    diagnosis: Diagnosis,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    fast_path: Option<FastPathUse>,
-}
-
 impl Doctor {
     pub fn run(self) -> ExitCode {
         let names = home_names(&self.options.client.home);
-        self.options.client.format.end(self.options.run(async |observer| examine(observer, &names).await), show)
+        let examined = self.options.run(async |observer| {
+            let examination = examine(&observer, &names).await;
+            if let Some(replica) = observer.seen_by() {
+                print_stderr(&format!("pbft: {}", seen_by_note(replica)));
+            }
+            Ok(by_ok(examination.diagnosis.ok, examination))
+        });
+        self.options.client.format.end(examined, show)
     }
 }
 
-async fn examine(observer: Observer, names: &Names) -> Result<(Output, ExitCode), Failure> {
-    // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
-    let connect_time = observer.wait_for_connections().await;
-    // A replica may give no link report, so this wait is fixed. Connecting took more than a round trip.
-    let link_timeout = connect_time.max(QUERY_TIMEOUT);
-    let next = Instant::now().checked_add(RECHECK_DELAY);
-    let first = diagnose(&observer, link_timeout).await;
-    let mut diagnosis = Diagnosis::new(first.clone());
-    if !diagnosis.ok {
-        sleep_until(next.unwrap_or_else(Instant::now)).await;
-        let second = diagnose(&observer, link_timeout).await;
-        let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
-        diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
-    }
-    let names = names.following(&observer.chain());
-    diagnosis.findings = diagnosis.findings.into_iter().map(|finding| finding.named(&names, &observer.members())).collect();
-    if let Some(replica) = observer.seen_by() {
-        print_stderr(&format!("pbft: {}", seen_by_note(replica)));
-    }
-    let fast_path = FastPathUse::of(&observer.fast_path_reports(link_timeout).await, observer.members().replica_ids());
-    Ok(by_ok(diagnosis.ok, Output { diagnosis, fast_path }))
-}
-
-fn show(Output { diagnosis, fast_path }: &Output) {
+fn show(Examination { diagnosis, fast_path }: &Examination) {
     if diagnosis.ok {
         print_text("no problems found: every replica answers, votes and is up to date");
     }

@@ -1,10 +1,11 @@
 //! `pbft drain`: stops a local replica with SIGTERM and waits for its process to exit.
 
-mod quorum;
-
+use pbft_command::client_home::run_until_interrupted;
 use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text};
+use pbft_command::output::{FormatOption, print_text, print_warning};
+use pbft_diagnosis::drain::{self, Dispensable};
 use pbft_node::Home;
+use pbft_options::load_replica;
 use pbft_process::ExitCode;
 use pbft_storage::{FileDisk, LockError};
 use rustix::io::Errno;
@@ -70,13 +71,22 @@ impl Drain {
         };
         let Some(pid) = holder else { return Ok((Output { ok: false, replica, pid: None }, ExitCode::No)) };
         if !self.force {
-            quorum::check(&self.home, self.http)?;
+            self.check_quorum()?;
         }
         if !terminate(pid, &data.join("LOCK"), self.timeout)? {
             let message = format!("replica {replica} (process {pid}) has not stopped after {:?}: check its log", self.timeout);
             return Err(Failure::new(ExitCode::Unknown, "NotStopped", message));
         }
         Ok((Output { ok: true, replica, pid: Some(pid) }, ExitCode::Yes))
+    }
+
+    fn check_quorum(&self) -> Result<(), Failure> {
+        let replica = load_replica(&self.home, self.http)?;
+        let reason = run_until_interrupted(async { Ok(drain::check(&replica).await?) })?;
+        if reason == Dispensable::QuorumAlreadyLost {
+            print_warning("this replica hears from less than a quorum already");
+        }
+        Ok(())
     }
 }
 

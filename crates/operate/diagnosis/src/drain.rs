@@ -1,16 +1,12 @@
 //! Checks that the cluster can do without a replica.
 
-use pbft_command::client_home::run_until_interrupted;
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
-use pbft_diagnosis::doctor::observation::{is_voting, name_replicas};
-use pbft_diagnosis::observer::LocalReplica;
-use pbft_diagnosis::voters::able_voters;
-use pbft_message::{ReplicaId, ReplicaReport};
-use pbft_process::ExitCode;
+use crate::doctor::observation::{is_voting, name_replicas};
+use crate::observer::{LocalReplica, Reports};
+use crate::voters::able_voters;
+use pbft_message::{Chain, ReplicaId, ReplicaReport};
+use pbft_process::{CodedError, ExitCode};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::path::Path;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -18,58 +14,124 @@ use tokio::time::sleep;
 const PATIENCE: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Fails if the cluster has a quorum only with the replica in `home`, or if that replica does not say whether it has.
-pub fn check(home: &Path, http: Option<SocketAddr>) -> Result<(), Failure> {
-    let replica = LocalReplica::load(home, http)?;
-    let began = Instant::now();
-    run_until_interrupted(async {
-        loop {
-            let waited = began.elapsed();
-            let Ok(reports) = replica.reports().await else {
-                if began.elapsed() >= PATIENCE {
-                    return Err(unreachable(&replica));
-                }
-                sleep(POLL_INTERVAL).await;
-                continue;
-            };
-            let Some(own) = reports.get(&replica.id()).filter(|own| is_voting(own)) else { return Ok(()) };
-            let members = replica.chain().head().amended().clone();
-            // If the quorum is lost already, stopping another replica harms no client.
-            if reports.len() < members.quorum() {
-                print_warning("this replica hears from less than a quorum already");
-                return Ok(());
-            }
-            let working = working_peers(own, &able_voters(&reports, &replica.chain()), waited);
-            if working.len() >= members.quorum() {
-                return Ok(());
-            }
-            if waited >= PATIENCE {
-                let absent = name_replicas(members.replica_ids().filter(|id| *id != own.replica && !working.contains(id)));
-                let message = format!(
-                    "this would stop the cluster: only {} other replicas vote and keep up, and a quorum is {}. First bring back {absent} \
-                     or let it catch up, or give --force. Nothing was stopped",
-                    working.len(),
-                    members.quorum()
-                );
-                return Err(Failure::new(ExitCode::Refused, "WouldLoseQuorum", message));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    })
+/// The reason why stopping a replica harms no client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dispensable {
+    /// The replica does not vote.
+    NotVoting,
+    /// The replica hears from less than a quorum already.
+    QuorumAlreadyLost,
+    /// The other replicas are a quorum.
+    QuorumRemains,
 }
 
-fn unreachable(replica: &LocalReplica) -> Failure {
-    let message = format!(
-        "replica {} does not answer at http://{}/report, so it is unknown whether the others are a quorum. Give its address with \
-         --http, or check the others with pbft doctor and give --force. Nothing was stopped",
-        replica.id(),
-        replica.config.http_address()
-    );
-    Failure::new(ExitCode::Unknown, "Unreachable", message)
+/// The reason why a replica should not be stopped.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DrainError {
+    /// The replica gave no report.
+    #[error(
+        "replica {replica} does not answer at http://{address}/report, so it is unknown whether the others are a quorum. Give its \
+         address with --http, or check the others with pbft doctor and give --force. Nothing was stopped"
+    )]
+    Unreachable {
+        /// The replica's last known id.
+        replica: ReplicaId,
+        /// Its HTTP address.
+        address: SocketAddr,
+    },
+    /// The cluster has a quorum only with the replica.
+    #[error(
+        "this would stop the cluster: only {working} other replicas vote and keep up, and a quorum is {quorum}. First bring back {} \
+         or let it catch up, or give --force. Nothing was stopped",
+        name_replicas(absent.iter().copied())
+    )]
+    WouldLoseQuorum {
+        /// The number of other replicas that vote and keep up.
+        working: usize,
+        /// The size of a quorum.
+        quorum: usize,
+        /// The other replicas that do not.
+        absent: Vec<ReplicaId>,
+    },
+}
+
+impl CodedError for DrainError {
+    fn codes(&self) -> (ExitCode, &'static str) {
+        match self {
+            Self::Unreachable { .. } => (ExitCode::Unknown, "Unreachable"),
+            Self::WouldLoseQuorum { .. } => (ExitCode::Refused, "WouldLoseQuorum"),
+        }
+    }
+}
+
+/// Fails if the cluster has a quorum only with `replica`, or if that replica does not say whether it has.
+pub async fn check(replica: &LocalReplica) -> Result<Dispensable, DrainError> {
+    let began = Instant::now();
+    loop {
+        let waited = began.elapsed();
+        match replica.reports().await {
+            Ok(reports) => {
+                let verdict = judge(replica.id(), &reports, &replica.chain(), waited);
+                if verdict.is_ok() || waited >= PATIENCE {
+                    return verdict;
+                }
+            }
+            Err(_) if began.elapsed() >= PATIENCE => {
+                return Err(DrainError::Unreachable { replica: replica.id(), address: replica.config.http_address() });
+            }
+            Err(_) => {}
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Judges the reports that `replica` gave `waited` after the check began.
+fn judge(replica: ReplicaId, reports: &Reports, chain: &Chain, waited: Duration) -> Result<Dispensable, DrainError> {
+    let Some(own) = reports.get(&replica).filter(|own| is_voting(own)) else { return Ok(Dispensable::NotVoting) };
+    let members = chain.head().amended();
+    let quorum = members.quorum();
+    if reports.len() < quorum {
+        return Ok(Dispensable::QuorumAlreadyLost);
+    }
+    let working = working_peers(own, &able_voters(reports, chain), waited);
+    if working.len() >= quorum {
+        return Ok(Dispensable::QuorumRemains);
+    }
+    let absent = members.replica_ids().filter(|id| *id != own.replica && !working.contains(id)).collect();
+    Err(DrainError::WouldLoseQuorum { working: working.len(), quorum, absent })
 }
 
 /// The peers that can vote, and have spoken during the wait. One that crashed a moment ago still looks connected.
 fn working_peers(own: &ReplicaReport, voters: &BTreeSet<ReplicaId>, waited: Duration) -> Vec<ReplicaId> {
     let heard = own.condition.peers.iter().filter(|peer| peer.silent.is_some_and(|silent| Duration::from_millis(silent) < waited));
     heard.map(|peer| peer.replica).filter(|peer| voters.contains(peer)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::doctor::fixture::{healthy, unready, without};
+    use crate::doctor::observation::Observation;
+
+    fn judge_first(observed: &Observation, waited: Duration) -> Result<Dispensable, DrainError> {
+        judge(ReplicaId(0), &observed.reports, &Chain::new(observed.genesis.clone()), waited)
+    }
+
+    #[test]
+    fn a_replica_is_dispensable_unless_the_quorum_needs_it() {
+        assert_eq!(judge_first(&healthy(), PATIENCE), Ok(Dispensable::QuorumRemains));
+        assert_eq!(judge_first(&unready(0, "disk_full"), PATIENCE), Ok(Dispensable::NotVoting));
+        assert_eq!(judge_first(&without(&[2, 3]), PATIENCE), Ok(Dispensable::QuorumAlreadyLost));
+        for observed in [without(&[3]), unready(3, "behind")] {
+            let expected = "this would stop the cluster: only 2 other replicas vote and keep up, and a quorum is 3. First bring back \
+                            replica 3 or let it catch up, or give --force. Nothing was stopped";
+            assert_eq!(judge_first(&observed, PATIENCE).unwrap_err().to_string(), expected);
+        }
+    }
+
+    #[test]
+    fn a_peer_counts_only_once_it_has_spoken_during_the_check() {
+        let absent = (1..4).map(ReplicaId).collect();
+        assert_eq!(judge_first(&healthy(), Duration::ZERO), Err(DrainError::WouldLoseQuorum { working: 0, quorum: 3, absent }));
+    }
 }

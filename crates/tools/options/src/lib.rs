@@ -4,11 +4,13 @@
 //! its API may change in any release.
 
 mod names;
+mod observer;
 mod profile;
 mod role;
 mod service;
 
 pub use names::{find_names, home_names};
+pub use observer::{ObserverOptions, load_replica, observer_failure, seen_by_note};
 pub use profile::profile_parser;
 pub use role::role_parser;
 pub use service::{ServiceArguments, parse_quota, protocol_help, quota_range};

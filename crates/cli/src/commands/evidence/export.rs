@@ -8,12 +8,10 @@ use pbft_command::output::{escape_path, print_stderr, print_text};
 use pbft_crypto::Digest;
 use pbft_diagnosis::evidence::{Proof, file};
 use pbft_files::is_stream;
-use pbft_message::{Chain, Epoch};
 use pbft_options::home_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Export {
@@ -59,7 +57,7 @@ impl Export {
         let found = match collect(&cluster).await {
             Ok(found) => found,
             Err(failure) => {
-                let saved = read_saved(&self.options.home.join("evidence"), &cluster.client.chain());
+                let saved = file::read_folder(&self.options.home.join("evidence"), &cluster.client.chain());
                 Some(saved).filter(|saved| find_by_id(saved, &self.id).is_ok()).ok_or(failure)?
             }
         };
@@ -84,14 +82,4 @@ fn find_by_id<'a>(found: &'a [Proof], id: &str) -> Result<&'a Proof, Failure> {
         let message = format!("no reachable replica holds evidence with the id {id:?}: see pbft evidence list");
         Failure::new(ExitCode::No, "NoSuchEvidence", message)
     })
-}
-
-/// The valid proofs among the files in `folder`.
-fn read_saved(folder: &Path, known: &Chain) -> Vec<Proof> {
-    let read = |path: PathBuf| {
-        let (_, evidence, hand_offs) = file::decode(&file::read(&path).ok()?).ok()?;
-        Proof::verify(&known.extend(&hand_offs).ok()?, Epoch(hand_offs.len() as u64), evidence).ok()
-    };
-    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
-    paths.filter(|path| path.is_file()).filter_map(read).collect()
 }

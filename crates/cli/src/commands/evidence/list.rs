@@ -1,16 +1,15 @@
 //! `pbft evidence list`: fetches and verifies the replicas' evidence, and saves it to files.
 
-use super::{Item, print_items};
+use super::item::{Item, print_items};
 use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_stderr, print_text};
-use pbft_diagnosis::evidence::{Proof, file};
-use pbft_message::{Chain, Epoch, Lie};
+use pbft_diagnosis::evidence::{self, Proof, file, one_per_offence};
+use pbft_message::Chain;
 use pbft_options::home_names;
 use pbft_process::ExitCode;
-use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 #[derive(clap::Args)]
@@ -38,36 +37,10 @@ impl List {
     }
 }
 
-/// Fetches evidence of all epochs from all reachable replicas, and returns the distinct valid proofs.
+/// Collects the valid proofs, and names each replica that sends an invalid one.
 pub async fn collect(cluster: &Cluster) -> Result<Vec<Proof>, Failure> {
-    match cluster.client.wait_for_quorum(cluster.timeout).await {
-        Err(error) if cluster.client.connected().is_empty() => return Err(cluster.failure(&error)),
-        _ => {} // proofs are verified locally, so one replica is enough
-    }
-    cluster.client.refresh_chain(cluster.timeout).await;
-    // Allow the full timeout: a proof can be as large as a batch, and the link may be slow.
-    let (current, chain) = (cluster.client.evidence(cluster.timeout).await, cluster.client.chain());
-    let current =
-        current.into_iter().map(|(replica, pieces)| (replica, pieces.into_iter().map(|piece| (chain.epoch(), piece)).collect()));
-    let mut found = BTreeMap::new();
-    for (replica, pieces) in cluster.client.past_evidence(cluster.timeout).await.into_iter().chain(current) {
-        for (epoch, piece) in pieces {
-            let Entry::Vacant(entry) = found.entry(piece.id()) else { continue };
-            match Proof::verify(&chain, epoch, piece) {
-                Ok(proof) => drop(entry.insert(proof)),
-                Err(invalid) => print_stderr(&format!("pbft: replica {replica} sent invalid evidence: {invalid}")),
-            }
-        }
-    }
-    let mut proofs: Vec<Proof> = found.into_values().collect();
-    proofs.sort_by_key(|proof| (proof.chain.epoch(), proof.evidence.accused()));
-    Ok(proofs)
-}
-
-/// Keeps one proof per offence, matching the count in `pbft status`. Replicas may hold different proofs of the same offence.
-fn one_per_offence(proofs: Vec<Proof>) -> Vec<Proof> {
-    let mut known: BTreeSet<(Epoch, Lie)> = BTreeSet::new();
-    proofs.into_iter().filter(|proof| known.insert((proof.chain.epoch(), proof.evidence.lie()))).collect()
+    let warn = |replica, invalid| print_stderr(&format!("pbft: replica {replica} sent invalid evidence: {invalid}"));
+    evidence::collect(&cluster.client, cluster.timeout, warn).await.map_err(|error| cluster.failure(&error))
 }
 
 fn write_all(folder: &Path, proofs: &[Proof], names: &Names) -> Result<Vec<Item>, Failure> {

@@ -3,12 +3,12 @@
 use pbft_ceremony::Names;
 use pbft_command::client_home::find_genesis;
 use pbft_command::failure::Failure;
-use pbft_command::input::input_name;
+use pbft_command::input::{input_name, read_input};
 use pbft_command::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_diagnosis::evidence::{Proof, file};
+use pbft_diagnosis::evidence::file;
 use pbft_files::ReadError;
-use pbft_message::{Chain, Genesis};
+use pbft_message::Genesis;
 use pbft_options::find_names;
 use pbft_process::ExitCode;
 use serde::Serialize;
@@ -30,7 +30,7 @@ pub struct Verify {
     output: FormatOption,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize)]
+#[derive(Serialize)]
 struct Output {
     ok: bool,
     /// The cluster id in the file.
@@ -50,7 +50,7 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let genesis = find_genesis(self.genesis.as_deref(), self.home.as_deref())?;
-        match file::read(&self.file) {
+        match read_input(&self.file, file::LIMIT).and_then(file::binary_form) {
             Ok(bytes) => Ok(verify_bytes(&find_names(self.genesis.as_deref(), self.home.as_deref()), genesis, &bytes)),
             Err(ReadError::Io(error)) => Err(Failure::io(format!("cannot read {}: {error}", input_name(&self.file)))),
             Err(error) => Ok(not_evidence(&error.to_string())),
@@ -71,26 +71,18 @@ fn not_evidence(cause: &str) -> Output {
 }
 
 fn verify_bytes(names: &Names, genesis: Genesis, bytes: &[u8]) -> Output {
-    let (cluster, evidence, hand_offs) = match file::decode(bytes) {
-        Ok(decoded) => decoded,
-        Err(error) => return not_evidence(&error),
+    let contents = match file::decode(bytes) {
+        Ok(contents) => contents,
+        Err(error) => return not_evidence(&error.to_string()),
     };
-    let (accused, kind) = (Some(evidence.accused().0.0), Some(evidence.kind().name()));
-    let output = |ok, reason| Output { ok, cluster_id: Some(cluster), accused, kind, epoch: None, accused_key: None, reason };
-    let here = genesis.cluster_id();
-    if cluster != here {
-        let reason = format!("the evidence is for cluster {cluster}, but the genesis is for cluster {here}");
-        return output(false, reason);
-    }
-    let chain = match Chain::new(Arc::new(genesis)).extend(&hand_offs) {
-        Ok(chain) => chain,
-        Err(error) => return output(false, error.to_string()),
-    };
-    match Proof::verify(&chain, chain.epoch(), evidence) {
+    let cluster_id = Some(contents.cluster);
+    let (accused, kind) = (Some(contents.evidence.accused().0.0), Some(contents.evidence.kind().name()));
+    let output = |ok, reason| Output { ok, cluster_id, accused, kind, epoch: None, accused_key: None, reason };
+    match contents.verify(Arc::new(genesis)) {
         Ok(proof) => {
-            Output { epoch: Some(chain.epoch().0), accused_key: proof.accused_key(), ..output(true, proof.describe(names)) }
+            Output { epoch: Some(proof.chain.epoch().0), accused_key: proof.accused_key(), ..output(true, proof.describe(names)) }
         }
-        Err(invalid) => output(false, invalid.to_string()),
+        Err(error) => output(false, error.to_string()),
     }
 }
 
@@ -98,66 +90,5 @@ fn show(output: &Output) {
     match output.ok {
         true => print_text(&format!("valid: {}", output.reason)),
         false => print_text(&format!("INVALID: {}", output.reason)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use pbft_crypto::{Digest, SecretKey};
-    use pbft_message::Authenticator;
-    use pbft_message::{
-        Evidence, Parameters, PrePrepare, ReplicaEntry, ReplicaId, SequenceNumber, ServiceParameters, Signed, Signer, View,
-    };
-
-    fn key(number: u8) -> SecretKey {
-        SecretKey::from_seed(&[number; 32])
-    }
-
-    fn genesis(name: &str) -> Genesis {
-        let replica = |number: u8| ReplicaEntry { signing_key: key(number).public(), transport_key: key(number | 128).public() };
-        Genesis {
-            name: name.to_owned(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: (1..=4).map(replica).collect(),
-            operators: vec![],
-            clients: vec![],
-        }
-    }
-
-    fn pre_prepare(digest: u8) -> Signed<PrePrepare> {
-        let authenticator = Authenticator::new(Arc::new(genesis("a")));
-        let signer = Signer::new(ReplicaId(1), *authenticator.domain(), key(2));
-        let digest = Digest::from_bytes([digest; 32]);
-        let body = PrePrepare { view: View(5), sequence: SequenceNumber(9), digest, replica: ReplicaId(1) };
-        signer.sign(body).into_inner()
-    }
-
-    #[test]
-    fn r17_evidence_is_verified_with_the_genesis_alone() {
-        let evidence = Evidence::PrePrepares(pre_prepare(1), pre_prepare(2));
-        let cluster = genesis("a").cluster_id();
-        let bytes = file::encode(cluster, &evidence, &[]);
-        let valid = verify_bytes(&Names::default(), genesis("a"), &bytes);
-        assert_eq!((valid.ok, valid.accused, valid.kind), (true, Some(1), Some("two_pre_prepares")));
-        assert!(valid.reason.contains("replica 1 signed two pre-prepares"), "{}", valid.reason);
-
-        let other_cluster = verify_bytes(&Names::default(), genesis("b"), &bytes);
-        assert_eq!((other_cluster.ok, other_cluster.accused), (false, Some(1)));
-        assert!(other_cluster.reason.contains("the evidence is for cluster"), "{}", other_cluster.reason);
-        let relabelled = verify_bytes(&Names::default(), genesis("b"), &file::encode(genesis("b").cluster_id(), &evidence, &[]));
-        assert_eq!((relabelled.ok, relabelled.accused), (false, Some(1)));
-        assert!(relabelled.reason.contains("signature"), "{}", relabelled.reason);
-
-        let same_twice = file::encode(cluster, &Evidence::PrePrepares(pre_prepare(1), pre_prepare(1)), &[]);
-        assert!(!verify_bytes(&Names::default(), genesis("a"), &same_twice).ok);
-
-        let torn = verify_bytes(&Names::default(), genesis("a"), bytes.get(..bytes.len() - 1).unwrap());
-        assert_eq!((torn.ok, torn.accused, torn.kind), (false, None, None));
-        assert!((0..bytes.len()).all(|length| file::decode(&bytes[..length]).unwrap_err().contains("truncated")));
-        assert!(file::decode(b"pbft evidence 1\r\n").unwrap_err().contains("converted as text"));
-        assert!(file::decode(b"pbft evidence 3\n").unwrap_err().contains("newer format"));
     }
 }

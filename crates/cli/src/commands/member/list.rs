@@ -2,17 +2,17 @@
 
 use pbft_ceremony::service_options::{describe_settings, enforced_quota};
 use pbft_ceremony::{Names, with_name};
-use pbft_command::client_home::warn_of_stale_chain;
+use pbft_command::client_home::{local_chain, warn_of_stale_chain};
 use pbft_command::failure::Failure;
 use pbft_command::output::{escape_path, print_table, print_text};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_diagnosis::observer::{Observer, ObserverOptions};
+use pbft_diagnosis::observer::Observer;
 use pbft_files::paths::PathError;
 use pbft_message::{Chain, ClientId, Parameters};
-use pbft_options::home_names;
+use pbft_options::{ObserverOptions, home_names, observer_failure};
 use pbft_process::{ExitCode, escape};
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Show the current epoch's replicas, operators and parameters, verified from the genesis.
 ///
@@ -81,7 +81,7 @@ impl List {
     pub fn run(self) -> ExitCode {
         let names = home_names(&self.options.client.home);
         let listed = self.options.run(async |observer| {
-            let current = catch_up(&observer).await?;
+            let current = catch_up(&observer, &self.options.client.home).await?;
             Ok(listing(&observer.chain(), &names.following(&observer.chain()), observer.addresses(), current))
         });
         self.options.client.format.end(listed.map(|listed| (listed, ExitCode::Yes)), |listed| show(listed, &names))
@@ -91,7 +91,7 @@ impl List {
 impl Export {
     pub fn run(self) -> ExitCode {
         let exported = self.options.run(async |observer| {
-            let (current, chain) = (catch_up(&observer).await?, observer.chain());
+            let (current, chain) = (catch_up(&observer, &self.options.client.home).await?, observer.chain());
             // A chain that may be stale must not replace a longer one.
             let chain = chain.extend_from_file(&self.file).ok().filter(|_| !current).unwrap_or(chain);
             chain.write_file(&self.file).map_err(|error| PathError::write(&self.file, error))?;
@@ -103,12 +103,15 @@ impl Export {
 }
 
 /// Fetches the hand-offs that can be had. Returns whether a quorum was reached, and warns if not.
-async fn catch_up(observer: &Observer) -> Result<bool, Failure> {
-    let Err(failure) = observer.confirm_epoch().await else { return Ok(true) };
+async fn catch_up(observer: &Observer, home: &Path) -> Result<bool, Failure> {
+    let Err(error) = observer.confirm_epoch().await else { return Ok(true) };
+    let failure = observer_failure(observer, error);
     if failure.exit == ExitCode::Refused {
         return Err(failure);
     }
-    observer.read_local_chain()?;
+    if observer.seen_by().is_some() {
+        observer.learn_hand_offs(local_chain(home)?.hand_offs());
+    }
     warn_of_stale_chain(&observer.chain(), &failure.message);
     Ok(false)
 }

@@ -1,9 +1,11 @@
-//! The JSON output of `pbft status`, and the check behind `--wait-stable`.
+//! The JSON output of `pbft status`.
 
 use pbft_ceremony::Names;
 use pbft_crypto::Digest;
-use pbft_diagnosis::observer::{NOT_VOTING, RaisedTimeout, RaisedTimeouts, Reports};
+use pbft_diagnosis::observer::{NOT_VOTING, RaisedTimeout};
+use pbft_diagnosis::status::{Problem, Status};
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
+use pbft_process::CodedError;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,16 +81,8 @@ pub struct Details {
 }
 
 impl StatusDocument {
-    /// Builds the document. `problem` is the error code and message, if the status is not ok.
-    pub fn new(
-        chain: &Chain,
-        names: &Names,
-        reports: &Reports,
-        raised_timeouts: &RaisedTimeouts,
-        seen_by: Option<ReplicaId>,
-        proven_faulty: BTreeSet<ReplicaId>,
-        problem: Option<(&'static str, String)>,
-    ) -> Self {
+    pub fn new(chain: &Chain, names: &Names, status: Status, seen_by: Option<ReplicaId>) -> Self {
+        let Status { reports, raised_timeouts, proven_faulty, problem, cause } = status;
         let genesis = chain.head().amended();
         let replica = |id: ReplicaId| ReplicaStatus {
             replica: id.0,
@@ -107,8 +101,16 @@ impl StatusDocument {
             replicas: genesis.replica_ids().map(replica).collect(),
             proven_faulty,
             seen_by,
-            error: problem.map(|(code, message)| StatusError { code, message }),
+            error: problem.map(|problem| StatusError::new(problem, cause)),
         }
+    }
+}
+
+impl StatusError {
+    fn new(problem: Problem, cause: Option<String>) -> Self {
+        let (_, code) = problem.codes();
+        let cause = cause.map(|cause| format!("; {cause}")).unwrap_or_default();
+        Self { code, message: format!("{problem}{cause}") }
     }
 }
 
@@ -144,52 +146,16 @@ impl Report {
     }
 }
 
-/// Returns `None` if all replicas have the same stable checkpoint and executed nothing after it, otherwise the reason.
-pub fn instability(reports: &[&ReplicaReport]) -> Option<String> {
-    let first = reports.first()?;
-    if let Some(busy) = reports.iter().find(|report| report.executed != report.stable_checkpoint) {
-        let (executed, stable) = (busy.executed, busy.stable_checkpoint);
-        return Some(format!("replica {} has executed {executed}, but its stable checkpoint is {stable}", busy.replica));
-    }
-    let state = |report: &ReplicaReport| (report.stable_checkpoint, report.state_root);
-    let other = reports.iter().find(|report| state(report) != state(first))?;
-    let (one, two) = (first.replica, other.replica);
-    let different = if first.stable_checkpoint == other.stable_checkpoint { "state roots" } else { "stable checkpoints" };
-    Some(format!("replicas {one} and {two} have different {different}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use pbft_diagnosis::doctor::fixture::healthy;
-    use pbft_message::SequenceNumber;
-
-    fn report(replica: u32, executed: u64, stable: u64, root: u8) -> ReplicaReport {
-        ReplicaReport {
-            executed: SequenceNumber(executed),
-            stable_checkpoint: SequenceNumber(stable),
-            state_root: Digest::from_bytes([root; 32]),
-            ..healthy().reports.remove(&ReplicaId(replica)).unwrap()
-        }
-    }
-
-    fn why(reports: &[ReplicaReport]) -> Option<String> {
-        instability(&reports.iter().collect::<Vec<_>>())
-    }
-
-    #[test]
-    fn stable_means_equal_checkpoints_and_nothing_executed_after_them() {
-        assert_eq!(why(&[report(0, 64, 64, 7), report(1, 64, 64, 7)]), None);
-        assert!(why(&[report(0, 64, 64, 7), report(1, 65, 64, 7)]).unwrap().contains("replica 1 has executed 65"));
-        assert!(why(&[report(0, 64, 64, 7), report(1, 64, 64, 8)]).unwrap().contains("state roots"));
-        assert!(why(&[report(0, 64, 64, 7), report(1, 128, 128, 8)]).unwrap().contains("stable checkpoints"));
-    }
 
     #[test]
     fn a_replica_status_serialises_with_its_json_keys() {
         let status = ReplicaStatus { replica: 2, organisation: None, reachable: false, report: None, raised_timeout: None };
         assert_eq!(serde_json::to_value(&status).unwrap(), serde_json::json!({ "replica": 2, "reachable": false }));
-        let report = ReplicaReport { refused: vec![("TooOld".to_owned(), 2)], ..report(1, 64, 64, 7) };
+        let report = ReplicaReport { refused: vec![("TooOld".to_owned(), 2)], ..healthy().reports.remove(&ReplicaId(1)).unwrap() };
         let json = |is_own| serde_json::to_value(Report::new(&report, &healthy().genesis, is_own)).unwrap();
         assert_eq!((json(false).get("pid"), &json(false)["executed"]), (None, &64.into()));
         let text = json(true);

@@ -3,20 +3,14 @@
 mod document;
 
 use comfy_table::{Cell, Color};
-use document::{ReplicaStatus, StatusDocument, instability};
+use document::{ReplicaStatus, StatusDocument};
 use pbft_ceremony::with_name;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_stderr, print_table, print_text};
-use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_diagnosis::observer::{NOT_VOTING, Observer, ObserverOptions, QUERY_TIMEOUT, Reports, accused, seen_by_note};
-use pbft_message::{Genesis, ReplicaReport};
-use pbft_options::home_names;
+use pbft_diagnosis::observer::{NOT_VOTING, Observer};
+use pbft_diagnosis::status;
+use pbft_options::{ObserverOptions, home_names, observer_failure, seen_by_note};
 use pbft_process::{ExitCode, escape};
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-/// Interval between polls with `--wait-stable`.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Show the status of every replica.
 ///
@@ -46,54 +40,11 @@ impl Status {
     }
 
     async fn query(&self, observer: Observer) -> Result<(StatusDocument, ExitCode), Failure> {
-        let deadline = Instant::now().checked_add(observer.timeout);
-        match observer.wait_for_quorum(observer.timeout).await {
-            Err(failure) if failure.exit == ExitCode::Refused => return Err(failure),
-            _ => {} // show the available reports even without a quorum
-        }
-        let query_timeout = observer.timeout.max(QUERY_TIMEOUT);
-        let mut raised_timeouts;
-        let (reports, mut problem) = loop {
-            let (reports, raised) = tokio::join!(observer.reports(), observer.raised_timeouts(query_timeout));
-            raised_timeouts = raised;
-            let reports = reports.map(|reports| {
-                let problem = problem(&reports, &observer.members(), self.wait_stable);
-                (reports, problem)
-            });
-            let timed_out = deadline.is_none_or(|deadline| Instant::now() >= deadline);
-            if matches!(reports, Ok((_, None))) || !self.wait_stable || timed_out {
-                break reports?;
-            }
-            observer.request_checkpoint().await;
-            sleep(POLL_INTERVAL).await;
-        };
-        if let Some((_, message)) = &mut problem
-            && let Some(cause) = observer.connection_problem().await
-        {
-            message.push_str(&format!("; {cause}"));
-        }
-        let code = if problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
-        let faulty = accused(&observer.lies(&reports).await);
+        let status = status::collect(&observer, self.wait_stable).await.map_err(|error| observer_failure(&observer, error))?;
+        let code = if status.problem.is_some() { ExitCode::Unknown } else { ExitCode::Yes };
         let names = home_names(&self.options.client.home).following(&observer.chain());
-        Ok((StatusDocument::new(&observer.chain(), &names, &reports, &raised_timeouts, observer.seen_by(), faulty, problem), code))
+        Ok((StatusDocument::new(&observer.chain(), &names, status, observer.seen_by()), code))
     }
-}
-
-/// The error code and message if there is no quorum or, with `wait_stable`, no stable state.
-fn problem(reports: &Reports, genesis: &Genesis, wait_stable: bool) -> Option<(&'static str, String)> {
-    let reachable: Vec<&ReplicaReport> = reports.values().collect();
-    let (quorum, voters) = (genesis.quorum(), reachable.iter().filter(|report| is_voting(report)).count());
-    if voters < quorum {
-        let message = match reachable.len() {
-            found if found < quorum => format!("no quorum: {found} of {quorum} required replicas are reachable"),
-            found => format!("no quorum: {voters} of the {found} reachable replicas vote, {quorum} are required"),
-        };
-        return Some(("NoQuorum", format!("{message}; run `pbft doctor` for a diagnosis")));
-    }
-    if !wait_stable {
-        return None;
-    }
-    instability(&reachable).map(|reason| ("NotStable", reason))
 }
 
 fn show(document: &StatusDocument) {
@@ -160,25 +111,4 @@ fn row(status: &ReplicaStatus, is_faulty: bool) -> Vec<Cell> {
         ]);
     }
     cells
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use pbft_diagnosis::doctor::fixture::without;
-    use pbft_diagnosis::doctor::observation::Observation;
-    use pbft_message::ReplicaId;
-
-    #[test]
-    fn non_voting_replicas_do_not_count_towards_a_quorum() {
-        let mut observed = without(&[2]);
-        let problem = |observed: &Observation, wait_stable| problem(&observed.reports, &observed.genesis, wait_stable);
-        assert_eq!(problem(&observed, true), None);
-        observed.reports.get_mut(&ReplicaId(0)).unwrap().condition.silence = Some("learner".to_owned());
-        for wait_stable in [false, true] {
-            let (code, message) = problem(&observed, wait_stable).unwrap();
-            assert_eq!(code, "NoQuorum");
-            assert!(message.starts_with("no quorum: 2 of the 3 reachable replicas vote, 3 are required"), "{message}");
-        }
-    }
 }

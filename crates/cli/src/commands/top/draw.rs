@@ -1,8 +1,9 @@
 //! Draws the `pbft top` screen.
 
 use super::history::History;
-use pbft_diagnosis::observer::{accused, seen_by_note};
+use pbft_diagnosis::observer::accused;
 use pbft_message::{Genesis, ReplicaReport};
+use pbft_options::seen_by_note;
 use pbft_process::escape;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};

@@ -6,7 +6,8 @@ mod history;
 use history::History;
 use pbft_command::failure::Failure;
 use pbft_command::output::Format;
-use pbft_diagnosis::observer::{Observer, ObserverOptions, Reports};
+use pbft_diagnosis::observer::{Observer, Reports};
+use pbft_options::ObserverOptions;
 use pbft_process::ExitCode;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use std::cell::RefCell;
@@ -77,7 +78,7 @@ impl Top {
             let next = sleep(self.interval);
             let (reports, problem) = match observer.reports().await {
                 Ok(reports) => (reports, observer.connection_problem().await),
-                Err(failure) => (Reports::new(), Some(failure.message)),
+                Err(error) => (Reports::new(), Some(error.to_string())),
             };
             // The history is kept by replica id, which a change may give another meaning.
             let epoch = observer.chain().epoch().0;

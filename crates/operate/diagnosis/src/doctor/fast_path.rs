@@ -28,7 +28,7 @@ struct LateReplica {
 
 impl FastPathUse {
     /// `None` if no replica has counted a batch.
-    pub fn of(reports: &BTreeMap<ReplicaId, FastPathReport>, replicas: impl Iterator<Item = ReplicaId>) -> Option<Self> {
+    pub(super) fn of(reports: &BTreeMap<ReplicaId, FastPathReport>, replicas: impl Iterator<Item = ReplicaId>) -> Option<Self> {
         let (late, timely): (Vec<ReplicaId>, Vec<ReplicaId>) = replicas.partition(|id| lateness(reports.values(), *id).is_some());
         let describe = |replica: ReplicaId| {
             let blames = timely.iter().copied().filter(|other| lateness(reports.get(&replica), *other).is_some()).collect();

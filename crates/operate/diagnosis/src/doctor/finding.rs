@@ -19,11 +19,12 @@ pub enum Severity {
 /// One problem and its remedy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
+    /// The urgency of the problem.
     pub severity: Severity,
     /// Stable identifier for scripts.
     pub code: &'static str,
     /// The affected replica, if the finding concerns a single one.
-    pub(crate) replica: Option<u32>,
+    pub replica: Option<u32>,
     /// Description of the problem.
     pub message: String,
     /// Recommended action.
@@ -31,10 +32,12 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// A problem despite which the cluster works.
     pub fn warning(code: &'static str, replica: Option<u32>, message: impl Into<String>, action: impl Into<String>) -> Self {
         Self { severity: Severity::Warning, code, replica, message: message.into(), action: action.into() }
     }
 
+    /// A problem that needs attention now.
     pub fn critical(code: &'static str, replica: Option<u32>, message: impl Into<String>, action: impl Into<String>) -> Self {
         Self { severity: Severity::Critical, ..Self::warning(code, replica, message, action) }
     }
@@ -61,17 +64,19 @@ impl Finding {
     }
 }
 
-/// The output of `pbft doctor`.
+/// All findings about a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Diagnosis {
     /// True if there are no warnings or critical findings.
     pub ok: bool,
-    pub(crate) severity: Severity,
+    /// The highest severity among the findings.
+    pub severity: Severity,
     /// Sorted by severity, most severe first.
     pub findings: Vec<Finding>,
 }
 
 impl Diagnosis {
+    /// Sorts the findings, and sums them up.
     pub fn new(mut findings: Vec<Finding>) -> Self {
         findings.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
         let severity = findings.first().map_or(Severity::Ok, |finding| finding.severity);

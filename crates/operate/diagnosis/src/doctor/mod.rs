@@ -8,6 +8,7 @@ mod evidence;
 mod execution;
 mod fast_path;
 mod finding;
+#[doc(hidden)]
 pub mod fixture;
 mod hosts;
 mod links;
@@ -25,12 +26,50 @@ mod voting;
 pub use fast_path::FastPathUse;
 pub use finding::{Diagnosis, Finding, Severity};
 
-use crate::observer::Observer;
+use crate::observer::{Observer, QUERY_TIMEOUT};
 use crate::postings::wall_clock;
 use observation::Observation;
+use pbft_ceremony::Names;
 use pbft_ceremony::service_options::enforced_quota;
+use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+/// Delay between the two observations; only findings present in both are reported. A normal view change is shorter.
+const RECHECK_DELAY: Duration = Duration::from_secs(1);
+
+/// The result of [`examine`].
+#[derive(Clone, Debug, Serialize)]
+pub struct Examination {
+    /// The findings that persisted.
+    #[serde(flatten)]
+    pub diagnosis: Diagnosis,
+    /// `None` if no replica has counted a batch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fast_path: Option<FastPathUse>,
+}
+
+/// Observes a cluster, and again a second later if it has a problem. The findings name the organisations in `names`.
+pub async fn examine(observer: &Observer, names: &Names) -> Examination {
+    // Continue without a quorum: that is a finding too. Slower replicas can still connect during the observation.
+    let connect_time = observer.wait_for_connections().await;
+    // A replica may give no link report, so this wait is fixed. Connecting took more than a round trip.
+    let link_timeout = connect_time.max(QUERY_TIMEOUT);
+    let next = Instant::now().checked_add(RECHECK_DELAY);
+    let first = diagnose(observer, link_timeout).await;
+    let mut diagnosis = Diagnosis::new(first.clone());
+    if !diagnosis.ok {
+        sleep_until(next.unwrap_or_else(Instant::now)).await;
+        let second = diagnose(observer, link_timeout).await;
+        let persists = |finding: &Finding| first.iter().any(|before| before.is_same(finding));
+        diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
+    }
+    let names = names.following(&observer.chain());
+    diagnosis.findings = diagnosis.findings.into_iter().map(|finding| finding.named(&names, &observer.members())).collect();
+    let fast_path = FastPathUse::of(&observer.fast_path_reports(link_timeout).await, observer.members().replica_ids());
+    Examination { diagnosis, fast_path }
+}
 
 /// The findings of one observation.
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
@@ -58,9 +97,9 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
     );
     let reports = match reports {
         Ok(reports) => reports,
-        Err(failure) => {
+        Err(error) => {
             let action = "If it is not running, look in its log for the cause and start it again";
-            return vec![Finding::warning("Unreachable", observer.seen_by().map(|id| id.0), failure.message, action)];
+            return vec![Finding::warning("Unreachable", observer.seen_by().map(|id| id.0), error.to_string(), action)];
         }
     };
     let paths = match observer.client() {

@@ -16,6 +16,7 @@ pub(super) const FORK_ADVICE: &str = "Change no replica's data yet. Keep a copy 
 /// One observation of a cluster: the replicas' unverified reports and this client's connection errors.
 #[derive(Clone, Debug)]
 pub struct Observation {
+    /// The members and parameters of the current epoch.
     pub genesis: Arc<Genesis>,
     /// This client's address for each replica, indexed by replica id.
     pub(crate) addresses: Vec<String>,

@@ -1,16 +1,15 @@
 //! The evidence file format: a cluster id, one proof and, after epoch 0, the hand-offs up to its epoch.
 //! A third party needs only this file and the genesis to verify it.
 
-use super::Proof;
-use pbft_command::failure::Failure;
-use pbft_command::input::read_input;
+use super::proof::Proof;
 use pbft_crypto::Digest;
-use pbft_files::paths::make_folder;
-use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, ReadError, armor, decode_text, is_stream};
-use pbft_message::{Evidence, HandOff, codec};
+use pbft_files::paths::{PathError, make_folder, write_file};
+use pbft_files::{Kind, Limit, ReadError, armor, decode_text, is_stream, read_bytes};
+use pbft_message::{Chain, ChainError, Epoch, Evidence, Genesis, HandOff, Invalid, codec};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The first bytes of a file with hand-offs.
 const MAGIC_WITH_HAND_OFFS: &[u8] = b"pbft evidence 2\n";
@@ -24,9 +23,6 @@ const SIGNATURE: &[u8] = b"pbft evidence ";
 const LABEL: &str = "PBFT EVIDENCE";
 const RECEIPT_MARKER: &str = "BEGIN PBFT RECEIPT";
 
-const UNKNOWN_FORMAT: &str =
-    "it has a newer format, or was converted as text: use the version of pbft that wrote it, or copy it again in binary mode";
-
 /// The proof of an invalid batch holds that batch's keys and values.
 const EVIDENCE: Kind = Kind {
     name: "an evidence file",
@@ -34,10 +30,66 @@ const EVIDENCE: Kind = Kind {
     replaces: Some(|start| start.starts_with(SIGNATURE) || start.starts_with(b"-----BEGIN PBFT EVIDENCE")),
 };
 /// The largest encoding, as text.
-const LIMIT: Limit = Limit { name: EVIDENCE.name, bytes: codec::MAX_ENCODED_BYTES as u64 / 2 * 3 };
+pub const LIMIT: Limit = Limit { name: EVIDENCE.name, bytes: codec::MAX_ENCODED_BYTES as u64 / 2 * 3 };
+
+/// The unverified contents of an evidence file.
+#[derive(Clone, Debug)]
+pub struct Contents {
+    /// The id of the cluster that the file names.
+    pub cluster: Digest,
+    /// The signed messages.
+    pub evidence: Evidence,
+    /// The hand-offs from the genesis to the epoch of the evidence.
+    pub hand_offs: Vec<HandOff>,
+}
+
+/// The reason why a file proves nothing.
+#[derive(Debug, thiserror::Error)]
+pub enum EvidenceError {
+    /// The file begins like evidence, but does not decode.
+    #[error("it is truncated or damaged ({bytes} bytes): copy or export it again")]
+    Damaged {
+        /// Its size.
+        bytes: usize,
+    },
+    /// The header names no known version of the format.
+    #[error(
+        "it has a newer format, or was converted as text: use the version of pbft that wrote it, or copy it again in binary mode"
+    )]
+    UnknownFormat,
+    /// The file does not begin like evidence.
+    #[error("it has neither the file header nor an intact -----BEGIN {LABEL}----- block: ask for an attachment")]
+    NoHeader,
+    /// The file names another cluster.
+    #[error("the evidence is for cluster {found}, but the genesis is for cluster {expected}")]
+    OtherCluster {
+        /// The id in the file.
+        found: Digest,
+        /// The id of the genesis.
+        expected: Digest,
+    },
+    /// The hand-offs do not follow from the genesis.
+    #[error(transparent)]
+    Chain(#[from] ChainError),
+    /// The signed messages prove no offence.
+    #[error(transparent)]
+    Invalid(#[from] Invalid),
+}
+
+impl Contents {
+    /// Verifies the evidence with nothing but the cluster's genesis.
+    pub fn verify(self, genesis: Arc<Genesis>) -> Result<Proof, EvidenceError> {
+        let expected = genesis.cluster_id();
+        if self.cluster != expected {
+            return Err(EvidenceError::OtherCluster { found: self.cluster, expected });
+        }
+        let chain = Chain::new(genesis).extend(&self.hand_offs)?;
+        Ok(Proof::verify(&chain, chain.epoch(), self.evidence)?)
+    }
+}
 
 /// Writes a proof to `ID.evidence` in `folder`, creating the folder if needed.
-pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
+pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, PathError> {
     make_folder(folder)?;
     let path = folder.join(format!("{}.evidence", proof.evidence.id()));
     write_file(EVIDENCE, &path, encode_proof(proof))?;
@@ -45,24 +97,23 @@ pub fn write_into(folder: &Path, proof: &Proof) -> Result<PathBuf, Failure> {
 }
 
 /// Writes a proof to `path`, unless that holds anything else.
-pub fn write(path: &Path, proof: &Proof) -> Result<(), Failure> {
+pub fn write(path: &Path, proof: &Proof) -> Result<(), PathError> {
     check_replaceable(path, proof)?;
-    Ok(write_file(EVIDENCE, path, encode_proof(proof))?)
+    write_file(EVIDENCE, path, encode_proof(proof))
 }
 
 /// Like [`write()`], in the text form.
-pub fn write_text(path: &Path, proof: &Proof) -> Result<(), Failure> {
+pub fn write_text(path: &Path, proof: &Proof) -> Result<(), PathError> {
     check_replaceable(path, proof)?;
-    Ok(write_file(EVIDENCE, path, to_text(proof))?)
+    write_file(EVIDENCE, path, to_text(proof))
 }
 
 /// A file may be the last copy of another proof.
-fn check_replaceable(path: &Path, proof: &Proof) -> Result<(), Failure> {
+fn check_replaceable(path: &Path, proof: &Proof) -> Result<(), PathError> {
     let has_contents = !is_stream(path) && path.metadata().is_ok_and(|metadata| metadata.len() > 0);
-    let held = || Some(decode(&read(path).ok()?).ok()?.1);
-    if has_contents && held().is_none_or(|evidence| evidence.id() != proof.evidence.id()) {
+    if has_contents && read(path).is_none_or(|held| held.evidence.id() != proof.evidence.id()) {
         let problem = "it exists and does not hold this proof, so it was left unchanged; choose another name";
-        return Err(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, problem)).into());
+        return Err(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, problem)));
     }
     Ok(())
 }
@@ -84,17 +135,21 @@ pub fn encode(cluster: Digest, evidence: &Evidence, hand_offs: &[HandOff]) -> Ve
     }
 }
 
-/// Decodes the cluster id, the proof and the hand-offs without verifying them.
-pub fn decode(bytes: &[u8]) -> Result<(Digest, Evidence, Vec<HandOff>), String> {
-    let truncated = || format!("it is truncated or damaged ({} bytes): copy or export it again", bytes.len());
+/// Decodes the binary form without verifying it.
+pub fn decode(bytes: &[u8]) -> Result<Contents, EvidenceError> {
+    let damaged = EvidenceError::Damaged { bytes: bytes.len() };
     if let Some(encoded) = bytes.strip_prefix(MAGIC_WITH_HAND_OFFS) {
-        return codec::decode(encoded).map_err(|_| truncated());
+        let (cluster, evidence, hand_offs) = codec::decode(encoded).map_err(|_| damaged)?;
+        return Ok(Contents { cluster, evidence, hand_offs });
     }
     match bytes.strip_prefix(MAGIC) {
-        Some(encoded) => codec::decode(encoded).map(|(cluster, evidence)| (cluster, evidence, Vec::new())).map_err(|_| truncated()),
-        None if MAGIC.starts_with(bytes) => Err(truncated()),
-        None if bytes.starts_with(SIGNATURE) => Err(UNKNOWN_FORMAT.to_owned()),
-        None => Err(format!("it has neither the file header nor an intact -----BEGIN {LABEL}----- block: ask for an attachment")),
+        Some(encoded) => {
+            let (cluster, evidence) = codec::decode(encoded).map_err(|_| damaged)?;
+            Ok(Contents { cluster, evidence, hand_offs: Vec::new() })
+        }
+        None if MAGIC.starts_with(bytes) => Err(damaged),
+        None if bytes.starts_with(SIGNATURE) => Err(EvidenceError::UnknownFormat),
+        None => Err(EvidenceError::NoHeader),
     }
 }
 
@@ -104,9 +159,24 @@ pub fn is_evidence(bytes: &[u8]) -> bool {
     bytes.starts_with(SIGNATURE) || decode_text(bytes).is_ok_and(is_text_form)
 }
 
-/// Reads an evidence file or standard input in either form, and returns the binary one.
-pub fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
-    let bytes = read_input(path, LIMIT)?;
+/// The valid proofs among the files in `folder`.
+pub fn read_folder(folder: &Path, known: &Chain) -> Vec<Proof> {
+    let verify = |Contents { evidence, hand_offs, .. }| {
+        let chain = known.extend(&hand_offs).ok()?;
+        Proof::verify(&chain, Epoch(hand_offs.len() as u64), evidence).ok()
+    };
+    let paths = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    paths.filter(|path| path.is_file()).filter_map(|path| verify(read(&path)?)).collect()
+}
+
+/// `None` unless the file is readable, and holds evidence in either form.
+fn read(path: &Path) -> Option<Contents> {
+    let bytes = read_bytes(path, LIMIT).and_then(binary_form).ok()?;
+    decode(&bytes).ok()
+}
+
+/// Converts a file in either form to the binary one.
+pub fn binary_form(bytes: Vec<u8>) -> Result<Vec<u8>, ReadError> {
     if bytes.starts_with(SIGNATURE) {
         return Ok(bytes);
     }
@@ -120,4 +190,73 @@ pub fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
         return Err(ReadError::Invalid(format!("it holds {} proofs: save each in a file of its own", blocks.len())));
     }
     Ok(blocks.pop().unwrap_or(bytes))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_crypto::SecretKey;
+    use pbft_message::{
+        Authenticator, Parameters, PrePrepare, ReplicaEntry, ReplicaId, SequenceNumber, ServiceParameters, Signed, Signer, View,
+    };
+
+    fn key(number: u8) -> SecretKey {
+        SecretKey::from_seed(&[number; 32])
+    }
+
+    fn genesis(name: &str) -> Genesis {
+        let replica = |number: u8| ReplicaEntry { signing_key: key(number).public(), transport_key: key(number | 128).public() };
+        Genesis {
+            name: name.to_owned(),
+            test_network: true,
+            parameters: Parameters::default(),
+            service: ServiceParameters::default(),
+            replicas: (1..=4).map(replica).collect(),
+            operators: vec![],
+            clients: vec![],
+        }
+    }
+
+    fn pre_prepare(digest: u8) -> Signed<PrePrepare> {
+        let authenticator = Authenticator::new(Arc::new(genesis("a")));
+        let signer = Signer::new(ReplicaId(1), *authenticator.domain(), key(2));
+        let digest = Digest::from_bytes([digest; 32]);
+        let body = PrePrepare { view: View(5), sequence: SequenceNumber(9), digest, replica: ReplicaId(1) };
+        signer.sign(body).into_inner()
+    }
+
+    fn file_of(cluster: &str, digests: [u8; 2]) -> Vec<u8> {
+        let [one, other] = digests.map(pre_prepare);
+        encode(genesis(cluster).cluster_id(), &Evidence::PrePrepares(one, other), &[])
+    }
+
+    fn verify(cluster: &str, bytes: &[u8]) -> Result<Proof, EvidenceError> {
+        decode(bytes)?.verify(Arc::new(genesis(cluster)))
+    }
+
+    #[test]
+    fn r17_evidence_is_verified_with_the_genesis_alone() {
+        let proof = verify("a", &file_of("a", [1, 2])).unwrap();
+        let expected = "replica 1 signed two pre-prepares with different digests, for view 5, sequence number 9";
+        assert_eq!(proof.describe(&pbft_ceremony::Names::default()), expected);
+        assert_eq!(proof.accused_key(), Some(key(2).public()));
+
+        let [a, b] = ["a", "b"].map(|name| genesis(name).cluster_id());
+        let other_cluster = verify("b", &file_of("a", [1, 2])).unwrap_err();
+        assert_eq!(other_cluster.to_string(), format!("the evidence is for cluster {a}, but the genesis is for cluster {b}"));
+        let relabelled = verify("b", &file_of("b", [1, 2])).unwrap_err();
+        assert!(relabelled.to_string().contains("signature"), "{relabelled}");
+        assert!(matches!(verify("a", &file_of("a", [1, 1])), Err(EvidenceError::Invalid(_))));
+    }
+
+    #[test]
+    fn a_file_that_does_not_decode_names_the_cause() {
+        let whole = file_of("a", [1, 2]);
+        for length in 0..whole.len() {
+            assert!(matches!(decode(&whole[..length]), Err(EvidenceError::Damaged { bytes }) if bytes == length));
+        }
+        assert!(matches!(decode(b"pbft evidence 1\r\n"), Err(EvidenceError::UnknownFormat)));
+        assert!(matches!(decode(b"pbft evidence 3\n"), Err(EvidenceError::UnknownFormat)));
+        assert!(matches!(decode(b"a letter"), Err(EvidenceError::NoHeader)));
+    }
 }

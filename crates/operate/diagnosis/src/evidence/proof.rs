@@ -7,7 +7,9 @@ use pbft_message::{Authenticator, Chain, Epoch, Evidence, EvidenceKind, Invalid}
 /// Verified evidence, and the hand-offs that lead from the genesis to its epoch.
 #[derive(Clone, Debug)]
 pub struct Proof {
+    /// The chain that ends with the epoch of the evidence.
     pub chain: Chain,
+    /// The signed messages.
     pub evidence: Evidence,
 }
 

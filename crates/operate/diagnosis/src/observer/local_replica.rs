@@ -1,15 +1,11 @@
 //! Reads a cluster's state from one replica's HTTP endpoint.
 
-use pbft_command::client_home::{known_chain, local_chain};
-use pbft_command::failure::Failure;
+use super::error::ObserverError;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, Condition, Epoch, ReplicaId, ReplicaReport};
-use pbft_node::{Home, LocalReport, PeerStatus, ReplicaConfig, local_report};
-use pbft_process::ExitCode;
+use pbft_message::{Chain, Condition, Epoch, HandOff, ReplicaId, ReplicaReport};
+use pbft_node::{LocalReport, PeerStatus, ReplicaConfig, local_report};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 
 /// The non-voting reason of a peer that has not given one.
 pub const NOT_VOTING: &str = "not voting";
@@ -17,36 +13,31 @@ pub const NOT_VOTING: &str = "not voting";
 /// A peer that has been silent for this long is considered down.
 pub(crate) const MAX_SILENCE_MS: u64 = 3_000;
 
-/// The replica that a home belongs to. Its secret keys are not read.
+/// A replica that is asked over HTTP, which needs none of its keys.
 pub struct LocalReplica {
     /// The chain and the id that the replica last reported.
     place: RefCell<(Chain, ReplicaId)>,
-    pub config: ReplicaConfig,
-    home: PathBuf,
+    pub(crate) config: ReplicaConfig,
 }
 
 impl LocalReplica {
-    /// Reads a replica's genesis and configuration. `http` overrides the configured address.
-    pub fn load(home: &Path, http: Option<SocketAddr>) -> Result<Self, Failure> {
-        let mut config = Home::read_config(home).map_err(Failure::configuration)?;
-        config.http = http.or(config.http);
-        Ok(Self { place: RefCell::new((known_chain(None, Some(home))?, config.replica)), config, home: home.to_owned() })
+    /// The replica with this configuration. `chain` holds its genesis, and any hand-offs that are already known.
+    pub const fn new(config: ReplicaConfig, chain: Chain) -> Self {
+        Self { place: RefCell::new((chain, config.replica)), config }
     }
 
-    pub fn chain(&self) -> Chain {
+    pub(crate) fn chain(&self) -> Chain {
         self.place.borrow().0.clone()
     }
 
-    pub fn id(&self) -> ReplicaId {
+    pub(crate) fn id(&self) -> ReplicaId {
         self.place.borrow().1
     }
 
-    /// Extends the chain by the hand-offs in the journal.
-    pub(crate) fn read_journal(&self) -> Result<(), Failure> {
-        if let Ok(longer) = self.chain().extend(local_chain(&self.home)?.hand_offs()) {
+    pub(crate) fn learn_hand_offs(&self, hand_offs: &[HandOff]) {
+        if let Ok(longer) = self.chain().extend(hand_offs) {
             self.place.borrow_mut().0 = longer;
         }
-        Ok(())
     }
 
     /// Adopts the document's epoch if it is this replica's. After a change, the id in `config.toml` proves nothing.
@@ -58,22 +49,18 @@ impl LocalReplica {
     }
 
     /// Fetches the replica's document, and checks that it comes from this replica.
-    pub(crate) async fn fetch(&self) -> Result<LocalReport, Failure> {
-        let (id, address) = (self.id(), self.config.http_address());
-        let problem = match tokio::task::spawn_blocking(move || local_report(address)).await.map_err(Failure::io)? {
+    pub(crate) async fn fetch(&self) -> Result<LocalReport, ObserverError> {
+        let (replica, address) = (self.id(), self.config.http_address());
+        let problem = match tokio::task::spawn_blocking(move || local_report(address)).await? {
             Ok(local) if self.adopt(&local) => return Ok(local),
             Ok(local) => format!("the server is replica {} of cluster {}", local.report.replica, local.cluster.short()),
             Err(error) => error.to_string(),
         };
-        let message = format!(
-            "replica {id} does not answer at http://{address}/report ({problem}); check that it is running, or pass a client's \
-             home to ask the other replicas"
-        );
-        Err(Failure::new(ExitCode::Unknown, "Unreachable", message))
+        Err(ObserverError::Unreachable { replica, address, problem })
     }
 
     /// The replica's own report, and one for each peer that it hears from.
-    pub async fn reports(&self) -> Result<Reports, Failure> {
+    pub(crate) async fn reports(&self) -> Result<Reports, ObserverError> {
         self.fetch().await.map(reports)
     }
 }

@@ -1,27 +1,27 @@
 //! The source of the reports that `pbft status`, `top` and `doctor` show: every replica, or one replica's view of the others.
 
+mod error;
 mod local_replica;
 mod raised_timeout;
 
+pub use error::ObserverError;
 pub(crate) use local_replica::MAX_SILENCE_MS;
 pub use local_replica::{LocalReplica, NOT_VOTING, Reports};
 pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
 use crate::evidence::Proof;
 use crate::postings::Postings;
-use pbft_client::{Client, ClientHome, HomeError};
-use pbft_command::client_home::{ClientOptions, client_failure, run_until_interrupted};
-use pbft_command::failure::Failure;
+use pbft_client::{Client, ClientError};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Address, Chain, Epoch, Evidence, FastPathReport, Genesis, Lie, LinkReport, ReplicaId, ReplicaReport, codec};
+use pbft_message::{
+    Address, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, codec,
+};
 use pbft_network::DialProblem;
-use pbft_process::ExitCode;
 use pbft_protocol::service::Usage;
-use pbft_services::kv::{ACCESS_STORE_VERSION, AccountStatus, Query};
+use pbft_services::kv::{ACCESS_STORE_VERSION, AccountStatus, Query, is_store};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
@@ -35,22 +35,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of the second attempt to fetch evidence.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Options of the commands that accept a client's or a replica's home.
-#[derive(clap::Args)]
-#[command(mut_arg("home", |home| home.help("A client's home, to ask every replica; or a replica's home, to ask only that one")))]
-pub struct ObserverOptions {
-    #[command(flatten)]
-    pub client: ClientOptions,
-    /// With a replica's home: its HTTP address, if it was started with another than that in config.toml.
-    #[arg(long, env = "PBFT_HTTP", value_name = "ADDRESS")]
-    http: Option<SocketAddr>,
-}
-
-/// A command's read-only access to a cluster.
+/// Read-only access to a cluster.
 pub struct Observer {
     /// The addresses in the home's `config.toml`.
     configured: Vec<String>,
-    /// The value of `--timeout`.
+    /// The time that the replicas get to connect and to answer.
     pub timeout: Duration,
     source: Source,
 }
@@ -61,27 +50,19 @@ enum Source {
     Replica(Box<LocalReplica>),
 }
 
-impl ObserverOptions {
-    /// Runs `work` with an observer for the home. Ctrl-C cancels it.
-    pub fn run<T>(&self, work: impl AsyncFnOnce(Observer) -> Result<T, Failure>) -> Result<T, Failure> {
-        let ClientOptions { home, timeout, .. } = &self.client;
-        if !matches!(ClientHome::load(home), Err(HomeError::ReplicaHome(_))) {
-            return self.client.run(|cluster| work(Observer::of_client(cluster.client, cluster.addresses, *timeout)));
-        }
-        let replica = LocalReplica::load(home, self.http)?;
-        let configured = replica.config.replicas.clone();
-        run_until_interrupted(work(Observer { configured, timeout: *timeout, source: Source::Replica(Box::new(replica)) }))
-    }
-}
-
 impl Observer {
     /// Observes through a client. `configured` holds the addresses of the genesis's replicas.
     pub const fn of_client(client: Client, configured: Vec<String>, timeout: Duration) -> Self {
         Self { configured, timeout, source: Source::Client(client) }
     }
 
-    /// The client, unless the home is a replica's.
-    pub(crate) const fn client(&self) -> Option<&Client> {
+    /// Observes the cluster as one replica sees it.
+    pub fn of_replica(replica: LocalReplica, timeout: Duration) -> Self {
+        Self { configured: replica.config.replicas.clone(), timeout, source: Source::Replica(Box::new(replica)) }
+    }
+
+    /// The client, unless this is one replica's view.
+    pub const fn client(&self) -> Option<&Client> {
         match &self.source {
             Source::Client(client) => Some(client),
             Source::Replica(_) => None,
@@ -111,7 +92,7 @@ impl Observer {
     }
 
     /// Brings the chain up to date.
-    async fn refresh(&self) -> Result<(), Failure> {
+    async fn refresh(&self) -> Result<(), ObserverError> {
         match &self.source {
             Source::Client(client) => drop(client.refresh_chain(self.timeout).await),
             Source::Replica(replica) => drop(replica.fetch().await?),
@@ -120,7 +101,7 @@ impl Observer {
     }
 
     /// Brings the chain up to date. Fails without a quorum, because the others may then be in a later epoch.
-    pub async fn confirm_epoch(&self) -> Result<(), Failure> {
+    pub async fn confirm_epoch(&self) -> Result<(), ObserverError> {
         match &self.source {
             Source::Client(_) => {
                 self.wait_for_quorum(self.timeout).await?;
@@ -129,15 +110,14 @@ impl Observer {
                 self.wait_for_quorum(self.timeout).await
             }
             Source::Replica(replica) if replica.reports().await?.len() >= self.members().quorum() => Ok(()),
-            Source::Replica(_) => Err(Failure::new(ExitCode::Unknown, "NoQuorum", "the replica hears from less than a quorum")),
+            Source::Replica(_) => Err(ObserverError::CutOff),
         }
     }
 
-    /// Adds the hand-offs in a replica's journal to the chain, for when the replica does not answer.
-    pub fn read_local_chain(&self) -> Result<(), Failure> {
-        match &self.source {
-            Source::Client(_) => Ok(()),
-            Source::Replica(replica) => replica.read_journal(),
+    /// Adds hand-offs to a replica's chain, for when the replica does not answer. Those that do not extend it are ignored.
+    pub fn learn_hand_offs(&self, hand_offs: &[HandOff]) {
+        if let Source::Replica(replica) = &self.source {
+            replica.learn_hand_offs(hand_offs);
         }
     }
 
@@ -150,12 +130,15 @@ impl Observer {
     }
 
     /// Waits until a client is connected to a quorum.
-    pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), Failure> {
+    pub(crate) async fn wait_for_quorum(&self, time: Duration) -> Result<(), ObserverError> {
         let Source::Client(client) = &self.source else { return Ok(()) };
-        client.wait_for_quorum(time).await.map_err(|error| client_failure(client, &error))
+        client.wait_for_quorum(time).await.map_err(|error| match error {
+            ClientError::NoQuorum { .. } if client.is_locked_out() => ObserverError::LockedOut(error),
+            _ => ObserverError::NotConnected(error),
+        })
     }
 
-    /// Waits for a quorum of connections, but less than `--timeout` if f + 1 replicas show that the links are fast. Returns the
+    /// Waits for a quorum of connections, but less than the timeout if f + 1 replicas show that the links are fast. Returns the
     /// time that those took to connect, or zero if they did not.
     pub async fn wait_for_connections(&self) -> Duration {
         let Source::Client(client) = &self.source else { return Duration::ZERO };
@@ -189,14 +172,14 @@ impl Observer {
     }
 
     /// Asks for a prompt checkpoint. A replica's home cannot, because HTTP is read-only: it waits until the primary is idle.
-    pub async fn request_checkpoint(&self) {
+    pub(crate) async fn request_checkpoint(&self) {
         if let Source::Client(client) = &self.source {
             client.request_checkpoint().await;
         }
     }
 
     /// Collects the reports. Fails only if the home is a replica's and that replica does not answer.
-    pub async fn reports(&self) -> Result<Reports, Failure> {
+    pub async fn reports(&self) -> Result<Reports, ObserverError> {
         match &self.source {
             Source::Client(client) => {
                 client.refresh_chain(QUERY_TIMEOUT).await;
@@ -222,7 +205,7 @@ impl Observer {
     }
 
     /// Collects the reports on how recent batches were committed.
-    pub async fn fast_path_reports(&self, time: Duration) -> BTreeMap<ReplicaId, FastPathReport> {
+    pub(crate) async fn fast_path_reports(&self, time: Duration) -> BTreeMap<ReplicaId, FastPathReport> {
         match &self.source {
             _ if !self.members().has_fast_path() => BTreeMap::new(),
             Source::Client(client) => client.fast_path_reports(time).await,
@@ -233,7 +216,7 @@ impl Observer {
     }
 
     /// Collects the timeouts that are raised. Run it beside [`reports`](Self::reports), because both wait for missing replicas.
-    pub async fn raised_timeouts(&self, time: Duration) -> RaisedTimeouts {
+    pub(crate) async fn raised_timeouts(&self, time: Duration) -> RaisedTimeouts {
         let reports = match &self.source {
             Source::Client(client) => client.timeout_reports(time).await,
             Source::Replica(replica) => {
@@ -281,7 +264,7 @@ impl Observer {
     /// Collects the replicas' counts of the accounts that may write every key. A store without accounts counts as having one.
     pub(crate) async fn unrestricted_accounts(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         match &self.source {
-            _ if self.members().service.name != "kv" => BTreeMap::new(),
+            _ if !is_store(&self.members()) => BTreeMap::new(),
             _ if self.chain().head().service_version() < ACCESS_STORE_VERSION => {
                 self.members().replica_ids().map(|id| (id, 1)).collect()
             }
@@ -293,7 +276,7 @@ impl Observer {
     /// Collects the replicas' lists of the accounts, which only a client can ask for.
     pub async fn accounts(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<AccountStatus>> {
         match &self.source {
-            Source::Client(client) if self.members().service.name == "kv" => self.ask_store(client, Query::Accounts, time).await,
+            Source::Client(client) if is_store(&self.members()) => self.ask_store(client, Query::Accounts, time).await,
             _ => BTreeMap::new(),
         }
     }
@@ -353,7 +336,7 @@ impl Observer {
         lies
     }
 
-    /// The unverified evidence from earlier epochs. A quorum gets all of `--timeout`, because a dropped query for evidence is
+    /// The unverified evidence from earlier epochs. A quorum gets the whole timeout, because a dropped query for evidence is
     /// repeated only after seconds. The remaining replicas get a short time, so a silent one delays no command.
     async fn past_evidence(&self, client: &Client, least_time: Duration) -> Vec<(Epoch, Evidence)> {
         let answers = client.past_evidence(self.timeout.max(least_time)).await;
@@ -392,6 +375,7 @@ impl Observer {
 /// A signing key that is proven to have lied, and is no longer a member's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EarlierLiar {
+    /// The signing key.
     pub key: PublicKey,
     /// The epoch in which it lied.
     pub epoch: Epoch,
@@ -402,9 +386,4 @@ pub struct EarlierLiar {
 /// The replicas that are proven to have lied.
 pub fn accused(lies: &BTreeSet<Lie>) -> BTreeSet<ReplicaId> {
     lies.iter().map(|(replica, _, _)| *replica).collect()
-}
-
-/// The note that goes with output that is one replica's view.
-pub fn seen_by_note(replica: ReplicaId) -> String {
-    format!("as seen by replica {replica}; pass a client's home to ask every replica")
 }
