@@ -21,7 +21,7 @@ use pbft_files::size;
 use pbft_message::{Chain, NEWEST_PROTOCOL};
 use pbft_network::BindError;
 use pbft_protocol::agreement::NonVotingReason;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Capabilities, Capability, Service};
 use pbft_storage::{ChunkFiles, FileDisk, Identity, LockError, Overlay};
 use rustix::fs::{Access, access};
 use std::io::ErrorKind;
@@ -119,7 +119,7 @@ fn fetch_admission(home: &Home, chain: Chain) -> Result<Chain, RunError> {
 fn check_versions(home: &Home, chain: &Chain, service: &impl Service) -> Result<(), HomeError> {
     let protocol = chain.head().protocol_version();
     let version = chain.head().service_version();
-    if protocol > NEWEST_PROTOCOL || (service.starts_at_genesis_version() && version > service.max_version()) {
+    if protocol > NEWEST_PROTOCOL || (service.has(Capability::GenesisSettings) && version > service.max_version()) {
         let reason = format!("this build cannot run protocol version {protocol} with service version {version}: upgrade it first");
         return Err(HomeError::Config { path: home.path.clone(), reason });
     }

@@ -4,7 +4,7 @@
 use crate::cluster::cluster;
 use crate::input::Input;
 use pbft_message::{Blob, SequenceNumber, ServiceParameters};
-use pbft_protocol::service::{ClockReading, Context, Service};
+use pbft_protocol::service::{Clock, ClockReading, Context, Quota, Service};
 use pbft_services::kv::{
     Action, Command, Condition, KeyRange, KeyValueStore, Operand, Put, Range, RangeEnd, Relation, Response, Sort, SortField,
     StoreError, Transaction,

@@ -50,7 +50,7 @@ struct Asking<'a> {
 }
 
 impl Client {
-    /// The page of the service's [`fetch`](pbft_protocol::service::Service::fetch), as f + 1 replicas vouch for it. It waits through
+    /// The page of the service's [`fetch`](pbft_protocol::service::Queries::fetch), as f + 1 replicas vouch for it. It waits through
     /// outages. Returns `None` if they decline, or if the epoch ends: then read the data in another way.
     pub async fn fetch(&self, question: Vec<u8>) -> Option<Blob> {
         let _turn = self.fetcher.turns.acquire().await;

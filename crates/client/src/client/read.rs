@@ -11,7 +11,7 @@ impl Client {
     /// Runs a read-only operation and returns its result, which reflects every write that completed before the call.
     ///
     /// It takes one round trip if a quorum of replicas answer alike. Otherwise, as when the data is being written or the service
-    /// has no [`read`](pbft_protocol::service::Service::read), it is ordered like any [`operation`](Self::operation); so a write
+    /// has no [`read`](pbft_protocol::service::Reads::read), it is ordered like any [`operation`](Self::operation); so a write
     /// would take effect. Concurrent reads share messages.
     ///
     /// In an unordered result of the key-value store, the store's revision is 0. Entries keep their own revisions.

@@ -1,4 +1,4 @@
-//! The changes of access rights that the executor reports to a service that has a policy (R37).
+//! The changes of access rights that the executor reports to a service whose policy takes them (R37).
 
 use crate::{Approval, Change, ClientId, PolicyChange};
 
@@ -24,9 +24,6 @@ pub enum AccessEvent {
 }
 
 impl AccessEvent {
-    /// The first version of the store that gets these events.
-    pub const STORE_VERSION: u32 = 5;
-
     /// The signers of these approvals, in ascending order, so that the submitter cannot suggest who signed first.
     pub fn approvers(approvals: &[Approval]) -> Vec<ClientId> {
         let mut approvers: Vec<ClientId> = approvals.iter().map(|approval| approval.operator).collect();

@@ -114,7 +114,7 @@ impl Genesis {
     }
 
     /// The founders' names, separated by commas.
-    pub(crate) fn founders(&self) -> Option<&str> {
+    pub fn founders(&self) -> Option<&str> {
         self.suffixes().founders
     }
 
@@ -159,7 +159,7 @@ impl Genesis {
     }
 
     /// Names the founders of a cluster that is no successor.
-    pub(crate) fn add_founders(&mut self, names: &[&str]) {
+    pub fn add_founders(&mut self, names: &[&str]) {
         self.name.extend([OPEN, FOUNDERS, &names.join(","), ")"]);
     }
 

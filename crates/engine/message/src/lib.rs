@@ -20,7 +20,6 @@ mod envelope;
 mod epoch;
 mod evidence;
 mod fetch;
-mod founders;
 mod genesis;
 mod genesis_name;
 mod hazard;
@@ -63,7 +62,6 @@ pub use epoch::{
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use fetch::{Fetch, FetchAnswer, MAX_FETCH_BYTES};
 #[doc(hidden)]
-pub use founders::Founders;
 pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
 pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, Role, alpn};

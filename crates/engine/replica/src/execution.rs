@@ -11,8 +11,6 @@ mod storage;
 
 pub use messages::{EpochNotice, ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, executor_command};
 
-pub(crate) use storage::check_service;
-
 use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
@@ -21,12 +19,14 @@ use pbft_message::{
 };
 use pbft_protocol::Bandwidth;
 use pbft_protocol::execution::{BatchExecutor, FileRepair, InstallError, Poison, RequestWindow, Transfer};
-use pbft_protocol::service::{FetchProgress, FetchStep, Service, Usage};
+use pbft_protocol::service::{AccountMetrics, FetchProgress, FetchStep, Service, Usage};
 use pbft_storage::{Disk, DiskError, FetchedChunks};
 use state::{Announced, Reporter};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use storage::FULL_DISK_RETRY;
+
+/// The delay before retrying a write that failed on a full disk.
+const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
 /// The executor, together with the fetching and serving sides of state transfer (R14).
 pub struct ExecutionStage<S, D> {
@@ -188,9 +188,9 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.policy_revision()
     }
 
-    /// The service's answer to a question of the replica itself, or `None` if it has none yet (R26).
-    pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        self.executor.query(question)
+    /// The figures of the service's accounts.
+    pub fn account_metrics(&self) -> Vec<AccountMetrics> {
+        self.executor.account_metrics()
     }
 
     /// Whether the holder of the transport key `peer` may ask a question (R26).
@@ -198,7 +198,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.may_query(peer, question)
     }
 
-    /// Like [`query`](Self::query), for the holder of the transport key `peer` (R28).
+    /// The service's answer to the holder of the transport key `peer`, or `None` if it has none yet (R26, R28).
     pub fn query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
         self.executor.query_from(peer, question, bookmark)
     }
@@ -209,7 +209,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.fetch_from(peer, question, progress)
     }
 
-    /// The service's [total of costly work](Service::extra_replay_bytes).
+    /// The service's [total of costly work](pbft_protocol::service::Quota::extra_replay_bytes).
     #[doc(hidden)]
     pub fn extra_replay_bytes(&self) -> u64 {
         self.executor.extra_replay_bytes()

@@ -33,6 +33,7 @@ mod replay;
 mod reply_limiter;
 mod routing;
 mod service_queries;
+mod service_storage;
 mod snapshots;
 mod state_server;
 mod successor;

@@ -1,14 +1,14 @@
 //! Startup: rebuilds a replica from its journal and its newest snapshot.
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, late_records, replay_ended_epochs};
-use crate::execution::check_service;
 use crate::needed_snapshot::NeededSnapshot;
+use crate::service_storage::check_service;
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Record, RecoverError, Replica, VerifiedRecord};
 use pbft_protocol::execution::{BatchExecutor, InstallError, InstalledState, SavedStateError, saved_hand_offs};
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Capabilities, Service};
 use pbft_storage::{
     ChunkFiles, Disk, DiskError, FetchedChunks, Identity, Journal, JournalError, OpenError, SnapshotError, Snapshots,
     StoredSnapshot, TornTail,
@@ -134,8 +134,11 @@ pub fn recover_successor<D: Disk, S: Service, E: From<RecoveryError>>(
     let journal = read_journal(journal_disk, identity)?;
     let mut snapshots = Snapshots::open(snapshot_disk, identity).map_err(RecoveryError::from)?;
     let (snapshot, damaged) = choose_snapshot(&mut snapshots, Snapshots::load_stored).map_err(RecoveryError::from)?;
-    let fetched = match snapshots.chunk_files() {
-        Some(files) if service.attach_storage(Arc::new(files.clone())) => FetchedChunks::with_files(fetched_disk, files.clone()),
+    let fetched = match (snapshots.chunk_files(), service.as_on_disk_mut()) {
+        (Some(files), Some(on_disk)) => {
+            on_disk.attach_storage(Arc::new(files.clone()));
+            FetchedChunks::with_files(fetched_disk, files.clone())
+        }
         _ => FetchedChunks::new(fetched_disk),
     };
     if snapshot.is_none() {

@@ -3,7 +3,7 @@
 //! Certificates prove which batches ran, but not that this program executes them as the replicas did.
 
 use crate::commit_log::CommitLog;
-use crate::execution::check_service;
+use crate::service_storage::check_service;
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, ChangeError, SequenceNumber, StableCertificate, Verified};
 use pbft_protocol::execution::{BatchExecutor, Ordered, OutOfOrder};

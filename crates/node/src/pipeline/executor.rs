@@ -18,11 +18,10 @@ use crate::shared::watchdog::Worker;
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
-use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate, codec};
+use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
 use pbft_protocol::service::Service;
 use pbft_replica::{ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, keep_for_forensics};
-use pbft_services::kv::Query;
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -151,11 +150,7 @@ impl<S: Service> ExecutionThread<S> {
     }
 
     fn report_accounts(&self) {
-        if self.sender.roster().members().service.name != "kv" {
-            return;
-        }
-        let answer = self.execution.query(&Query::Accounts.encode()).unwrap_or_default();
-        *self.shared.accounts() = codec::decode(&answer).unwrap_or_default();
+        *self.shared.accounts() = self.execution.account_metrics();
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.

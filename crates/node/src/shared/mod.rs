@@ -21,7 +21,7 @@ use pbft_message::{Epoch, Evidence, FastPathReport, Lie, ReplicaId, SequenceNumb
 use pbft_protocol::agreement::{
     Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Retirement, Timer,
 };
-use pbft_services::kv::AccountStatus;
+use pbft_protocol::service::AccountMetrics;
 use pbft_storage::ChunkCounts;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -41,7 +41,7 @@ pub struct Shared {
     read_barrier: Mutex<Option<ReadBarrier>>,
     details: Mutex<Option<StatusDetails>>,
     chunk_counts: Mutex<ChunkCounts>,
-    accounts: Mutex<Vec<AccountStatus>>,
+    accounts: Mutex<Vec<AccountMetrics>>,
     evidence: Mutex<Vec<Evidence>>,
     past_evidence: Mutex<Vec<(Epoch, Evidence)>>,
     roster: watch::Sender<Arc<Roster>>,
@@ -169,8 +169,8 @@ impl Shared {
         self.chunk_counts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The store's accounts, as the executor last reported them.
-    pub fn accounts(&self) -> MutexGuard<'_, Vec<AccountStatus>> {
+    /// The service's accounts, as the executor last reported them.
+    pub fn accounts(&self) -> MutexGuard<'_, Vec<AccountMetrics>> {
         self.accounts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

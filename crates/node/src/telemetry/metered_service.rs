@@ -1,7 +1,8 @@
 //! A service wrapper that separates the CPU time of hashing from that of execution.
 
 use crate::telemetry::cpu::thread_cpu;
-use pbft_protocol::service::{Service, Snapshot, Wrapper};
+use pbft_protocol::capabilities;
+use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -36,16 +37,9 @@ impl<S> Metered<S> {
     }
 }
 
-impl<S: Service> Wrapper for Metered<S> {
-    type Inner = S;
-
-    fn inner(&self) -> &S {
-        &self.service
-    }
-
-    fn inner_mut(&mut self) -> &mut S {
-        &mut self.service
-    }
+#[deny(clippy::missing_trait_methods)]
+impl<S: Service> Service for Metered<S> {
+    capabilities!(..service);
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         self.started.mark();
@@ -55,5 +49,21 @@ impl<S: Service> Wrapper for Metered<S> {
     fn changed_chunks(&mut self) -> Vec<u32> {
         self.started.mark();
         self.service.changed_chunks()
+    }
+
+    fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
+        self.service.execute(context, operation)
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.service.restore(chunks)
+    }
+
+    fn max_version(&self) -> u32 {
+        self.service.max_version()
+    }
+
+    fn set_version(&mut self, version: u32) {
+        self.service.set_version(version);
     }
 }

@@ -1,6 +1,7 @@
 //! The organisations that have an account from a cluster's start (R28).
 
-use crate::{ClientEntry, Genesis, codec};
+use super::version::StoreVersion;
+use pbft_message::{ClientEntry, Genesis, codec};
 use serde::{Deserialize, Serialize};
 
 /// The first bytes of the encoding. No list of edits starts with them.
@@ -16,13 +17,10 @@ pub struct Founders {
 }
 
 impl Founders {
-    /// The first version of the store that creates these accounts.
-    const STORE_VERSION: u32 = 4;
-
     /// The founders that a genesis names. A successor has none, because it inherits its policy.
     pub fn of(genesis: &Genesis) -> Option<Self> {
-        if !genesis.has_accounts() || genesis.service_settings().version < Self::STORE_VERSION || genesis.initial_state().is_some()
-        {
+        let rules = StoreVersion::nearest(genesis.service_settings().version).rules();
+        if !genesis.has_accounts() || !rules.has_founders || genesis.initial_state().is_some() {
             return None;
         }
         let names: Vec<String> = genesis.founders()?.split(',').map(str::to_owned).collect();
@@ -35,7 +33,7 @@ impl Founders {
         genesis.add_founders(names);
     }
 
-    /// The form in which the service gets them, in place of the edits of a policy.
+    /// The form in which the store gets them, in place of the edits of a policy.
     pub fn encode(&self) -> Vec<u8> {
         [PREFIX, &codec::encode(self)].concat()
     }

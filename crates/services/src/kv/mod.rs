@@ -30,6 +30,7 @@ mod entries;
 mod evaluate;
 mod feed;
 mod fetch;
+mod founders;
 mod genesis;
 mod header;
 mod history;
@@ -73,6 +74,7 @@ pub use command::{Purge, PurgeCursor, PurgeProgress, Reseal};
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
 pub use fetch::{EventsQuestion, FetchQuestion, Outline, RangeEvents, Rank};
+pub use founders::Founders;
 pub use genesis::{NAME, genesis_warnings, is_store};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};

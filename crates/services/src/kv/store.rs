@@ -4,6 +4,7 @@ mod access_events;
 mod accounts;
 mod authorise;
 mod call;
+mod capabilities;
 mod commands;
 mod fetches;
 mod import;
@@ -29,20 +30,18 @@ use super::state::{FIRST_REVISION, State};
 use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, Storage, framed_size};
 use super::version::{NEWEST_STORE_VERSION, StoreVersion};
 use super::work::{BatchBudget, Work};
-use super::{Command, Invocation, KvResult, Login, Operation, Policy, Purge, Query, StoreError};
-use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, MemoryChunks, Sizes};
+use super::{Command, Invocation, KvResult, Login, Operation, Purge, StoreError};
+use pbft_chunkmap::{Bytes, Chunk, MemoryChunks, Sizes};
 use pbft_invariant::Checked;
-use pbft_message::{AccessEvent, Blobs, ClientId, PolicyRefusal, SequenceNumber, ServiceParameters, codec};
-use pbft_protocol::service::{
-    Clients, ClockReading, Context, FetchProgress, FetchStep, PolicySummary, Readout, RestoreError, ResultFilter, Service,
-    Snapshot, Usage,
-};
+use pbft_message::{ClientId, SequenceNumber, ServiceParameters, codec};
+use pbft_protocol::capabilities;
+use pbft_protocol::service::{Context, OnDisk, RestoreError, Service, Snapshot};
 use std::sync::Arc;
 
 /// The replicated key-value store.
 ///
 /// Snapshots share the state's chunks, so the cost of a checkpoint is proportional to the chunks that changed. From version 3 on,
-/// the entries are on disk if the store is [given a place there](Service::attach_storage).
+/// the entries are on disk if the store is [given a place there](OnDisk::attach_storage).
 #[derive(Debug)]
 pub struct KeyValueStore {
     limits: Limits,
@@ -54,10 +53,10 @@ pub struct KeyValueStore {
     wasted: usize,
     /// The limit on work in version 2.
     batch_budget: BatchBudget,
-    /// The agreed time of the last batch since the start, for [`Query::AgreedTime`]. It is not part of the state.
+    /// The agreed time of the last batch since the start, for `Query::AgreedTime`. It is not part of the state.
     agreed_time: u64,
     counts: Counts,
-    /// The work of the last operation, and the total for [`Service::extra_replay_bytes`]. They are not part of the state.
+    /// The work of the last operation, and the total for `Quota::extra_replay_bytes`. They are not part of the state.
     last_work: u64,
     extra_replay_bytes: u64,
     /// The purges that the running request has finished. The executor takes them after each request, so they are not part of the state.
@@ -103,7 +102,7 @@ impl KeyValueStore {
     }
 
     /// Runs one operation, without checking any right. Its encoded result has at most `max_result_bytes` bytes, except for
-    /// [`KvResult::Error`], which may have a few more. It is meaningless if there is a [storage failure](Service::storage_failure).
+    /// [`KvResult::Error`], which may have a few more. It is meaningless if there is a [storage failure](OnDisk::storage_failure).
     pub fn apply(&mut self, operation: &Operation, max_result_bytes: usize) -> KvResult {
         self.state.time = None;
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
@@ -142,6 +141,8 @@ impl KeyValueStore {
 }
 
 impl Service for KeyValueStore {
+    capabilities!(Reads, Queries, Clock, AccessControl, Quota, OnDisk, GenesisSettings);
+
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         self.state.time = Some(context.time);
         let running = Some((context.client, context.sequence));
@@ -159,19 +160,12 @@ impl Service for KeyValueStore {
         if bytes.len() > context.max_result_bytes { Vec::new() } else { bytes }
     }
 
-    fn prefetch(&self, client: ClientId, operations: &Blobs) {
-        self.prefetch_values(client, operations, prefetch::MAX_PREFETCH_BYTES);
-    }
-
-    fn is_read(&self, operation: &[u8]) -> bool {
-        match self.command(operation) {
-            Some((_, command)) => command.is_read(),
-            None => Operation::decode(operation).is_ok_and(|operation| operation.is_read()),
-        }
-    }
-
     fn snapshot(&self) -> Arc<dyn Snapshot> {
         Arc::new(FrozenStore::of(&self.state))
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.restore_stored(chunks.into_iter().map(|chunk| Arc::new(Bytes::from(chunk)) as Chunk).collect())
     }
 
     fn changed_chunks(&mut self) -> Vec<u32> {
@@ -185,134 +179,5 @@ impl Service for KeyValueStore {
     /// Each version keeps the entries and revisions. The history starts at the switch from version 1.
     fn set_version(&mut self, version: u32) {
         self.state.upgrade(StoreVersion::nearest(version), &self.storage);
-    }
-
-    fn starts_at_genesis_version(&self) -> bool {
-        true
-    }
-
-    fn set_quota(&mut self, bytes: u64) {
-        self.state.quota = bytes;
-    }
-
-    fn usage(&self) -> Option<Usage> {
-        self.state.rules().has_commands.then(|| self.state.usage())
-    }
-
-    fn unmigrated_entries(&self) -> u64 {
-        self.state.entries.unmigrated()
-    }
-
-    fn uses_clock(&self) -> bool {
-        self.state.rules().has_commands
-    }
-
-    fn next_deadline(&self) -> Option<u64> {
-        self.state.next_deadline()
-    }
-
-    fn advance_clock(&mut self, clock: u64, time: u64) {
-        self.state.time = Some(time);
-        self.repay_debts(self.proposal().unwrap_or_default().0, time);
-        self.state.advance_clock(clock, self.batch_time(time));
-        self.state.entries.maintain();
-    }
-
-    fn corrects_clock(&self) -> bool {
-        self.state.rules().corrects_clock
-    }
-
-    fn observe_clock(&mut self, reading: ClockReading) {
-        if let ClockReading::Proposal { agreed, .. } = reading {
-            self.agreed_time = agreed;
-            self.state.entries.migrate();
-        }
-        self.state.observe_clock(reading);
-    }
-
-    fn query(&self, client: Option<ClientId>, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
-        self.answer(client, question, bookmark)
-    }
-
-    fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
-        self.fetch_step(client, question, progress)
-    }
-
-    fn extra_replay_bytes(&self) -> u64 {
-        self.extra_replay_bytes
-    }
-
-    fn is_status_query(&self, question: &[u8]) -> bool {
-        matches!(codec::decode(question), Ok(Query::Usage | Query::AgreedTime | Query::UnrestrictedAccounts))
-            || question == Command::Policy.encode()
-            || matches!(self.command(question), Some((None, command)) if command.reads_only_policy())
-    }
-
-    fn is_open_to_operators(&self, question: &[u8]) -> bool {
-        self.is_status_query(question) || question == Query::Accounts.encode()
-    }
-
-    fn read(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
-        self.prefetch_values(client, operations, max_result_bytes);
-        self.read_all(client, operations, max_result_bytes)
-    }
-
-    fn policy(&self) -> Option<PolicySummary> {
-        self.state.rules().has_access_control.then(|| self.state.access.summary())
-    }
-
-    fn close_policy(&mut self) {
-        self.state.access.set_policy(Policy::closed());
-    }
-
-    fn change_policy(&mut self, context: &Context, edits: &[u8], clients: &mut dyn Clients) -> Result<(), PolicyRefusal> {
-        self.edit_policy(context, edits, clients)
-    }
-
-    fn handle_access_event(
-        &mut self,
-        context: &Context,
-        event: AccessEvent,
-        clients: &mut dyn Clients,
-    ) -> Result<(), PolicyRefusal> {
-        if !self.state.rules().has_register {
-            return Err(PolicyRefusal::Edits);
-        }
-        self.apply_access_event(context, event, clients)
-    }
-
-    fn may_suspend(&self, signer: ClientId, client: ClientId) -> bool {
-        self.state.access.may_suspend(signer, client)
-    }
-
-    fn take_purged_results(&mut self) -> Option<ResultFilter> {
-        if self.finished_purges.is_empty() {
-            return None;
-        }
-        let purges = std::mem::take(&mut self.finished_purges);
-        Some(Box::new(move |result| purges.iter().any(|purge| purge.concerns_result(result))))
-    }
-
-    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
-        self.restore_stored(chunks.into_iter().map(|chunk| Arc::new(Bytes::from(chunk)) as Chunk).collect())
-    }
-
-    fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) -> bool {
-        self.state.entries.map.iter_mut().for_each(|map| map.set_store(store.clone()));
-        self.storage.chunks = store;
-        true
-    }
-
-    fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError> {
-        self.counts = Counts::default();
-        let quota = self.state.quota;
-        self.state = snapshot::restore(chunks, self.state.entries.buckets.buckets().count(), &self.storage)?;
-        self.state.quota = quota;
-        self.state.history.forget_dropped_keys();
-        Ok(())
-    }
-
-    fn storage_failure(&self) -> Option<StorageError> {
-        self.state.entries.map.as_ref()?.failure().or_else(|| self.state.history.failure()).cloned()
     }
 }

@@ -65,6 +65,8 @@ pub(super) struct Rules {
     pub has_register: bool,
     /// An account that has approved a joint write can withdraw its approval.
     pub withdraws_approvals: bool,
+    /// The operators' safeguards apply at any protocol version.
+    pub has_safeguards: bool,
     /// A sealed range also accepts values of format 2, which a revealed key cannot forge.
     pub accepts_sealed_value_2: bool,
 }
@@ -99,6 +101,7 @@ impl StoreVersion {
             has_prompt_leases: self >= Self::V4,
             has_register: self >= Self::V5,
             withdraws_approvals: self >= Self::V6,
+            has_safeguards: self >= Self::V6,
             accepts_sealed_value_2: self >= Self::V6,
         }
     }

@@ -2,7 +2,8 @@
 
 use crate::plan::{APPROVERS, Plan};
 use pbft_crypto::SecretKey;
-use pbft_message::{ClientEntry, ClientId, Founders, Genesis, ReplicaEntry, ServiceParameters};
+use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
+use pbft_services::kv::Founders;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,8 +2,10 @@
 
 use pbft_chunkmap::Sizes;
 use pbft_message::{SequenceNumber, ServiceParameters};
-use pbft_protocol::service::{Context, Service, Wrapper};
+use pbft_protocol::capabilities;
+use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_services::kv::{KeyValueStore, Operation};
+use std::sync::Arc;
 
 /// The operation that returns the agreed time in microseconds since 1970, which is the same on all replicas (R3).
 pub const CLOCK_OPERATION: &[u8] = b"what time is it?";
@@ -26,21 +28,34 @@ impl TestService {
     }
 }
 
-impl Wrapper for TestService {
-    type Inner = KeyValueStore;
-
-    fn inner(&self) -> &KeyValueStore {
-        &self.store
-    }
-
-    fn inner_mut(&mut self) -> &mut KeyValueStore {
-        &mut self.store
-    }
+#[deny(clippy::missing_trait_methods)]
+impl Service for TestService {
+    capabilities!(..store);
 
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         if self.diverges_at.take_if(|diverges_at| *diverges_at <= context.sequence).is_some() {
             self.store.execute(context, &Operation::put("nobody", "asked for this").encode());
         }
         if operation == CLOCK_OPERATION { context.time.to_le_bytes().to_vec() } else { self.store.execute(context, operation) }
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        self.store.snapshot()
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.store.restore(chunks)
+    }
+
+    fn changed_chunks(&mut self) -> Vec<u32> {
+        self.store.changed_chunks()
+    }
+
+    fn max_version(&self) -> u32 {
+        self.store.max_version()
+    }
+
+    fn set_version(&mut self, version: u32) {
+        self.store.set_version(version);
     }
 }

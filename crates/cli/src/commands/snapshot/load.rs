@@ -15,7 +15,7 @@ use pbft_kv::{Retries, Store, Waves};
 use pbft_message::{Authenticator, Blob, Configuration, Genesis, ServiceParameters};
 use pbft_process::ExitCode;
 use pbft_protocol::execution::saved_hand_offs;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{OnDisk, Service};
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, Interval, Invocation, KeyRange, KeyValueStore, KvResult, Login,

@@ -1,8 +1,8 @@
 //! The replicated table of clients and their recent requests, which makes execution exactly-once (R8).
 
-use super::MAX_CHUNK_BYTES;
 use super::client_chunk::{ClientTableError, decode_bucket, encode_bucket};
 use super::client_entry::{Bucket, CLIENT_CHUNKS, Entry, Remembered, Requests, bucket_of};
+use super::limits::MAX_CHUNK_BYTES;
 use super::result_cache::{Cached, ResultCache};
 use super::window::{RequestWindow, is_too_old};
 use crate::service::{PolicySummary, ResultFilter, Snapshot};

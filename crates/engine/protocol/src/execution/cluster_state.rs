@@ -6,11 +6,11 @@
 use super::client_entry::CLIENT_CHUNKS;
 use super::client_table::{ClientTable, client_status, is_in_table};
 use super::safeguards::Safeguards;
-use crate::service::{Service, Snapshot};
+use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Approval, Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, NEWEST_PROTOCOL,
-    SequenceNumber, SignatureList, SignedChange, StableCertificate, View, codec,
+    Approval, Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, SequenceNumber,
+    SignatureList, SignedChange, StableCertificate, View, codec,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -208,27 +208,6 @@ fn decode_chunk(chunk: &[u8]) -> Option<(Stored, Safeguards)> {
     }
 }
 
-/// The version at which a configuration makes the service run.
-pub(super) fn service_version(configuration: &Configuration, service: &impl Service) -> u32 {
-    let version = configuration.service_version();
-    let is_raised = version > configuration.genesis().service_settings().version;
-    if is_raised || service.starts_at_genesis_version() { version } else { 1 }
-}
-
-/// Checks that this build and its service can run a configuration.
-pub(super) fn check_versions(configuration: &Configuration, service: &impl Service) -> Result<(), ChangeError> {
-    let versions = [
-        ("protocol", u32::from(configuration.protocol_version()), u32::from(NEWEST_PROTOCOL)),
-        ("service", service_version(configuration, service), service.max_version()),
-    ];
-    match versions.into_iter().find(|(_, wanted, max)| wanted > max) {
-        Some((kind, wanted, max)) => {
-            Err(ChangeError::Unsupported(format!("this build has {kind} version {max}, not {wanted}: upgrade it first")))
-        }
-        None => Ok(()),
-    }
-}
-
 struct WithClusterChunk {
     table: Arc<dyn Snapshot>,
     chunk: Arc<[u8]>,
@@ -241,14 +220,5 @@ impl Snapshot for WithClusterChunk {
 
     fn chunk(&self, index: u32) -> Vec<u8> {
         if index == CLIENT_CHUNKS { self.chunk.to_vec() } else { self.table.chunk(index) }
-    }
-}
-
-/// Passes a configuration's version and quota to a service that implements that version.
-pub(super) fn configure(service: &mut impl Service, configuration: &Configuration) {
-    let version = service_version(configuration, service);
-    if (2..=service.max_version()).contains(&version) {
-        service.set_version(version);
-        service.set_quota(configuration.service_settings().quota_bytes);
     }
 }

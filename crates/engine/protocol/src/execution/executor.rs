@@ -10,13 +10,16 @@ use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;
 use super::client_entry::{CLIENT_CHUNKS, Remembered, size_of_results};
 use super::client_table::{ClientTable, Decision};
-use super::cluster_state::{ClusterState, configure};
+use super::cluster_state::ClusterState;
 use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part};
 use super::merkle::MerkleTree;
 use super::server::Server;
+use super::service_setup::{configure, set_first_policy};
 use super::window::RequestWindow;
-use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot, Usage, read_chunk};
+use crate::service::{
+    AccessControl, Capabilities, ClockReading, Context, OnDisk, Quota, RestoreError, Service, Snapshot, Usage, read_chunk,
+};
 use pbft_chunkmap::{Chunk, Error as StorageError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
@@ -140,8 +143,8 @@ impl<S: Service> BatchExecutor<S> {
         let domain = *cluster.configuration().domain();
         let mut clients = ClientTable::new(&genesis);
         configure(&mut service, cluster.configuration());
-        access::set_first_policy(&mut service, &genesis);
-        clients.follow_policy(service.policy());
+        set_first_policy(&mut service, &genesis);
+        clients.follow_policy(service.as_access_control().and_then(AccessControl::policy));
         let (service_snapshot, clients_snapshot) = (service.snapshot(), clients.snapshot());
         // Discard earlier changes: the trees are built from all chunks.
         service.changed_chunks();
@@ -204,7 +207,9 @@ impl<S: Service> BatchExecutor<S> {
 
     fn execute_batch(&mut self, ordered: &Ordered, batch: &Batch) -> Vec<Reply> {
         self.time = batch.time().max(self.time.saturating_add(1));
-        self.service.observe_clock(ClockReading::Proposal { sequence: ordered.sequence, clock: batch.time(), agreed: self.time });
+        if let Some(clock) = self.service.as_clock_mut() {
+            clock.observe_clock(ClockReading::Proposal { sequence: ordered.sequence, clock: batch.time(), agreed: self.time });
+        }
         let mut budget = MAX_REPLY_BYTES;
         let mut replies = Vec::with_capacity(batch.requests().len());
         for (index, request) in (0..).zip(batch.requests()) {
@@ -234,7 +239,7 @@ impl<S: Service> BatchExecutor<S> {
                 let executed = Remembered { request: digest, sequence: ordered.sequence, index, results: Some(results) };
                 let outcome = executed.outcome();
                 self.clients.remember(request.client, request.timestamp, executed);
-                if let Some(is_purged) = self.service.take_purged_results() {
+                if let Some(is_purged) = self.service.as_access_control_mut().and_then(AccessControl::take_purged_results) {
                     self.clients.evict_matching(&is_purged);
                 }
                 if is_report {
@@ -250,7 +255,7 @@ impl<S: Service> BatchExecutor<S> {
     /// Whether the client's role allows all operations of a request (R8).
     fn may_run(&self, request: &Request) -> bool {
         let reads = matches!(self.clients.status(request.client), Some(ClientStatus::Client { role: ClientRole::Read, .. }));
-        !reads || request.operations.each().all(|operation| self.service.is_read(operation))
+        !reads || request.operations.each().all(|operation| self.is_read(operation))
     }
 
     /// Runs a request's operations, whose results share the service's size limit. An operator's operations manage clients or read
@@ -260,7 +265,9 @@ impl<S: Service> BatchExecutor<S> {
         if let Some(result) = self.run_cluster_operation(sequence, request, is_operator) {
             return Blobs::new(&[result]);
         }
-        self.service.prefetch(request.client, &request.operations);
+        if let Some(on_disk) = self.service.as_on_disk() {
+            on_disk.prefetch(request.client, &request.operations);
+        }
         let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
@@ -336,7 +343,7 @@ impl<S: Service> BatchExecutor<S> {
         }
         let table = ClientTable::restore(&self.genesis, table)?;
         let Part { chunks, leaves } = service;
-        self.service.restore_stored(chunks)?;
+        self.service.restore_chunks(chunks)?;
         let snapshot = self.service.snapshot();
         if usize::try_from(snapshot.chunk_count()) != Ok(leaves.len()) {
             return Err(InstallError::NotRestored { expected: leaves.len(), found: snapshot.chunk_count() });
@@ -352,7 +359,7 @@ impl<S: Service> BatchExecutor<S> {
         self.checkpoints.insert(self.local.clone());
         self.stable(certificate);
         self.adopt_configuration();
-        self.clients.follow_policy(self.service.policy());
+        self.clients.follow_policy(self.policy());
         self.enter_epoch(self.configuration().epoch());
         Ok(())
     }
@@ -388,15 +395,10 @@ impl<S: Service> BatchExecutor<S> {
         self.clients.entries().map(|(client, entry)| (*client, entry.status))
     }
 
-    /// The service's answer to a question of the replica itself, or `None` if it has none yet (R26).
-    pub fn query(&self, question: &[u8]) -> Option<Vec<u8>> {
-        self.service.query(None, question, &mut 0).filter(|_| self.storage_failure().is_none())
-    }
-
-    /// The service's [failure](Service::storage_failure) to read its state. Check it after each [`execute`](Self::execute): if there
+    /// The service's [failure](OnDisk::storage_failure) to read its state. Check it after each [`execute`](Self::execute): if there
     /// is one, discard the batch's output and do not use the executor again.
     pub fn storage_failure(&self) -> Option<StorageError> {
-        self.service.storage_failure()
+        self.service.as_on_disk().and_then(OnDisk::storage_failure)
     }
 
     /// Whether the holder of the transport key `peer` may ask a question. Operators may not read the service's data (R26).
@@ -405,24 +407,24 @@ impl<S: Service> BatchExecutor<S> {
             self.clients.status(operator.signing_key).and_then(|status| status.transport_key()) == Some(peer)
         };
         !self.genesis.operators.iter().any(has_key)
-            || self.service.is_open_to_operators(question)
+            || self.service.as_queries().is_some_and(|queries| queries.is_open_to_operators(question))
             || ClientQuestion::decode(question).is_some()
     }
 
-    /// The service's [total of costly work](Service::extra_replay_bytes).
+    /// The service's [total of costly work](Quota::extra_replay_bytes).
     #[doc(hidden)]
     pub fn extra_replay_bytes(&self) -> u64 {
-        self.service.extra_replay_bytes()
+        self.service.as_quota().map_or(0, Quota::extra_replay_bytes)
     }
 
     /// The size of the service's state, if the service accounts for it.
     pub fn usage(&self) -> Option<Usage> {
-        self.service.usage()
+        self.service.as_quota().and_then(Quota::usage)
     }
 
-    /// The number of entries that the service has [yet to migrate](Service::unmigrated_entries).
+    /// The number of entries that the service has [yet to migrate](OnDisk::unmigrated_entries).
     pub fn unmigrated_entries(&self) -> u64 {
-        self.service.unmigrated_entries()
+        self.service.as_on_disk().map_or(0, OnDisk::unmigrated_entries)
     }
 
     /// The cached reply to an executed request (R2).

@@ -18,6 +18,7 @@ mod executor;
 mod file_repair;
 mod frozen;
 mod installed;
+mod limits;
 mod membership;
 mod merkle;
 mod outline;
@@ -25,6 +26,7 @@ mod poison;
 mod result_cache;
 mod safeguards;
 mod server;
+mod service_setup;
 mod source;
 mod state_transfer;
 #[cfg(test)]
@@ -36,15 +38,10 @@ pub use executor::{BatchExecutor, Executed, InstallError, Ordered, OutOfOrder};
 pub use file_repair::FileRepair;
 pub use frozen::FrozenState;
 pub use installed::{InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
+pub use limits::MAX_CHUNK_BYTES;
 pub use merkle::{MerkleTree, root_of};
 pub use pbft_chunkmap::chunk_digest;
 pub use poison::Poison;
 pub use state_transfer::{ReplyOutcome, Transfer};
 pub(crate) use window::Admission;
 pub use window::RequestWindow;
-
-/// The maximum size of a chunk. A service with a larger state must split it.
-pub const MAX_CHUNK_BYTES: u64 = 256 << 20;
-
-/// The maximum number of chunks in either part of a state (the service or the client table).
-const MAX_CHUNKS: usize = 1 << 22;

@@ -1,8 +1,8 @@
 //! The outline of a state (R14): its summary and the digests of its chunks. One that does not fit in a message is sent in pages.
 
-use super::MAX_CHUNKS;
 use super::frozen::FrozenState;
 use super::installed::is_certified_by;
+use super::limits::MAX_CHUNKS;
 use super::merkle::{root_above, root_of, top_of};
 use super::poison::Poison;
 use pbft_crypto::Digest;

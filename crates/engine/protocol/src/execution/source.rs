@@ -1,6 +1,6 @@
 //! The state of one peer in a state transfer: its pending request, partial chunk, timeouts and backoff.
 
-use super::MAX_CHUNK_BYTES;
+use super::limits::MAX_CHUNK_BYTES;
 use super::poison::Poison;
 use super::server::{LONG_ANSWER_BYTES, MAX_ANSWER_BYTES};
 use crate::Bandwidth;

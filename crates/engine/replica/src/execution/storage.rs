@@ -1,15 +1,11 @@
 //! The execution stage's care for a state that is kept on disk.
 
-use super::ExecutionStage;
 use super::messages::ExecutionError;
-use pbft_protocol::execution::BatchExecutor;
+use super::{ExecutionStage, FULL_DISK_RETRY};
+use crate::service_storage::check_service;
 use pbft_protocol::service::Service;
-use pbft_storage::{ChunkCounts, ChunkFiles, Disk, DiskError};
-use std::io;
+use pbft_storage::{ChunkCounts, ChunkFiles, Disk};
 use std::time::Duration;
-
-/// The delay before retrying a write that failed on a full disk.
-pub(super) const FULL_DISK_RETRY: Duration = Duration::from_secs(1);
 
 impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// The figures of the chunk files. They are zero if the service keeps its state in memory.
@@ -17,7 +13,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.fetched.chunk_files().map(ChunkFiles::counts).unwrap_or_default()
     }
 
-    /// The number of entries that the service has [yet to migrate](Service::unmigrated_entries).
+    /// The number of entries that the service has [yet to migrate](pbft_protocol::service::OnDisk::unmigrated_entries).
     pub fn unmigrated_entries(&self) -> u64 {
         self.executor.unmigrated_entries()
     }
@@ -37,10 +33,4 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         }
         Ok(())
     }
-}
-
-/// Fails if the service could not read its state, or found it malformed.
-pub(crate) fn check_service<S: Service>(executor: &BatchExecutor<S>) -> Result<(), DiskError> {
-    let unusable = |error| DiskError { operation: "use", file: "the state".to_owned(), source: io::Error::other(error) };
-    executor.storage_failure().map_or(Ok(()), |error| Err(unusable(error)))
 }

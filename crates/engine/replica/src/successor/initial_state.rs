@@ -3,7 +3,7 @@
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::Genesis;
 use pbft_protocol::execution::root_of;
-use pbft_protocol::service::{RestoreError, Service, Snapshot};
+use pbft_protocol::service::{Capabilities, RestoreError, Service, Snapshot};
 use pbft_storage::{ChunkFiles, Disk, Identity, SnapshotError, SnapshotReader, write_snapshot, write_stored};
 use std::iter::from_fn;
 
@@ -55,5 +55,5 @@ pub fn unpack_initial_state<D: Disk>(
     if root_of(&chunks.iter().map(|chunk| chunk.digest()).collect::<Vec<_>>()) != root {
         return Err(InitialStateError::OtherState);
     }
-    Ok(service.restore_stored(chunks)?)
+    Ok(service.restore_chunks(chunks)?)
 }

@@ -3,7 +3,8 @@
 use super::edit::{AccountEdit, PolicyEdit, PolicyError, require};
 use super::key_set::Interval;
 use super::policy::{DEFAULT_ACCOUNT, MAX_ACCOUNTS, MAX_LEASES, Policy, Right};
-use pbft_message::{Founders, Genesis};
+use crate::kv::founders::Founders;
+use pbft_message::Genesis;
 
 /// The name of the range that all founders may read and write.
 const SHARED: &str = "shared";

@@ -3,13 +3,14 @@
 use super::KeyValueStore;
 use super::call::Call;
 use crate::kv::access::{Account, AccountId, Interval, Move, Transition, founding_edits};
+use crate::kv::founders::Founders;
 use crate::kv::state::State;
 use crate::kv::work::{MAX_WORK, Task, Work};
 use crate::kv::{
     AccountEdit, AccountStatus, AuthCommand, AuthResult, Denial, Entry, Login, Policy, PolicyEdit, PolicyReport, Rights, StoreError,
 };
-use pbft_message::{ClientId, Founders, PolicyRefusal, codec};
-use pbft_protocol::service::{Clients, Context};
+use pbft_message::{ClientId, Genesis, PolicyRefusal, SequenceNumber, codec};
+use pbft_protocol::service::{Clients, Context, PreauthorisedClients};
 
 impl KeyValueStore {
     /// The policy, and whether each of its accounts has enabled authentication.
@@ -22,6 +23,21 @@ impl KeyValueStore {
     #[doc(hidden)]
     pub fn will_expire(&self, entry: &Entry) -> bool {
         self.state.leases.get(entry.lease).is_some() && !self.state.access.is_guarded(&entry.key)
+    }
+
+    /// Replaces the policy by one that allows nothing.
+    #[doc(hidden)]
+    pub fn close_policy(&mut self) {
+        self.state.access.set_policy(Policy::closed());
+    }
+
+    /// Creates the accounts of the founders that a genesis names. If they cannot have any, the policy stays as it is.
+    pub(super) fn admit_founders(&mut self, genesis: &Genesis) {
+        let Some(founders) = Founders::of(genesis) else { return };
+        let Some(operator) = genesis.operators.first() else { return };
+        let context = Context { client: operator.signing_key, time: 0, sequence: SequenceNumber::GENESIS, max_result_bytes: 0 };
+        // The genesis has authorised the clients already.
+        let _ = self.edit_policy(&context, &founders.encode(), &mut PreauthorisedClients);
     }
 
     /// Anyone who holds a signed change that does not apply can send it again and again, so a refusal leaves a debt.

@@ -10,9 +10,9 @@ use std::cmp::Ordering;
 
 impl KeyValueStore {
     /// `bookmark` is the revision before which earlier calls for this question have found nothing.
-    pub(super) fn answer_watch(&self, client: Option<ClientId>, question: WatchQuestion, bookmark: &mut u64) -> Option<Vec<u8>> {
+    pub(super) fn answer_watch(&self, client: ClientId, question: WatchQuestion, bookmark: &mut u64) -> Option<Vec<u8>> {
         let Some(reader) = self.reader(client, &question) else { return Some(Vec::new()) };
-        let rights = client.map_or(question.rights, |client| self.state.access.rights_version(client));
+        let rights = self.state.access.rights_version(client);
         let answer = match rights.cmp(&question.rights) {
             Ordering::Less => return None,
             Ordering::Equal => self.search_once(reader, question, bookmark)?,
@@ -62,7 +62,7 @@ impl KeyValueStore {
         if rights > question.rights {
             return None;
         }
-        let reader = self.reader(Some(client), &question)?;
+        let reader = self.reader(client, &question)?;
         let search: &mut Search =
             progress.get_or_insert_with(|| Box::new(Search::new(question.selection, question.from, end))).downcast_mut()?;
         match search.step(&self.state, reader, self.budget()) {
@@ -74,14 +74,14 @@ impl KeyValueStore {
     }
 
     /// The client's rights, or `None` if the store has no answer to the question.
-    fn reader(&self, client: Option<ClientId>, question: &WatchQuestion) -> Option<Reader<'_>> {
+    fn reader(&self, client: ClientId, question: &WatchQuestion) -> Option<Reader<'_>> {
         if !self.state.rules().has_commands || !question.selection.is_well_formed() {
             return None;
         }
         if self.state.access.is_open() {
             return Some(Reader::Anyone);
         }
-        let member = self.state.access.member(client?).ok()?;
+        let member = self.state.access.member(client).ok()?;
         Some(feed_reader(member).map_or(Reader::Nobody, Reader::Member))
     }
 }

@@ -14,7 +14,7 @@ use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, MembershipError, MembershipOperation, PolicyRefusal, codec};
-use pbft_protocol::service::{Clients, PreauthorisedClients, Service};
+use pbft_protocol::service::{AccessControl, Clients, Clock, PreauthorisedClients, Queries, Quota, Reads, Service};
 
 fn client(number: u8) -> ClientId {
     ClientId(SecretKey::from_seed(&[number; 32]).public())
@@ -220,13 +220,6 @@ fn r28_version_2_treats_the_new_commands_as_its_release_does() {
 }
 
 #[test]
-fn r28_a_question_without_a_client_reveals_no_events() {
-    let mut fixture = Fixture::with_accounts();
-    fixture.put("a", "secret");
-    assert_eq!(fixture.store.query(None, &Query::Events(Cursor { revision: 2, index: 0 }).encode(), &mut 0), Some(Vec::new()));
-}
-
-#[test]
 fn r28_authors_survive_paging_a_restore_and_a_compaction() {
     let mut fixture = Fixture::of_version(2);
     fixture.put("a", "old");
@@ -361,5 +354,4 @@ fn r28_a_watch_learns_nothing_of_the_selected_keys_that_it_may_not_read() {
     fixture.put("a", "");
     let under = |policy| WatchQuestion { rights: RightsVersion { policy, users: 0 }, ..question("", 2) };
     assert_eq!([0, 1, 2].map(|policy| answer(&fixture, &under(policy))), ["Some(RightsChanged)", "a@3 to 4", "None"]);
-    assert_eq!(fixture.store.query(None, &under(1).encode(), &mut 0), Some(Vec::new()));
 }

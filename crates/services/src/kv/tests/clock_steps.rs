@@ -4,7 +4,7 @@ use super::version_2::{Fixture, SECOND};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientId, Epoch, SequenceNumber};
-use pbft_protocol::service::{ClockReading, Service};
+use pbft_protocol::service::{Clock, ClockReading};
 
 /// The true time at the start of each test, and an hour, in seconds.
 const NOW: u64 = 10_000;

@@ -5,7 +5,7 @@ use super::{context, run};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
 use pbft_message::ClientId;
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Context, Reads, Service};
 
 fn filled() -> Fixture {
     let mut fixture = Fixture::new();

@@ -3,7 +3,7 @@
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_message::codec;
-use pbft_protocol::service::{PreauthorisedClients, Service};
+use pbft_protocol::service::{AccessControl, Clock, PreauthorisedClients, Service};
 
 fn fill(fixture: &mut Fixture, lease: LeaseId, keys: u32) {
     for start in (0..keys).step_by(5000) {

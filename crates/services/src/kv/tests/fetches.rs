@@ -5,7 +5,7 @@ use super::version_2::{Fixture, delete, parameters, transaction};
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
 use pbft_message::codec;
-use pbft_protocol::service::{FetchStep, Service};
+use pbft_protocol::service::{FetchStep, Queries, Quota, Service};
 use pbft_random::Rng;
 
 pub fn tiny(version: u32) -> Fixture {

@@ -4,7 +4,7 @@ use super::chunks;
 use super::version_2::{Fixture, delete, transaction};
 use crate::kv::*;
 use pbft_message::Blob;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Quota, Service};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;

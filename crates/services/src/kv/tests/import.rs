@@ -4,7 +4,7 @@ use super::chunks;
 use super::version_2::{Fixture, SECOND};
 use crate::kv::command::MAX_IMPORTED_REVISION;
 use crate::kv::*;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Clock, Quota, Service};
 
 pub fn entry(key: &str, create_revision: u64, mod_revision: u64) -> Entry {
     Entry { key: key.as_bytes().into(), value: key.as_bytes().into(), create_revision, mod_revision, version: 3, lease: 0 }

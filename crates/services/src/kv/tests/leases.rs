@@ -2,7 +2,7 @@
 
 use super::version_2::{Fixture, SECOND};
 use crate::kv::*;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::Clock;
 
 /// A store with lease 1, of 10 s from second 100, and the keys `a` and `b` attached to it.
 fn leased() -> Fixture {

@@ -6,7 +6,7 @@ use crate::kv::*;
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error, Sizes, StoredChunk};
 use pbft_crypto::Digest;
 use pbft_message::Blobs;
-use pbft_protocol::service::{ClockReading, Service};
+use pbft_protocol::service::{Clock, ClockReading, OnDisk, Queries, Reads, Service};
 use pbft_random::Rng;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -199,8 +199,9 @@ fn a_history_in_stored_chunks_gives_the_results_of_one_in_memory() {
         assert!(history(&new).0 == history(&copy).0, "compacted at {compacted}");
         for revision in compacted..=91 {
             let events = pbft_message::codec::encode(&Query::Events(Cursor { revision, index: 0 }));
-            let [expected, found @ ..] = [&mut old, &mut new, &mut copy]
-                .map(|fixture| (fixture.run(range_at(revision)).unwrap(), fixture.store.query(None, &events, &mut 0)));
+            let [expected, found @ ..] = [&mut old, &mut new, &mut copy].map(|fixture| {
+                (fixture.run(range_at(revision)).unwrap(), fixture.store.query(fixture.context.client, &events, &mut 0))
+            });
             assert!(found.iter().all(|found| *found == expected), "revision {revision}, compacted at {compacted}");
         }
     }

@@ -3,7 +3,7 @@
 use super::run;
 use super::version_2::{Fixture, delete, transaction};
 use crate::kv::*;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Quota, Service};
 
 #[test]
 fn the_quota_refuses_growth_only_and_a_deletion_frees_it_at_once() {

@@ -5,7 +5,7 @@ use crate::kv::{
 };
 use pbft_crypto::SecretKey;
 use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters};
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Context, Quota, Reads, Service};
 
 const LIMIT: usize = 1 << 20;
 

@@ -3,7 +3,7 @@
 use super::{chunks, context};
 use crate::kv::*;
 use pbft_message::{SequenceNumber, ServiceParameters, codec};
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Context, Queries, Quota, Service};
 
 pub const SECOND: u64 = 1_000_000;
 
@@ -69,7 +69,7 @@ impl Fixture {
     }
 
     pub fn page(&self, cursor: Cursor) -> Option<EventPage> {
-        self.store.query(None, &Query::Events(cursor).encode(), &mut 0).map(|answer| codec::decode(&answer).unwrap())
+        self.store.query(self.context.client, &Query::Events(cursor).encode(), &mut 0).map(|answer| codec::decode(&answer).unwrap())
     }
 
     /// All revisions from `revision` on, or the oldest available one.

@@ -4,7 +4,7 @@ use super::fetches::{fetch, keys, page, tiny, write};
 use super::version_2::{Fixture, text, transaction};
 use crate::kv::*;
 use pbft_message::{MAX_FETCH_BYTES, codec};
-use pbft_protocol::service::{FetchStep, Service};
+use pbft_protocol::service::{FetchStep, Queries};
 use pbft_random::Rng;
 
 pub fn question(prefix: &str, revision: u64) -> WatchQuestion {
@@ -13,7 +13,7 @@ pub fn question(prefix: &str, revision: u64) -> WatchQuestion {
 }
 
 fn ask(fixture: &Fixture, question: &WatchQuestion, bookmark: &mut u64) -> Option<WatchAnswer> {
-    let answer = fixture.store.query(Some(fixture.context.client), &question.encode(), bookmark)?;
+    let answer = fixture.store.query(fixture.context.client, &question.encode(), bookmark)?;
     Some(codec::decode(&answer).unwrap())
 }
 

@@ -5,7 +5,7 @@ use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientId, SequenceNumber};
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Clock, Context, Quota, Service};
 
 const MIB: usize = 1 << 20;
 

@@ -3,29 +3,16 @@
 use super::BatchExecutor;
 use super::policy_clients::PolicyClients;
 use crate::execution::membership::{self, Revocation, Roles};
-use crate::service::{Context, FetchProgress, FetchStep, PreauthorisedClients, Service};
+use crate::execution::service_setup::service_version;
+use crate::service::{
+    AccessControl, AccountMetrics, Capabilities, Context, FetchProgress, FetchStep, PolicyRules, PolicySummary,
+    PreauthorisedClients, Service,
+};
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    AccessEvent, Approval, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, Founders, Genesis,
-    MembershipError, MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, SequenceNumber,
-    codec,
+    AccessEvent, Approval, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, MembershipError,
+    MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, codec,
 };
-
-const READMITTING_STORE_VERSION: u32 = 4;
-const SAFEGUARDS_STORE_VERSION: u32 = 6;
-
-/// Sets the policy with which a cluster starts.
-pub(super) fn set_first_policy(service: &mut impl Service, genesis: &Genesis) {
-    if !genesis.has_accounts() || service.policy().is_none_or(|policy| policy.revision > 0) {
-        return;
-    }
-    service.close_policy();
-    let Some(founders) = Founders::of(genesis).filter(|_| service.starts_at_genesis_version()) else { return };
-    let Some(operator) = genesis.operators.first() else { return };
-    let context = Context { client: operator.signing_key, time: 0, sequence: SequenceNumber::GENESIS, max_result_bytes: 0 };
-    // The genesis has authorised the clients already. If the service refuses, the policy stays closed.
-    let _ = service.change_policy(&context, &founders.encode(), &mut PreauthorisedClients);
-}
 
 impl<S: Service> BatchExecutor<S> {
     /// Whether the holder of the transport key `peer` may learn about a client's requests. Under a policy, only that client may.
@@ -35,7 +22,7 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The number of a client's account, or `None` if there is no policy.
     pub fn account_of(&self, client: ClientId) -> Option<u8> {
-        let policy = self.service.policy().filter(|policy| policy.revision > 0)?;
+        let policy = self.policy().filter(|policy| policy.revision > 0)?;
         Some(policy.accounts.get(&client).copied().unwrap_or(0))
     }
 
@@ -44,15 +31,21 @@ impl<S: Service> BatchExecutor<S> {
         self.account_of(self.clients.with_transport_key(peer)?)
     }
 
+    /// The figures of the service's accounts. There are none once its state cannot be read.
+    pub fn account_metrics(&self) -> Vec<AccountMetrics> {
+        let accounts = self.service.as_access_control().map(AccessControl::account_metrics);
+        accounts.filter(|_| self.storage_failure().is_none()).unwrap_or_default()
+    }
+
     /// The service's answer to the holder of the transport key `peer`, or `None` if it has none yet (R26).
-    /// `bookmark` is that of [`Service::query`].
+    /// `bookmark` is that of [`Queries::query`](crate::service::Queries::query).
     pub fn query_from(&self, peer: PublicKey, question: &[u8], bookmark: &mut u64) -> Option<Vec<u8>> {
         // The client may have been revoked while its question waited.
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
         if let Some(question) = ClientQuestion::decode(question) {
             return (self.executed >= question.after).then(|| codec::encode(&self.clients.status(question.client)));
         }
-        let answer = self.service.query(Some(client), question, bookmark);
+        let answer = self.service.as_queries().map_or(Some(Vec::new()), |queries| queries.query(client, question, bookmark));
         if self.storage_failure().is_some() {
             *bookmark = 0;
             return None;
@@ -64,14 +57,17 @@ impl<S: Service> BatchExecutor<S> {
     #[doc(hidden)]
     pub fn fetch_from(&self, peer: PublicKey, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
         let client = self.clients.with_transport_key(peer).filter(|client| !self.configuration().is_operator(*client));
-        let step = client.map_or(FetchStep::Declined, |client| self.service.fetch(client, question, progress));
+        let step = match (client, self.service.as_queries()) {
+            (Some(client), Some(queries)) => queries.fetch(client, question, progress),
+            _ => FetchStep::Declined,
+        };
         // A page from a damaged disk may lack entries.
         if self.storage_failure().is_some() { FetchStep::Behind } else { step }
     }
 
     /// Whether an operator's operation goes to the service, as the one that reads the policy does.
     pub(super) fn is_for_service(&self, operation: &[u8]) -> bool {
-        self.service.policy().is_some() && self.service.is_status_query(operation)
+        self.service.as_access_control().is_some_and(|access| access.policy().is_some() && access.is_status_operation(operation))
     }
 
     /// Whether one operator may not run this operation. Under a policy, the clients change only together with it.
@@ -81,21 +77,20 @@ impl<S: Service> BatchExecutor<S> {
         is_change && self.policy_revision() > 0 && self.configuration().threshold() > 1
     }
 
-    /// Whether the service is the key-value store, or a wrapper of it, at a version whose policy can readmit a client.
-    fn has_strict_policy(&self) -> bool {
-        self.service.starts_at_genesis_version() && self.configuration().service_version() >= READMITTING_STORE_VERSION
+    /// The service's policy, if it has one at present.
+    pub(super) fn policy(&self) -> Option<PolicySummary> {
+        self.service.as_access_control().and_then(AccessControl::policy)
     }
 
-    /// Whether the service is the key-value store, or a wrapper of it, at a version that takes an [`AccessEvent`].
-    fn has_register(&self) -> bool {
-        self.service.starts_at_genesis_version() && self.configuration().service_version() >= AccessEvent::STORE_VERSION
+    /// The rules follow the configured version, which is the same on all replicas whatever state the service was restored from.
+    fn policy_rules(&self) -> PolicyRules {
+        let Some(access) = self.service.as_access_control() else { return PolicyRules::default() };
+        access.policy_rules(service_version(self.configuration(), &self.service))
     }
 
     /// Whether operators can withdraw approvals and cannot re-key each other, and a change of the policy keeps the clients' roles.
     pub(super) fn has_safeguards(&self) -> bool {
-        let configuration = self.configuration();
-        let by_store = self.service.starts_at_genesis_version() && configuration.service_version() >= SAFEGUARDS_STORE_VERSION;
-        by_store || configuration.protocol_version() >= SAFEGUARDS_PROTOCOL
+        self.policy_rules().has_safeguards || self.configuration().protocol_version() >= SAFEGUARDS_PROTOCOL
     }
 
     /// Whether `sender` may not replace the transport key of `target`, because that would lock another operator out.
@@ -111,17 +106,18 @@ impl<S: Service> BatchExecutor<S> {
         }
     }
 
-    /// Tells the store of an event that it cannot refuse, and that `client` has caused.
+    /// Tells the service of an event that it cannot refuse, and that `client` has caused.
     pub(super) fn report(&mut self, client: ClientId, event: AccessEvent) {
-        if self.has_register() {
+        let takes_events = self.policy_rules().takes_events;
+        if let Some(access) = self.service.as_access_control_mut().filter(|_| takes_events) {
             let context = Context { client, time: self.time, sequence: self.executed.next(), max_result_bytes: 0 };
-            let _ = self.service.handle_access_event(&context, event, &mut PreauthorisedClients);
+            let _ = access.handle_access_event(&context, event, &mut PreauthorisedClients);
         }
     }
 
-    /// Reports all clients that the policy lists although they are shut out. An earlier version of the store was not told of them.
+    /// Reports all clients that the policy lists although they are shut out. An earlier version of the service was not told of them.
     pub(super) fn report_earlier_revocations(&mut self) {
-        let listed = self.service.policy().unwrap_or_default().accounts;
+        let listed = self.policy().unwrap_or_default().accounts;
         let is_shut_out = |client: &ClientId| !matches!(self.clients.status(*client), Some(ClientStatus::Client { .. }));
         let clients: Vec<ClientId> = listed.keys().copied().filter(is_shut_out).collect();
         if let Some(first) = clients.first() {
@@ -152,7 +148,7 @@ impl<S: Service> BatchExecutor<S> {
 
     /// One operator's word is final only where it suffices for every change.
     fn revocation_by_one_operator(&self) -> Revocation {
-        if self.has_strict_policy() && self.configuration().threshold() > 1 {
+        if self.policy_rules().readmits_clients && self.configuration().threshold() > 1 {
             Revocation::Reversible
         } else {
             Revocation::Permanent
@@ -168,19 +164,20 @@ impl<S: Service> BatchExecutor<S> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
         let approvals = &self.cluster.standing(change.digest(), approvals)?;
-        let has_register = self.has_register();
+        let rules = self.policy_rules();
         let roles = if self.has_safeguards() { Roles::Kept } else { Roles::Replaced };
-        let strict_policy = self.service.policy().filter(|_| self.has_strict_policy());
+        let strict_policy = self.policy().filter(|_| rules.readmits_clients);
         let mut clients = PolicyClients { table: &mut self.clients, cluster: &self.cluster, roles, strict_policy };
-        if has_register {
+        let access = self.service.as_access_control_mut().ok_or(PolicyRefusal::Edits)?;
+        if rules.takes_events {
             let event = AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) };
-            self.service.handle_access_event(context, event, &mut clients)?;
+            access.handle_access_event(context, event, &mut clients)?;
         } else {
-            self.service.change_policy(context, &change.edits, &mut clients)?;
+            access.change_policy(context, &change.edits, &mut clients)?;
         }
         let revision = self.policy_revision();
         self.cluster.update_safeguards(|safeguards| safeguards.reach_policy_revision(revision));
-        self.clients.follow_policy(self.service.policy());
+        self.clients.follow_policy(self.policy());
         self.clients_changed = true;
         Ok(())
     }
@@ -190,11 +187,12 @@ impl<S: Service> BatchExecutor<S> {
     /// A suspended key may still sign. Otherwise a thief could keep its access by suspending the account's other keys first.
     pub(super) fn suspend(&mut self, client: ClientId, signed: Approval) -> bool {
         let is_client = |key| matches!(self.clients.status(key), Some(ClientStatus::Client { .. } | ClientStatus::Revoked));
-        if !self.has_strict_policy() || !is_client(client) || !is_client(signed.operator) {
+        if !self.policy_rules().readmits_clients || !is_client(client) || !is_client(signed.operator) {
             return false;
         }
         let digest = ClusterOperation::suspension_digest(self.domain.cluster, self.policy_revision(), client);
-        if !self.service.may_suspend(signed.operator, client) || !signed.is_for(&digest) {
+        let may_suspend = self.service.as_access_control().is_some_and(|access| access.may_suspend(signed.operator, client));
+        if !may_suspend || !signed.is_for(&digest) {
             return false;
         }
         self.remember_role(client);
@@ -207,6 +205,6 @@ impl<S: Service> BatchExecutor<S> {
     /// The revision of the service's policy, or 0 if it has none.
     #[doc(hidden)]
     pub fn policy_revision(&self) -> u64 {
-        self.service.policy().map_or(0, |policy| policy.revision)
+        self.policy().map_or(0, |policy| policy.revision)
     }
 }

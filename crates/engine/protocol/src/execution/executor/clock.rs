@@ -8,7 +8,7 @@
 
 use super::BatchExecutor;
 use crate::execution::window::RequestWindow;
-use crate::service::{ClockReading, Service};
+use crate::service::{Capabilities, Clock, ClockReading, ClockReports, Service};
 use pbft_message::{Blobs, ClientId, ClientRole, ClientStatus, Request, RequestState, SequenceNumber, Timestamp};
 
 /// The start of a report's operation. The sender's last executed sequence number follows it.
@@ -19,7 +19,11 @@ const CLOCK_MASK: u64 = (1 << 53) - 1;
 impl<S: Service> BatchExecutor<S> {
     /// The time, in microseconds since 1970, from which replicas should report their clocks.
     pub fn next_deadline(&self) -> Option<u64> {
-        self.service.next_deadline()
+        self.service.as_clock().and_then(Clock::next_deadline)
+    }
+
+    fn clock_reports(&self) -> ClockReports {
+        self.service.as_clock().map_or(ClockReports::Off, Clock::clock_reports)
     }
 
     /// The timestamp of the last request of `replica` that was executed.
@@ -29,7 +33,7 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The clock that a report with this timestamp states.
     pub fn reported_clock(&self, timestamp: Timestamp) -> u64 {
-        if self.service.corrects_clock() { timestamp.0 & CLOCK_MASK } else { timestamp.0 }
+        if self.clock_reports() == ClockReports::Correctable { timestamp.0 & CLOCK_MASK } else { timestamp.0 }
     }
 
     /// The request with which `replica` reports that its clock reads `clock`.
@@ -39,7 +43,7 @@ impl<S: Service> BatchExecutor<S> {
     }
 
     fn report_timestamp(&self, replica: ClientId, clock: u64) -> Timestamp {
-        if !self.service.corrects_clock() {
+        if self.clock_reports() != ClockReports::Correctable {
             return Timestamp(clock);
         }
         let era = self.last_clock_report(replica).map_or(0, |last| last.0 & !CLOCK_MASK);
@@ -50,7 +54,8 @@ impl<S: Service> BatchExecutor<S> {
 
     /// The signing keys that may report: the current replicas, if the service has deadlines.
     fn reporters(&self) -> impl Iterator<Item = ClientId> {
-        self.genesis.replicas.iter().filter(|_| self.service.uses_clock()).map(|entry| ClientId(entry.signing_key))
+        let may_report = self.clock_reports() != ClockReports::Off;
+        self.genesis.replicas.iter().filter(move |_| may_report).map(|entry| ClientId(entry.signing_key))
     }
 
     pub(super) fn is_reporter(&self, client: ClientId) -> bool {
@@ -81,17 +86,20 @@ impl<S: Service> BatchExecutor<S> {
     pub(super) fn handle_clock_report(&mut self, report: &Request) {
         let number = report.operations.each().next().and_then(|operation| operation.strip_prefix(REPORT_PREFIX)?.try_into().ok());
         if let Some(number) = number.filter(|_| self.is_reporter(report.client)) {
-            self.service.observe_clock(ClockReading::Report {
+            let reading = ClockReading::Report {
                 replica: report.client,
                 clock: self.reported_clock(report.timestamp),
                 executed: SequenceNumber(u64::from_le_bytes(number)),
                 epoch: self.configuration().epoch(),
                 max_faulty: self.genesis.max_faulty(),
-            });
+            };
+            if let Some(clock) = self.service.as_clock_mut() {
+                clock.observe_clock(reading);
+            }
         }
-        let clock = self.certified_clock();
-        if clock > 0 {
-            self.service.advance_clock(clock, self.time);
+        let certified = self.certified_clock();
+        if let Some(clock) = self.service.as_clock_mut().filter(|_| certified > 0) {
+            clock.advance_clock(certified, self.time);
         }
     }
 }

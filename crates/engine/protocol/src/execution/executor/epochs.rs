@@ -1,7 +1,7 @@
 //! The executor's part in a change of epoch: it runs cluster operations, and enforces the end of an epoch (R22).
 
 use super::BatchExecutor;
-use crate::execution::cluster_state::{check_versions, configure};
+use crate::execution::service_setup::{check_versions, configure};
 use crate::service::{Context, Service};
 use pbft_message::{
     AccessEvent, Amendment, ChangeError, ClientId, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff,
@@ -71,7 +71,7 @@ impl<S: Service> BatchExecutor<S> {
                 let names: Vec<_> = clients.into_iter().take(MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
                 Some(codec::encode(&names))
             }
-            ClusterOperation::ChangePolicy { change, approvals } if self.service.policy().is_some() => {
+            ClusterOperation::ChangePolicy { change, approvals } if self.policy().is_some() => {
                 let max_result_bytes = self.genesis.service.max_result_bytes;
                 let context = Context { client: request.client, time: self.time, sequence, max_result_bytes };
                 Some(codec::encode(&self.change_policy(&context, &change, &approvals)))

@@ -2,7 +2,7 @@
 
 use super::BatchExecutor;
 use crate::agreement::ReadBarrier;
-use crate::service::{Readout, Service};
+use crate::service::{Capabilities, Readout, Service};
 use pbft_crypto::PublicKey;
 use pbft_message::{Blobs, ClientStatus, Read, ReadAnswer};
 
@@ -10,6 +10,10 @@ use pbft_message::{Blobs, ClientStatus, Read, ReadAnswer};
 const MAX_ANSWER_BYTES: usize = 256 << 10;
 
 impl<S: Service> BatchExecutor<S> {
+    pub(super) fn is_read(&self, operation: &[u8]) -> bool {
+        self.service.as_reads().is_some_and(|reads| reads.is_read(operation))
+    }
+
     /// Whether the state is fresh enough for a read with this barrier. At the end of its epoch it never is, because the next
     /// epoch may have gone on without this replica.
     pub fn has_passed(&self, barrier: ReadBarrier) -> bool {
@@ -25,8 +29,9 @@ impl<S: Service> BatchExecutor<S> {
         let is_client =
             matches!(self.clients.status(read.client), Some(ClientStatus::Client { transport_key, .. }) if transport_key == peer);
         let limit = self.genesis.service.max_result_bytes.min(MAX_ANSWER_BYTES);
+        let reads = self.service.as_reads().filter(|_| is_client);
         let Readout { revision, mut results } =
-            if is_client { self.service.read(read.client, &read.operations, limit) } else { Readout::default() };
+            reads.map(|reads| reads.read(read.client, &read.operations, limit)).unwrap_or_default();
         if results.iter().map(Vec::len).sum::<usize>() > limit || self.storage_failure().is_some() {
             results.clear();
         }

@@ -1,29 +1,40 @@
 //! Tests of clock reports (R25).
 
 use super::fixture::{client, domain, entry, genesis, key};
+use crate::capabilities;
 use crate::execution::{BatchExecutor, Ordered};
-use crate::service::{ClockReading, Context, RestoreError, Service, Snapshot};
+use crate::service::{Clock, ClockReading, ClockReports, Context, Reads, RestoreError, Service, Snapshot};
 use pbft_message::*;
 use std::sync::Arc;
 
 /// Records the certified clocks, if it has deadlines.
 struct Clocks(Option<Vec<u64>>);
 
-impl Service for Clocks {
-    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
-        panic!("a report reached the service")
-    }
-
+impl Reads for Clocks {
     fn is_read(&self, _operation: &[u8]) -> bool {
         true
     }
+}
 
-    fn uses_clock(&self) -> bool {
-        self.0.is_some()
+impl Clock for Clocks {
+    fn next_deadline(&self) -> Option<u64> {
+        None
     }
 
     fn advance_clock(&mut self, clock: u64, _time: u64) {
         self.0.as_mut().unwrap().push(clock);
+    }
+
+    fn clock_reports(&self) -> ClockReports {
+        if self.0.is_some() { ClockReports::Plain } else { ClockReports::Off }
+    }
+}
+
+impl Service for Clocks {
+    capabilities!(Reads, Clock);
+
+    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
+        panic!("a report reached the service")
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
@@ -85,21 +96,27 @@ fn r25_a_replica_is_not_a_client() {
 /// Records the reports that it observes, and corrects its clock if the flag is set.
 struct Observer(bool, Vec<ClockReading>);
 
-impl Service for Observer {
-    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
-        Vec::new()
+impl Clock for Observer {
+    fn next_deadline(&self) -> Option<u64> {
+        None
     }
 
-    fn uses_clock(&self) -> bool {
-        true
-    }
+    fn advance_clock(&mut self, _clock: u64, _time: u64) {}
 
-    fn corrects_clock(&self) -> bool {
-        self.0
+    fn clock_reports(&self) -> ClockReports {
+        if self.0 { ClockReports::Correctable } else { ClockReports::Plain }
     }
 
     fn observe_clock(&mut self, reading: ClockReading) {
         self.1.push(reading);
+    }
+}
+
+impl Service for Observer {
+    capabilities!(Clock);
+
+    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
+        Vec::new()
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {

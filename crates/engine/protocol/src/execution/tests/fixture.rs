@@ -1,8 +1,9 @@
 //! Test fixtures: the keys of a small cluster, a service with sixteen chunks, and helpers that drive an executor.
 
+use crate::capabilities;
 use crate::execution::client_entry::CLIENT_CHUNKS;
 use crate::execution::*;
-use crate::service::{Context, RestoreError, Service, Snapshot};
+use crate::service::{Context, Reads, RestoreError, Service, Snapshot};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use std::collections::BTreeMap;
@@ -43,7 +44,7 @@ pub fn genesis() -> Genesis {
     }
 }
 
-/// A key-value service with a list of changed chunks. The first byte of a key selects its chunk.
+/// A map of strings with a list of changed chunks. The first byte of a key selects its chunk.
 ///
 /// `set KEY VALUE` returns the old value, `append KEY VALUE` makes double execution visible, `time` returns the agreed time,
 /// `budget` returns the bytes left for results, and `fill COUNT` returns that many bytes.
@@ -67,7 +68,15 @@ pub fn chunk_of(key: &str) -> u32 {
     u32::from(*key.as_bytes().first().unwrap_or(&0)) % CHUNKS
 }
 
+impl Reads for Map {
+    fn is_read(&self, operation: &[u8]) -> bool {
+        operation == b"time"
+    }
+}
+
 impl Service for Map {
+    capabilities!(Reads);
+
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let text = String::from_utf8_lossy(operation);
         let words: Vec<&str> = text.split(' ').collect();
@@ -82,10 +91,6 @@ impl Service for Map {
             ["fill", count] => vec![b'x'; count.parse().unwrap()],
             _ => b"what?".to_vec(),
         }
-    }
-
-    fn is_read(&self, operation: &[u8]) -> bool {
-        operation == b"time"
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {

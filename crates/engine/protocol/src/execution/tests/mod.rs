@@ -2,6 +2,7 @@
 
 #![allow(clippy::arithmetic_side_effects)]
 
+mod capabilities;
 mod checkpoint;
 mod client_table;
 mod clock;

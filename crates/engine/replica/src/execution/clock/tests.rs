@@ -3,9 +3,9 @@
 use crate::{ExecutionStage, ExecutorCommand};
 use pbft_crypto::SecretKey;
 use pbft_message::{Authenticator, Batch, Genesis, ReplicaEntry, View};
-use pbft_protocol::Now;
 use pbft_protocol::execution::{BatchExecutor, Ordered};
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_protocol::service::{Clock, Context, RestoreError, Service, Snapshot};
+use pbft_protocol::{Now, capabilities};
 use pbft_storage::{FetchedChunks, MemoryDisk};
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,21 +13,21 @@ use std::time::Duration;
 /// A service with one deadline, in microseconds.
 struct Alarm(Option<u64>);
 
-impl Service for Alarm {
-    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
-        Vec::new()
-    }
-
-    fn uses_clock(&self) -> bool {
-        true
-    }
-
+impl Clock for Alarm {
     fn next_deadline(&self) -> Option<u64> {
         self.0
     }
 
     fn advance_clock(&mut self, clock: u64, _time: u64) {
         self.0.take_if(|deadline| *deadline <= clock);
+    }
+}
+
+impl Service for Alarm {
+    capabilities!(Clock);
+
+    fn execute(&mut self, _context: &Context, _operation: &[u8]) -> Vec<u8> {
+        Vec::new()
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {

@@ -7,7 +7,7 @@ use crate::kv::tests::{chunks, context};
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
 use pbft_message::codec;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{AccessControl, Service};
 use pbft_random::Rng;
 
 fn first_step(keys: KeyRange, spared: Option<u8>) -> Purge {

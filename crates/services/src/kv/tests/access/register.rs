@@ -5,7 +5,7 @@ use crate::kv::tests::version_2::{Fixture, delete};
 use crate::kv::*;
 use pbft_crypto::Digest;
 use pbft_message::{AccessEvent, ClientId, Epoch, PolicyChange, codec};
-use pbft_protocol::service::{PreauthorisedClients, Service};
+use pbft_protocol::service::{AccessControl, Clock, PreauthorisedClients, Quota, Service};
 
 const OPERATOR: u8 = 9;
 

@@ -6,7 +6,7 @@ use crate::kv::tests::run;
 use crate::kv::tests::version_2::{Fixture, delete};
 use crate::kv::*;
 use pbft_message::{Blobs, PolicyRefusal};
-use pbft_protocol::service::Service;
+use pbft_protocol::service::Reads;
 
 const REFUSED: Result<Response, StoreError> = Err(StoreError::Denied(Denial::Sealed));
 

@@ -5,7 +5,7 @@ use crate::kv::tests::run;
 use crate::kv::tests::version_2::{Fixture, SECOND, delete};
 use crate::kv::*;
 use pbft_message::PolicyRefusal;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{AccessControl, Clock, Reads, Service};
 
 fn append_only() -> PolicyEdit {
     PolicyEdit::AppendOnly(Guard { keys: Interval::prefix("j"), accounts: vec!["a".into(), "b".into()], threshold: 2 })
@@ -52,7 +52,7 @@ fn r29_times_and_append_only_ranges_begin_with_version_4() {
     fixture.edit(&edits()).unwrap();
     fixture.put("a", "");
     for command in [timed("a"), Command::AppendOnly, Command::Zones] {
-        assert!(!fixture.store.is_read(&command.encode()) && !fixture.store.is_status_query(&command.encode()));
+        assert!(!fixture.store.is_read(&command.encode()) && !fixture.store.is_status_operation(&command.encode()));
         assert_eq!(fixture.run(command), Err(StoreError::Unsupported));
     }
     assert_eq!(fixture.by(9).edit(&[append_only()]), Err(PolicyRefusal::Edits));

@@ -6,7 +6,7 @@ use crate::kv::tests::{chunks, context};
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
 use pbft_message::codec;
-use pbft_protocol::service::{FetchStep, Service};
+use pbft_protocol::service::{FetchStep, Queries, Quota, Service};
 
 /// The accounts a and b, which share `j`. From version 4 on, the history has room for about 130 small changes.
 fn neighbours(version: u32) -> Fixture {
@@ -42,7 +42,7 @@ impl Fixture {
     }
 
     fn statuses(&self) -> Vec<AccountStatus> {
-        codec::decode(&self.store.query(None, &Query::Accounts.encode(), &mut 0).unwrap()).unwrap()
+        codec::decode(&self.store.query(self.context.client, &Query::Accounts.encode(), &mut 0).unwrap()).unwrap()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::kv::{AccountEdit, DEFAULT_ACCOUNT, KeyValueStore, PolicyEdit, Query};
 use pbft_chunkmap::Sizes;
 use pbft_message::{Approval, ClusterOperation, codec};
 use pbft_protocol::execution::BatchExecutor;
-use pbft_protocol::service::{PreauthorisedClients, Service};
+use pbft_protocol::service::{AccessControl, PreauthorisedClients, Service};
 
 #[test]
 fn r28_a_suspension_needs_version_4_and_its_clients_signature_and_cannot_be_replayed() {

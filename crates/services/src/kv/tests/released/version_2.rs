@@ -5,7 +5,7 @@ use crate::kv::tests::chunks;
 use crate::kv::*;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{ClientId, SequenceNumber, ServiceParameters};
-use pbft_protocol::service::{Context, Service};
+use pbft_protocol::service::{Clock, Context, Queries, Quota, Service};
 use pbft_random::Rng;
 use std::collections::BTreeSet;
 
@@ -46,7 +46,8 @@ fn version_2_gives_the_results_and_states_of_its_release() {
         }
         store.advance_clock(time, time);
         if batch % 15 == 0 {
-            let events = store.query(None, &Query::Events(Cursor { revision: store.revision() - 5, index: 0 }).encode(), &mut 0);
+            let events =
+                store.query(clients[0], &Query::Events(Cursor { revision: store.revision() - 5, index: 0 }).encode(), &mut 0);
             digest = Digest::of("state", &[digest.as_bytes(), &chunks(&*store.snapshot()).concat(), &events.unwrap()]);
         }
     }

@@ -5,9 +5,9 @@ use super::recorder::{OPERATOR, Recorder, entry, genesis, secret};
 use super::recording::Recording;
 use super::workloads::{bulk_writes, migrated, with_accounts, without_accounts};
 use crate::kv::tests::version_2::{SECOND, delete};
-use crate::kv::{Command, Guard, Interval, KeyRange, Policy, PolicyEdit, Put, Range};
+use crate::kv::{Command, Founders, Guard, Interval, KeyRange, Policy, PolicyEdit, Put, Range};
 use pbft_chunkmap::Sizes;
-use pbft_message::{Approval, ClusterOperation, Founders};
+use pbft_message::{Approval, ClusterOperation};
 
 /// The recording of release 0.1.3.
 const RELEASED: &str = include_str!("version_4.txt");

@@ -6,11 +6,11 @@ use super::recording::Recording;
 use super::workloads::{bulk_writes, migrated, with_accounts, without_accounts};
 use crate::kv::tests::version_2::{SECOND, delete};
 use crate::kv::{
-    Action, Command, Guard, Interval, KeyRange, Operation, PolicyEdit, Put, RegisterQuery, RegisterScope, ResponseBody,
+    Action, Command, Founders, Guard, Interval, KeyRange, Operation, PolicyEdit, Put, RegisterQuery, RegisterScope, ResponseBody,
     SealedFormat, SealedRange, SecretId, Transaction,
 };
 use pbft_chunkmap::Sizes;
-use pbft_message::{Approval, ClusterOperation, Founders};
+use pbft_message::{Approval, ClusterOperation};
 
 /// The recording of release 0.1.4.
 const RELEASED: &str = include_str!("version_5.txt");

@@ -4,10 +4,10 @@ use super::ReferenceModel;
 use crate::checks::situation::Situation;
 use crate::checks::store::access::Access;
 use pbft_message::{
-    Approval, Blob, ChangeError, ClientId, ClusterOperation, Founders, PolicyRefusal, Request, SequenceNumber, Timestamp, codec,
+    Approval, Blob, ChangeError, ClientId, ClusterOperation, PolicyRefusal, Request, SequenceNumber, Timestamp, codec,
 };
 use pbft_protocol::service::Context;
-use pbft_services::kv::PolicyEdit;
+use pbft_services::kv::{Founders, PolicyEdit};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 

@@ -7,7 +7,7 @@ use crate::checks::situation::{Situation, Situations};
 use crate::checks::verdict::Verdict;
 use crate::service::new_store;
 use pbft_message::ServiceParameters;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{AccessControl, OnDisk, Quota, Service};
 use pbft_services::kv::KeyValueStore;
 use std::fmt::Debug;
 

@@ -5,11 +5,11 @@ use crate::checks::invariant::Invariant;
 use crate::checks::situation::Situation;
 use crate::checks::store::model::access::{Access, Keys, Sender};
 use pbft_crypto::Digest;
-use pbft_message::{AccessEvent, ClientId, Founders, Genesis, PolicyChange, PolicyRefusal, codec};
-use pbft_protocol::service::{Context, PreauthorisedClients, Service};
+use pbft_message::{AccessEvent, ClientId, Genesis, PolicyChange, PolicyRefusal, codec};
+use pbft_protocol::service::{AccessControl, Context, PreauthorisedClients};
 use pbft_services::kv::{
-    AccountEdit, AuthCommand, Command, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, RegisterScope, Response,
-    ResponseBody, StoreError,
+    AccountEdit, AuthCommand, Command, Founders, JointState, KvResult, LeaseId, Login, Operation, PolicyEdit, RegisterScope,
+    Response, ResponseBody, StoreError,
 };
 use std::rc::Rc;
 

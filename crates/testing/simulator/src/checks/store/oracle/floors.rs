@@ -3,7 +3,7 @@
 use super::Oracle;
 use crate::checks::invariant::Invariant;
 use pbft_message::Blobs;
-use pbft_protocol::service::Service;
+use pbft_protocol::service::{Reads, Service};
 use pbft_services::kv::{ActionResult, Command, Interval, KeyRange, Range, RangeEnd, Response, ResponseBody};
 
 impl Oracle {

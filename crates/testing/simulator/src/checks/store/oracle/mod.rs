@@ -15,7 +15,7 @@ use crate::checks::situation::{Situation, Situations};
 use crate::checks::verdict::Verdict;
 use crate::genesis::{AUDITOR, client_entry};
 use pbft_message::{ClientId, Configuration, SequenceNumber, ServiceSettings, codec};
-use pbft_protocol::service::{ClockReading, Context, Service};
+use pbft_protocol::service::{Clock, ClockReading, Context, OnDisk, Queries, Quota, Service};
 use pbft_services::kv::{
     Command, Cursor, Invocation, KvError, KvResult, LeaseId, Operation, Query, Refusal, Response, ResponseBody, StoreError,
 };
@@ -85,7 +85,7 @@ impl Oracle {
                 revision: self.model.revision().saturating_sub(20).max(self.model.floor().oldest_event),
                 index: 0,
             });
-            self.stores.call(|store| store.query(Some(self.observer), &events.encode(), &mut 0));
+            self.stores.call(|store| store.query(self.observer, &events.encode(), &mut 0));
         }
         self.stores.call(|store| store.observe_clock(ClockReading::Proposal { sequence, clock: proposed, agreed }));
         self.clock = clock;

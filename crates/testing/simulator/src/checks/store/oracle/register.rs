@@ -5,7 +5,7 @@ use crate::checks::invariant::Invariant;
 use crate::checks::situation::Situation;
 use crate::checks::store::model::Registered;
 use pbft_message::{AccessEvent, Change, ClientId};
-use pbft_protocol::service::{Context, PreauthorisedClients, Service};
+use pbft_protocol::service::{AccessControl, Context, PreauthorisedClients};
 use pbft_services::kv::{RegisterQuery, Response, ResponseBody, StoreError};
 
 impl Oracle {
