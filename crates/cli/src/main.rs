@@ -2,11 +2,12 @@
 
 mod commands;
 mod help;
-mod id_prefix;
 mod json;
-mod membership;
+mod outcome;
+mod propose;
 mod public_keys;
 mod replica_key;
+mod session;
 
 use clap::{CommandFactory, Parser, Subcommand};
 use commands::{

@@ -1,12 +1,8 @@
 //! Fuzzes proposal files (R22): no text causes a panic, accepted files survive a round trip, and an edit voids the signatures.
 
-// The format is private to the `pbft` program.
-#[path = "../../../crates/cli/src/membership/proposal/format.rs"]
-mod format;
-
 use crate::cluster::{cluster, key};
 use crate::epochs::{assert_genuine, chain, operators};
-use format::{Proposal, Subject};
+use pbft_changes::{Proposal, Subject};
 use pbft_message::{Approval, Chain, Epoch, Genesis, SequenceNumber, Succession};
 use std::sync::LazyLock;
 

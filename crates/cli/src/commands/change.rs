@@ -1,13 +1,11 @@
 //! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
 
-use crate::membership::propose::ProposeOptions;
-use pbft_ceremony::service_options::STORE_VERSION;
-use pbft_command::failure::Failure;
-use pbft_message::{Amendment, Configuration, Parameters};
+use crate::propose::ProposeOptions;
+use pbft_changes::{quota_amendment, with_settings};
+use pbft_message::Amendment;
 use pbft_options::{parse_quota, quota_range};
 use pbft_process::ExitCode;
 use pbft_services::kv::NEWEST_STORE_VERSION;
-use toml::{Table, Value};
 
 /// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.
 ///
@@ -67,37 +65,16 @@ impl ChangeCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             ChangeSubcommand::Parameters { settings, options } => {
-                options.run(|current| with_settings(&current.amended().parameters, &settings).map(Amendment::Parameters))
+                options.run(|current| Ok(Amendment::Parameters(with_settings(&current.amended().parameters, &settings)?)))
             }
             ChangeSubcommand::Version { protocol, service, options } => options.run(|current| {
                 let protocol = protocol.unwrap_or(current.protocol_version());
                 Ok(Amendment::Versions { protocol, service: service.unwrap_or(current.service_version()) })
             }),
-            ChangeSubcommand::Quota { bytes, options } => options.run(|current| quota_amendment(current, bytes)),
+            ChangeSubcommand::Quota { bytes, options } => options.run(|current| Ok(quota_amendment(current, bytes)?)),
             ChangeSubcommand::Threshold { threshold, options } => {
                 options.run(|_| Ok(Amendment::Operators { add: Vec::new(), remove: Vec::new(), threshold }))
             }
         }
     }
-}
-
-fn quota_amendment(current: &Configuration, bytes: u64) -> Result<Amendment, Failure> {
-    if current.amended().service.name == "null" {
-        let message = format!("the null service has no state: a quota needs the key-value store, from version {STORE_VERSION} on");
-        return Err(Failure::new(ExitCode::Configuration, "WrongService", message));
-    }
-    Ok(Amendment::Quota { bytes })
-}
-
-/// Applies settings of the form `NAME=VALUE`, read as the genesis would read them.
-fn with_settings(current: &Parameters, settings: &[String]) -> Result<Parameters, Failure> {
-    let mut parameters = Parameters { first_threshold: None, ..current.clone() };
-    for setting in settings {
-        let invalid = |problem: &str| Failure::new(ExitCode::Usage, "Usage", format!("{setting}: {problem}"));
-        let (name, value) = setting.split_once('=').ok_or_else(|| invalid("write NAME=VALUE"))?;
-        let mut table = Table::try_from(&parameters).map_err(Failure::configuration)?;
-        table.insert(name.trim().to_owned(), value.trim().parse().map_or_else(|_| Value::String(value.to_owned()), Value::Integer));
-        parameters = table.try_into().map_err(|error: toml::de::Error| invalid(error.message()))?;
-    }
-    Ok(parameters)
 }

@@ -1,15 +1,11 @@
 //! `pbft operator`: proposes adding and removing operators (R22).
 
-use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
-use crate::membership::propose::ProposeOptions;
-use crate::membership::threshold::kept_threshold;
+use crate::propose::ProposeOptions;
 use crate::public_keys::KeysFile;
 use pbft_ceremony::{Role, parse_name};
-use pbft_command::failure::Failure;
-use pbft_message::{Amendment, ClientEntry, ClientId, Configuration};
-use pbft_options::home_names;
+use pbft_changes::{ClientArgument, Intent, MIN_KEY_DIGITS, find_operator, operator_addition, operator_of, operator_removal};
 use pbft_process::ExitCode;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::str::FromStr;
 
 /// Add and remove operators. `pbft member list` shows them.
@@ -75,59 +71,16 @@ impl OperatorCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
             OperatorSubcommand::Add { keys, options } => options.propose.run(|current| {
-                let added: ClientEntry = KeysFile::read(&keys, Role::Operator)?.keys.into();
-                let operators = others_than(added.signing_key, current).saturating_add(1);
-                let threshold = options.threshold.unwrap_or_else(|| kept_threshold(current, operators));
-                Ok(Amendment::Operators { add: vec![added], remove: Vec::new(), threshold })
+                let added = KeysFile::read(&keys, Role::Operator)?.keys.into();
+                Ok(operator_addition(added, options.threshold, current))
             }),
-            OperatorSubcommand::Remove { signing_key, options } => options.propose.run(|current| {
+            OperatorSubcommand::Remove { signing_key, options } => options.propose.run_with_chain(|chain, session| {
                 let operator = match &signing_key {
-                    OperatorArgument::Key(key) => find(key, current)?,
-                    OperatorArgument::Organisation(name) => of_organisation(name, current, &options.propose.client.home)?,
+                    OperatorArgument::Key(key) => find_operator(key, chain.head())?,
+                    OperatorArgument::Organisation(name) => operator_of(name, chain.head(), &session.names)?,
                 };
-                let threshold = options.threshold.unwrap_or_else(|| kept_threshold(current, others_than(operator, current)));
-                Ok(Amendment::Operators { add: Vec::new(), remove: vec![operator], threshold })
+                Ok(Intent::of(operator_removal(operator, options.threshold, chain.head()), chain))
             }),
         }
     }
-}
-
-/// The number of the other operators. It is the same before and after the change, so a repeated command is recognised.
-fn others_than(operator: ClientId, current: &Configuration) -> usize {
-    current.amended().operators.iter().filter(|entry| entry.signing_key != operator).count()
-}
-
-fn find(argument: &ClientArgument, current: &Configuration) -> Result<ClientId, Failure> {
-    match argument {
-        ClientArgument::Key(operator) => Ok(*operator),
-        ClientArgument::Prefix(prefix) => {
-            // Former operators count too, so that a repeated removal is recognised.
-            let operators =
-                current.history().flat_map(|configuration| &configuration.amended().operators).map(|entry| entry.signing_key);
-            let message = format!("no operator's signing key begins with {prefix}: see pbft member list");
-            find_by_prefix(operators, |key| *key, prefix)?.ok_or_else(|| Failure::new(ExitCode::Refused, "NotAnOperator", message))
-        }
-    }
-}
-
-/// The organisation's operator, or its last one if it has left, so that a repeated removal is recognised.
-fn of_organisation(name: &str, current: &Configuration, home: &Path) -> Result<ClientId, Failure> {
-    let names = home_names(home);
-    for configuration in current.history() {
-        let operators = configuration.amended().operators.iter().map(|entry| entry.signing_key);
-        let own: Vec<ClientId> = operators.filter(|key| names.of_key(key.0).as_deref() == Some(name)).collect();
-        match own.as_slice() {
-            [] => {}
-            [operator] => return Ok(*operator),
-            _ => {
-                return Err(Failure::new(
-                    ExitCode::Usage,
-                    "Ambiguous",
-                    format!("{name} has several operators: give a signing key"),
-                ));
-            }
-        }
-    }
-    let message = format!("this home knows no operator of {name}: give a name or a signing key from pbft member list");
-    Err(Failure::new(ExitCode::Usage, "Usage", message))
 }

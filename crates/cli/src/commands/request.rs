@@ -2,7 +2,7 @@
 
 use super::kv::result_json;
 use super::{client, kv};
-use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
+use pbft_changes::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{by_ok, print_stderr, print_text};

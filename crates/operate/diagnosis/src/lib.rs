@@ -13,5 +13,4 @@ pub mod evidence;
 pub mod observer;
 pub mod postings;
 pub mod status;
-pub mod submit_change;
 pub mod voters;

@@ -1,70 +1,18 @@
-//! Posts proposals at the replicas, and collects those of the other operators (R36). Nothing that a replica says is trusted.
+//! Collects the proposals that operators have posted at the replicas (R36). Nothing that a replica says is trusted.
 
-use crate::submit_change::refusal;
 use pbft_client::Client;
-use pbft_command::failure::Failure;
-use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_files::size;
-use pbft_message::{
-    Approval, Board, BoardContext, ChangeError, Configuration, PendingChange, PostedChange, Posting, ReplicaId, codec,
-};
-use pbft_process::ExitCode;
+use pbft_message::{Board, BoardContext, Configuration, PendingChange, Posting, ReplicaId};
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
-use tokio::time::{Instant, sleep};
-
-/// The interval at which the replicas are asked whether they have saved a posting.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The unverified postings of each replica that answered.
-pub struct Postings(BTreeMap<ReplicaId, Vec<Posting>>);
+pub struct Postings(pub BTreeMap<ReplicaId, Vec<Posting>>);
 
 impl Postings {
-    pub(crate) async fn fetch(client: &Client, time: Duration) -> Self {
+    /// Asks all replicas, for at most `time`.
+    pub async fn fetch(client: &Client, time: Duration) -> Self {
         Self(client.postings(None, time).await)
-    }
-
-    /// Fails unless a quorum answers, because fewer replicas may have missed a posting.
-    pub async fn fetch_from_quorum(client: &Client, time: Duration) -> Result<Self, Failure> {
-        let postings = Self::fetch(client, time).await;
-        if postings.0.len() < client.chain().head().amended().quorum() {
-            return Err(Failure::new(ExitCode::Unknown, "NoQuorum", "too few replicas listed their proposals: run pbft doctor"));
-        }
-        Ok(postings)
-    }
-
-    /// Posts a change with these approvals, and waits until a quorum has saved it. Returns the replicas' last answers.
-    pub async fn post(
-        client: &Client,
-        key: &SigningKey,
-        change: PostedChange,
-        approvals: Vec<Approval>,
-        time: Duration,
-    ) -> Result<Self, Failure> {
-        let configuration = client.chain().head().clone();
-        let posting = Posting::new(change, approvals, wall_clock(), |digest| key.approve(digest))?;
-        check(&posting, &configuration)?;
-        let quorum = configuration.amended().quorum();
-        let began = Instant::now();
-        loop {
-            let answers = client.postings(Some(&posting), time).await;
-            let holders = answers.values().filter(|postings| postings.contains(&posting)).count();
-            if holders >= quorum {
-                return Ok(Self(answers));
-            }
-            if client.chain().epoch() > configuration.epoch() {
-                return Err(refusal(&ChangeError::Stale { proposed: configuration.epoch(), current: client.chain().epoch() }));
-            }
-            if began.elapsed() >= time {
-                let message = format!(
-                    "only {holders} of the required {quorum} replicas have saved the proposal. Check this machine's clock, pbft doctor \
-                     and pbft proposal list, and repeat the command"
-                );
-                return Err(Failure::new(ExitCode::Unknown, "NotPosted", message));
-            }
-            sleep(POLL_INTERVAL).await;
-        }
     }
 
     /// The verified changes, by id. A faulty replica can add changes of an earlier policy.
@@ -88,22 +36,8 @@ impl Postings {
     }
 }
 
-/// Explains the refusals that the replicas would make silently.
-fn check(posting: &Posting, configuration: &Configuration) -> Result<(), Failure> {
-    if !configuration.is_operator(posting.author.operator) {
-        return Err(refusal(&ChangeError::NotAnOperator(posting.author.operator)));
-    }
-    let max_bytes = Posting::max_bytes(configuration);
-    if codec::encoded_size(posting) > max_bytes {
-        let limit = size::display(max_bytes as u64);
-        let message = format!("a posted proposal may have {limit}: split it, or pass its file around with pbft proposal sign");
-        return Err(Failure::new(ExitCode::Refused, "TooLarge", message));
-    }
-    Ok(())
-}
-
 /// This machine's clock, in microseconds since 1970.
-pub(crate) fn wall_clock() -> u64 {
+pub fn wall_clock() -> u64 {
     u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }
 
@@ -112,7 +46,7 @@ mod tests {
     use super::*;
     use crate::doctor::fixture::healthy;
     use pbft_crypto::SecretKey;
-    use pbft_message::Amendment;
+    use pbft_message::{Amendment, Approval, PostedChange};
 
     fn posting(change: &PostedChange, approvals: Vec<Approval>, author: &SecretKey) -> Posting {
         Posting::new(change.clone(), approvals, wall_clock(), |digest| Ok::<_, ()>(Approval::sign(digest, author))).unwrap()

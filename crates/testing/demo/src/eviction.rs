@@ -2,10 +2,10 @@
 
 use super::context::{Context, WAIT_TIMEOUT};
 use super::load::Load;
+use pbft_changes::{ClusterError, submit_change};
 use pbft_command::client_home::{connect, load_client_home};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_diagnosis::submit_change::submit_change;
 use pbft_localnet::{Keys, wait_until, write_replica_home};
 use pbft_message::{Amendment, ReplicaId, SignedChange};
 use pbft_node::Home;
@@ -52,7 +52,11 @@ async fn replace(context: &mut Context, liar: ReplicaId) -> Result<(), Failure> 
     let change =
         operator.chain().head().propose(Amendment::ReplaceReplica { replica: liar, keys: keys.replica_entry(), address: None });
     let signed = SignedChange::new(change, [&home.config.signing_key]);
-    submit_change(&operator, signed, false, WAIT_TIMEOUT, |step| context.narrator.step(step)).await?;
+    let submitted = submit_change(&operator, signed, false, WAIT_TIMEOUT, |step| context.narrator.step(step)).await;
+    submitted.map_err(|error| match error {
+        ClusterError::Change(error) => error.into(),
+        error => Failure::new(ExitCode::Unknown, "OutcomeUnknown", error),
+    })?;
 
     context.narrator.step("the newcomer fetches the hand-off and the state");
     context.cluster.stop(liar).await;

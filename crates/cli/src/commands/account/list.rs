@@ -1,8 +1,9 @@
 //! `pbft account list` and `show`: print the policy.
 
-use crate::commands::client::suspended_keys;
 use crate::commands::kv::{guard_json, interval_json, require_store, sealed_range_json, store_failure};
-use crate::membership::policy_text::{guard_text, sealed_text};
+use crate::session::with_session;
+use pbft_ceremony::Names;
+use pbft_changes::{guard_text, sealed_text};
 use pbft_command::client_home::ClientOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_table, print_text};
@@ -39,7 +40,8 @@ impl Show {
         let (report, caller) = fetch(&self.client)?;
         let (account, usage) = self.find(report, caller.id)?;
         // The replicas list their clients only for an operator.
-        let suspended = if caller.is_operator { Some(suspended_keys(&account, &self.client)?) } else { None };
+        let find_suspended = || with_session(&self.client, Names::default(), async |session| session.suspended_in(&account).await);
+        let suspended = caller.is_operator.then(find_suspended).transpose()?;
         let output = json!({ "ok": true, "account": account_json((&account, &usage)), "suspended": suspended });
         Ok(self.client.format.end(Ok((output, ExitCode::Yes)), |_| print_account(&account, &usage, suspended.as_ref())))
     }

@@ -2,15 +2,11 @@
 
 mod arguments;
 mod list;
-mod logins;
 mod password;
 mod propose;
-mod secret_reuse;
 mod suspend;
 
 pub use arguments::parse_range;
-pub use propose::{CurrentPolicy, approve_policy, report_if_done, submit_policy};
-pub use secret_reuse::past_seals;
 
 use arguments::{Keys, Rights};
 use pbft_command::client_home::ClientOptions;
@@ -202,7 +198,7 @@ impl AccountCommand {
             }
             AccountSubcommand::Unguard(Unguard { range, options }) => options.run(vec![PolicyEdit::Unguard(range)]),
             AccountSubcommand::Seal(Seal { range, secret, contact, reuse_secret, mut options }) => {
-                options.needs_new_secret = !reuse_secret;
+                options.may_reuse_secret = reuse_secret;
                 options.run(vec![PolicyEdit::Seal(SealedRange { keys: range, secret, contact })])
             }
             AccountSubcommand::Unseal(Unseal { range, options }) => options.run(vec![PolicyEdit::Unseal(range)]),

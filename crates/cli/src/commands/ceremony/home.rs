@@ -2,10 +2,11 @@
 
 use super::settings::{apply_changes, settings};
 use crate::commands::genesis::finalised;
-use crate::membership::proposal::Proposal;
 use pbft_ceremony::{Card, ClusterFile, Names, Role};
+use pbft_changes::Proposal;
 use pbft_command::client_home::{local_chain, read_toml};
 use pbft_command::failure::Failure;
+use pbft_command::output::print_warning;
 use pbft_command::signing_key::SigningKey;
 use pbft_crypto::PublicKey;
 use pbft_files::paths::{PathError, copy_file, rename, write_file};
@@ -178,7 +179,7 @@ fn check_names(earlier: &ClusterFile, file: &ClusterFile, chain: &Chain) -> Resu
 fn check_succession(known: &Chain, file: &ClusterFile, source: &Path) -> Result<(), Failure> {
     let path = source.join(Proposal::SUCCESSOR_FILE);
     let proposal = Proposal::read(&path)?;
-    if proposal.approved_successor(proposal.chain(known)?.head())? != file.genesis() {
+    if proposal.approved_successor(proposal.chain(known, &print_warning)?.head())? != file.genesis() {
         return Err(Failure::configuration(format!("{} names another successor: use the files of one recovery", path.display())));
     }
     Ok(())

@@ -1,11 +1,10 @@
 //! Says in plain words what a cluster file holds, so that its author need not be trusted.
 
 use crate::commands::genesis::warnings;
-use crate::membership::describe::size;
-use crate::membership::policy_warnings::first_policy;
 use pbft_ceremony::profile::Profile;
 use pbft_ceremony::service_options::{describe_settings, enforced_quota};
 use pbft_ceremony::{Card, ClusterFile, Names, PublicKeys, Role};
+use pbft_changes::{first_policy, size_text};
 use pbft_command::output::{print_table, print_text, print_warning};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Parameters, ReplicaId, ServiceParameters};
@@ -135,7 +134,7 @@ fn describe(file: &ClusterFile) -> Vec<String> {
         false => "may read and write every key",
     };
     let mut lines = vec![
-        format!("Cluster {:?} has {}.", genesis.display_name(), size(genesis)),
+        format!("Cluster {:?} has {}.", genesis.display_name(), size_text(genesis)),
         format!("Any {} of its {} operators control it.", current.threshold(), genesis.operators.len()),
         format!("Unless a policy that they have signed says otherwise, clients {rights}."),
         format!("The store has {store}. The protocol has version {}, with timers for {sites}.", current.protocol_version()),

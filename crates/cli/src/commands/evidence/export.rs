@@ -1,7 +1,7 @@
 //! `pbft evidence export`: fetches one proof from the cluster and writes it to a file.
 
 use super::list::collect;
-use crate::id_prefix::find_by_prefix;
+use pbft_changes::find_by_prefix;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{escape_path, print_stderr, print_text};

@@ -1,22 +1,22 @@
 //! `pbft member`: lists, adds, removes and replaces replicas (R22).
 
+mod arguments;
 mod list;
 mod mounted;
 mod new_home;
 mod restore;
-mod target;
 
-use crate::id_prefix::MIN_KEY_DIGITS;
-use crate::membership::propose::ProposeOptions;
-use crate::membership::repeat::Removals;
+pub use arguments::parse_address;
+
+use crate::propose::ProposeOptions;
 use crate::public_keys::KeysFile;
-use pbft_ceremony::{Card, Role};
+use arguments::{Place, parse_replica};
+use pbft_ceremony::Role;
+use pbft_changes::{MIN_KEY_DIGITS, Target};
 use pbft_command::failure::Failure;
-use pbft_files::address_mistake;
-use pbft_message::{Address, Amendment, Chain, Configuration, ReplicaEntry, ReplicaId};
+use pbft_message::Amendment;
 use pbft_process::ExitCode;
-use std::path::{Path, PathBuf};
-use target::{ReplicaArgument, Target};
+use std::path::PathBuf;
 
 /// List, add, remove and replace replicas while the cluster runs.
 ///
@@ -68,7 +68,8 @@ struct Remove {
         "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
          of a key are enough"
     ))]
-    replica: ReplicaArgument,
+    #[arg(value_parser = parse_replica)]
+    replica: String,
     #[command(flatten)]
     options: ProposeOptions,
 }
@@ -88,7 +89,8 @@ struct Replace {
         "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
          of a key are enough"
     ))]
-    replica: ReplicaArgument,
+    #[arg(value_parser = parse_replica)]
+    replica: String,
     /// The new replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
@@ -108,47 +110,13 @@ struct Rotate {
         "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
          of a key are enough"
     ))]
-    replica: ReplicaArgument,
+    #[arg(value_parser = parse_replica)]
+    replica: String,
     /// File with the new public keys, as printed by `pbft key rotate`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
     with: PathBuf,
     #[command(flatten)]
     options: ProposeOptions,
-}
-
-#[derive(clap::Args)]
-struct Place {
-    /// The address at which the others reach the replica. By default, that on its card.
-    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address)]
-    address: Option<String>,
-    /// The address at which clients reach it, if it differs.
-    #[arg(long, value_name = "HOST:PORT", value_parser = parse_address, requires = "address")]
-    client_address: Option<String>,
-}
-
-impl Place {
-    /// Reads a replica's keys, and takes the addresses from its card unless they are given.
-    fn read_replica(self, file: &Path) -> Result<(ReplicaEntry, Self), Failure> {
-        let KeysFile { keys, card, .. } = KeysFile::read(file, Role::Replica)?;
-        let card = card.filter(|_| self.address.is_none());
-        Ok((keys.into(), card.map_or(self, |Card { address, client_address, .. }| Self { address, client_address })))
-    }
-
-    /// The announced address. Fails if a replica other than `own` is known to have it.
-    fn address(&self, current: &Configuration, configured: &[String], own: Option<ReplicaId>) -> Result<Option<Address>, Failure> {
-        let Some(replicas) = self.address.clone() else { return Ok(None) };
-        let has_it =
-            |address: &Address| [address.for_replicas(configured), address.for_clients(configured)].contains(&Some(&replicas));
-        if let Some((id, _)) = (0..).zip(current.addresses()).find(|(id, address)| Some(ReplicaId(*id)) != own && has_it(address)) {
-            let message = format!("{replicas} is the address of replica {id}: choose another. Nothing was changed");
-            return Err(Failure::new(ExitCode::Refused, "InvalidChange", message));
-        }
-        Ok(Some(Address::Announced { clients: self.client_address.clone().unwrap_or_else(|| replicas.clone()), replicas }))
-    }
-}
-
-pub fn parse_address(text: &str) -> Result<String, String> {
-    address_mistake(text).map_or_else(|| Ok(text.to_owned()), Err)
 }
 
 impl MemberCommand {
@@ -164,43 +132,23 @@ impl MemberCommand {
                     address.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give --address, or the replica's card"))?;
                 Ok(Amendment::AddReplica { keys, address })
             }),
-            MemberSubcommand::Remove(Remove { replica, options }) => {
-                let home = &options.client.home;
-                options.run_with_chain(|chain| replica.resolve(chain, home)?.removal(chain, &Removals::in_home(home)))
-            }
-            MemberSubcommand::Replace(Replace { replica: target, with, place, options }) => options.run_with_chain(|chain| {
-                let target = target.resolve(chain, &options.client.home)?;
+            MemberSubcommand::Remove(Remove { replica, options }) => options.run_with_chain(|chain, session| {
+                let target = Target::resolve(&replica, chain, &session.names)?;
+                Ok(target.removal(chain, &session.removals)?)
+            }),
+            MemberSubcommand::Replace(Replace { replica, with, place, options }) => options.run_with_chain(|chain, session| {
+                let target = Target::resolve(&replica, chain, &session.names)?;
                 let (keys, place) = place.read_replica(&with)?;
                 let replica = target.id_for(&keys, chain)?;
                 let own = chain.head().replica_with(keys.signing_key).unwrap_or(replica);
                 let address = place.address(chain.head(), &options.client.addresses()?, Some(own))?;
-                target.replacement(
-                    Amendment::ReplaceReplica { replica, keys, address },
-                    chain,
-                    &Removals::in_home(&options.client.home),
-                )
+                Ok(target.replacement(keys, address, chain, &session.removals)?)
             }),
-            MemberSubcommand::Rotate(Rotate { replica: target, with, options }) => {
-                let removals = Removals::in_home(&options.client.home);
-                options.run_with_chain(|chain| {
-                    let target = target.resolve(chain, &options.client.home)?;
-                    target.replacement(rotation(chain, &target, &with)?, chain, &removals)
-                })
-            }
+            MemberSubcommand::Rotate(Rotate { replica, with, options }) => options.run_with_chain(|chain, session| {
+                let target = Target::resolve(&replica, chain, &session.names)?;
+                let KeysFile { keys, predecessor, .. } = KeysFile::read(&with, Role::Replica)?;
+                Ok(target.rotation(keys.into(), predecessor, chain, &session.removals)?)
+            }),
         }
     }
-}
-
-/// Refuses keys that another replica has made: the named one would retire, because it does not hold them.
-fn rotation(chain: &Chain, target: &Target, file: &Path) -> Result<Amendment, Failure> {
-    let KeysFile { keys, predecessor, .. } = KeysFile::read(file, Role::Replica)?;
-    let (keys, current) = (ReplicaEntry::from(keys), chain.head());
-    let replica = target.id_for(&keys, chain)?;
-    let owner = match predecessor.filter(|_| !current.has_listed(keys.signing_key)).map(|key| current.replica_with(key)) {
-        Some(Some(owner)) if owner != replica => format!("replica {owner}"),
-        Some(None) => "a replica that is not a member".to_owned(),
-        _ => return Ok(Amendment::ReplaceReplica { replica, keys, address: None }),
-    };
-    let message = format!("these are the next keys of {owner}, not of replica {replica}. Nothing was changed");
-    Err(Failure::new(ExitCode::Refused, "InvalidChange", message))
 }

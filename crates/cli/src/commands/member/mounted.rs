@@ -1,6 +1,5 @@
 //! Replaces the contents of a home that cannot be renamed, because it or its `data/` is on a disk of its own.
 
-use super::new_home::ADMISSION_FILE;
 use crate::commands::ceremony::check_stopped;
 use crate::commands::keygen::create_journal_for;
 use pbft_command::failure::Failure;
@@ -14,6 +13,8 @@ use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+/// The proposal for the home's keys, from which a repeated command learns what the first one asked for.
+pub const ADMISSION_FILE: &str = "admission.toml";
 const OLD_PREFIX: &str = "replica.old-";
 const OLD_SETTINGS: Kind = Kind { name: "a copy of the settings", private: true, replaces: None };
 

@@ -1,22 +1,21 @@
 //! Creates the home of a restored replica, in the place of what is left of its old one.
 
-use super::mounted;
+use super::mounted::{self, ADMISSION_FILE};
 use crate::commands::backup::STAGING_DIRECTORY;
 use crate::commands::ceremony::{listen_settings, set_replica_aside, settings};
 use crate::commands::genesis::finalised;
 use crate::commands::join::HomeFiles;
 use crate::commands::keygen::{create_journal_for, write_keys};
 use crate::commands::volume::is_unused_journal;
-use crate::membership::proposal::{Proposal, Subject};
 use crate::replica_key::used_before;
 use pbft_ceremony::ClusterFile;
+use pbft_changes::{Error, Proposal, Subject};
 use pbft_command::client_home::{known_chain, read_toml};
 use pbft_command::failure::Failure;
 use pbft_command::output::print_warning;
 use pbft_command::signing_key::SigningKey;
 use pbft_command::signing_key::random_key;
 use pbft_crypto::{Digest, SecretKey};
-use pbft_diagnosis::submit_change::refusal;
 use pbft_files::paths::make_folder;
 use pbft_files::paths::{PathError, rename, temporary_directory};
 use pbft_files::{Limit, parent_directory};
@@ -29,8 +28,6 @@ use std::io::ErrorKind;
 use std::path::Path;
 use toml::Table;
 
-/// The proposal for the home's keys, from which a repeated command learns what the first one asked for.
-pub const ADMISSION_FILE: &str = "admission.toml";
 /// The names in a replica's home.
 const CONTENTS: [&str; 10] = [
     "data",
@@ -116,7 +113,7 @@ impl NewHome<'_> {
 
     fn files(&self, old_settings: Option<Table>) -> Result<HomeFiles, Failure> {
         let Self { file, replica, .. } = *self;
-        let old = file.chain.head().amended().replica(replica).ok_or_else(|| refusal(&ChangeError::UnknownReplica(replica)))?;
+        let old = file.chain.head().amended().replica(replica).ok_or(Error::Refused(ChangeError::UnknownReplica(replica)))?;
         let mut config = old_settings.unwrap_or_else(|| {
             let mut config = settings(file, Some(old.signing_key));
             config.extend(file.addresses_of(old.signing_key).map(listen_settings).unwrap_or_default());

@@ -1,20 +1,18 @@
 //! `pbft member restore`: gives a replica that has lost its disk a new home, and proposes its new keys.
 
-use super::Place;
+use super::arguments::{Place, parse_replica};
 use super::new_home::{NewHome, earlier_proposal};
-use super::target::{ReplicaArgument, Target};
 use crate::commands::ceremony::current_cluster_file;
-use crate::membership::propose::ProposeOptions;
-use crate::membership::repeat::Intent;
+use crate::propose::ProposeOptions;
 use crate::replica_key::NextReplicaKey;
 use pbft_ceremony::{ClusterFile, Names};
+use pbft_changes::{Error, Intent, Target};
 use pbft_command::failure::Failure;
 use pbft_command::output::{escape_path, print_stderr};
 use pbft_command::signing_key::SigningKey;
 use pbft_command::signing_key::random_key;
 use pbft_crypto::PublicKey;
 use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_diagnosis::submit_change::refusal;
 use pbft_files::parent_directory;
 use pbft_message::{Amendment, Change, ChangeError, ClientId, ReplicaId};
 use pbft_process::ExitCode;
@@ -35,7 +33,8 @@ use std::path::{Path, PathBuf};
 #[command(mut_arg("home", |home| home.help("Your operator's home")))]
 pub struct Restore {
     /// The replica's organisation, id or signing key. The default is the organisation of --home.
-    replica: Option<ReplicaArgument>,
+    #[arg(value_parser = parse_replica)]
+    replica: Option<String>,
     /// The replica's home. What is left of it is renamed, and its settings are kept. The default is `replica` beside --home.
     #[arg(long, value_name = "DIR")]
     output: Option<PathBuf>,
@@ -57,7 +56,10 @@ impl Restore {
         let file = current_cluster_file(&self.options.client.home)?;
         let voters = self.voters()?;
         let home = self.replica_home();
-        let code = self.options.run_with_chain(|chain| self.prepare(&home, &ClusterFile { chain: chain.clone(), ..file }, &voters));
+        let code = self.options.run_with_chain(|chain, session| {
+            let file = ClusterFile { chain: chain.clone(), ..file };
+            self.prepare(&home, &file, &voters, &session.names)
+        });
         if code == ExitCode::Yes {
             print_stderr(&format!(
                 "Once the change is done, run: pbftd start --home {}\nIf a copy of that home has ever run, delete the home instead, \
@@ -86,13 +88,17 @@ impl Restore {
     }
 
     /// Creates the home unless an earlier run has, and returns the change that admits it.
-    fn prepare(&self, home: &Path, file: &ClusterFile, voters: &[ReplicaId]) -> Result<Intent, Failure> {
+    fn prepare(&self, home: &Path, file: &ClusterFile, voters: &[ReplicaId], names: &Names) -> Result<Intent, Failure> {
         let chain = &file.chain;
         let own_key = SigningKey::of_home(&self.options.client.home)?.public();
         if self.options.post && !chain.head().is_operator(ClientId(own_key)) {
-            return Err(refusal(&ChangeError::NotAnOperator(ClientId(own_key))));
+            return Err(Error::Refused(ChangeError::NotAnOperator(ClientId(own_key))).into());
         }
-        let replica = self.target(own_key, file)?.current_id(chain)?;
+        let target = match &self.replica {
+            Some(replica) => Target::resolve(replica, chain, names)?,
+            None => own_replica(own_key, file)?,
+        };
+        let replica = target.current_id(chain)?;
         if voters.contains(&replica) && !self.options.force {
             let message = format!("replica {replica} is running and voting: stop it first, or pass --force. Nothing was changed");
             return Err(Failure::new(ExitCode::Refused, "StillVoting", message));
@@ -115,14 +121,11 @@ impl Restore {
         self.signing_key.check_protection(home)?;
         new_home.create(given_key.map_or_else(random_key, Ok)?).map(Intent::Make)
     }
+}
 
-    fn target(&self, own_key: PublicKey, file: &ClusterFile) -> Result<Target, Failure> {
-        if let Some(replica) = &self.replica {
-            return replica.resolve(&file.chain, &self.options.client.home);
-        }
-        let names = Names::of_file(file);
-        let unnamed =
-            || Failure::new(ExitCode::Usage, "Usage", "this home is on no card, so give the replica's id: see pbft member list");
-        Target::of_organisation(&names.of_key(own_key).ok_or_else(unnamed)?, &file.chain, &names)
-    }
+fn own_replica(own_key: PublicKey, file: &ClusterFile) -> Result<Target, Failure> {
+    let names = Names::of_file(file);
+    let unnamed =
+        || Failure::new(ExitCode::Usage, "Usage", "this home is on no card, so give the replica's id: see pbft member list");
+    Ok(Target::of_organisation(&names.of_key(own_key).ok_or_else(unnamed)?, &file.chain, &names)?)
 }

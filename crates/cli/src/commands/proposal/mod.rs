@@ -3,19 +3,16 @@
 mod posted;
 mod shown;
 
-use super::account::submit_policy;
 use super::recover::write_successor;
-use crate::membership::describe::Description;
-use crate::membership::proposal::{Proposal, Subject};
-use crate::membership::propose::Outcome;
+use crate::outcome::report;
+use crate::session::with_session;
+use pbft_changes::{Proposal, Review, Subject};
 use pbft_command::client_home::{ClientOptions, known_chain, parse_time, read_genesis};
 use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_text};
+use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_diagnosis::submit_change::refusal;
 use pbft_files::parent_directory;
-use pbft_message::{ChangeError, SignedChange};
 use pbft_options::{find_names, home_names};
 use pbft_process::ExitCode;
 use posted::{Approve, Export, Withdraw, as_id};
@@ -129,20 +126,22 @@ impl Show {
         }
         let proposal = Proposal::read(&self.file)?;
         let (genesis, home) = (self.genesis.as_deref(), self.home.as_deref());
-        Shown::of_file(&proposal, &self.file, &proposal.chain(&known_chain(genesis, home)?)?, &find_names(genesis, home))
+        let chain = proposal.chain(&known_chain(genesis, home)?, &print_warning)?;
+        let names = find_names(genesis, home);
+        Ok(Shown::new(Review::of_file(&proposal, &self.file, &chain, &names)?, names))
     }
 }
 
 impl Sign {
     fn sign(&self) -> Result<Shown, Failure> {
         let mut proposal = Proposal::read_to_sign(&self.file)?;
-        let chain = proposal.chain(&known_chain(None, Some(&self.home))?)?;
+        let chain = proposal.chain(&known_chain(None, Some(&self.home))?, &print_warning)?;
         let key = SigningKey::of_home(&self.home)?;
-        proposal.is_approved(chain.head())?;
-        proposal.add_approvals([key.approve(&proposal.subject.digest())?]);
-        let shown = Shown::of_file(&proposal, &self.file, &chain, &home_names(&self.home))?;
+        proposal.sign(chain.head(), |digest| key.approve(digest))?;
+        let names = home_names(&self.home);
+        let review = Review::of_file(&proposal, &self.file, &chain, &names)?;
         proposal.update(&self.file)?;
-        Ok(shown)
+        Ok(Shown::new(review, names))
     }
 }
 
@@ -156,42 +155,22 @@ impl Submit {
                     print_text(&format!("Wrote {}, the genesis of cluster {}.", escape_path(&done.genesis), done.cluster_id));
                 })
             }
-            Ok(ref proposal @ Proposal { subject: Subject::Policy(ref change), .. }) => {
-                submit_policy(proposal, change, &self.client)
+            Ok(proposal) => {
+                let names = home_names(&self.client.home);
+                report(with_session(&self.client, names, async |session| session.submit(&proposal, self.force).await), &self.client)
             }
-            Ok(proposal) => Outcome::report(self.change(proposal), &self.client),
         }
     }
 
     /// The proposal with the signatures of all copies.
     fn merged(&self) -> Result<Proposal, Failure> {
-        let mut merged: Option<Proposal> = None;
-        for file in &self.files {
-            let copy = Proposal::read(file)?;
-            match &mut merged {
-                None => merged = Some(copy),
-                Some(first) if first.subject == copy.subject => first.add_approvals(copy.approvals),
-                Some(_) => {
-                    return Err(Failure::configuration(format!("{} is another proposal: submit one at a time", file.display())));
-                }
-            }
-        }
-        merged.ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give a proposal file"))
-    }
-
-    fn change(&self, proposal: Proposal) -> Result<Outcome, Failure> {
-        self.client.run(|cluster| async move {
-            let known = cluster.current_chain().await?;
-            let chain = proposal.chain(&known)?;
-            let description = Description::of(&proposal.subject, &chain)?;
-            let Subject::Change(change) = proposal.subject else { return Err(refusal(&ChangeError::NotReady)) };
-            let signed = SignedChange { change, approvals: proposal.approvals };
-            Outcome::of_submission((&cluster, &self.client), signed, &chain, description, self.force).await
-        })
+        let (first, others) =
+            self.files.split_first().ok_or_else(|| Failure::new(ExitCode::Usage, "Usage", "give a proposal file"))?;
+        Ok(Proposal::read_copies(first, others)?)
     }
 
     fn succeed(&self, proposal: &Proposal) -> Result<Succeeded, Failure> {
-        let chain = proposal.chain(&known_chain(None, Some(&self.client.home))?)?;
+        let chain = proposal.chain(&known_chain(None, Some(&self.client.home))?, &print_warning)?;
         let folder = self.files.first().map_or(Path::new("."), |file| parent_directory(file));
         let (genesis, cluster_id) = write_successor(proposal, &chain, folder).or_else(|failure| {
             // An earlier run may have written the same genesis.

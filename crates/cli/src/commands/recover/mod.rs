@@ -8,18 +8,16 @@ mod work_files;
 
 use super::genesis::write_finalised;
 use super::snapshot;
-use crate::membership::describe::{reset_settings, restored_access};
-use crate::membership::proposal::{Proposal, Subject};
 use crate::public_keys::KeysFile;
 use loss::Source;
 use pbft_backup::FetchOptions;
 use pbft_ceremony::{ClusterFile, Role};
+use pbft_changes::{Proposal, Subject, reset_settings, restored_access};
 use pbft_command::client_home::known_chain;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_diagnosis::submit_change::refusal;
 use pbft_message::{Chain, ChangeError, ClientId, ClientRole, Genesis};
 use pbft_process::ExitCode;
 use pbft_protocol::service::Service;
@@ -253,7 +251,7 @@ impl Recover {
 fn check_keys_are_new(replica: &KeysFile, chain: &Chain) -> Result<(), Failure> {
     let mut keys = [replica.keys.signing_key, replica.keys.transport_key].into_iter();
     let Some(key) = keys.find(|key| chain.head().has_listed(*key)) else { return Ok(()) };
-    let mut failure: Failure = refusal(&ChangeError::KeyInUse(key));
+    let mut failure: Failure = pbft_changes::Error::Refused(ChangeError::KeyInUse(key)).into();
     if let Some(card) = &replica.card {
         failure.message = format!(
             "the card of {} lists a key of the lost cluster, and keys are never reused: ask for the card that \

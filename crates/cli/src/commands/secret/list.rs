@@ -1,7 +1,7 @@
 //! `pbft secret list`: compares the policy's sealed ranges with the secrets in a home, and with those that their values need.
 
-use crate::commands::account::past_seals;
 use crate::commands::kv::{require_data_access, require_store, sealed_range_json, store_failure};
+use pbft_changes::past_seals;
 use pbft_command::client_home::ClientOptions;
 use pbft_command::output::{print_table, print_text, print_warning};
 use pbft_kv::{Census, Error, Secret, Store};

@@ -1,9 +1,8 @@
 //! Hexadecimal ids as people type them: in either case, in groups, or shortened.
 
-use pbft_command::failure::Failure;
+use crate::error::Error;
 use pbft_crypto::PublicKey;
 use pbft_message::ClientId;
-use pbft_process::ExitCode;
 use std::fmt::Display;
 use std::str::FromStr;
 
@@ -16,16 +15,14 @@ pub fn find_by_prefix<T, I: Display>(
     items: impl IntoIterator<Item = T>,
     id: impl Fn(&T) -> I,
     prefix: &str,
-) -> Result<Option<T>, Failure> {
+) -> Result<Option<T>, Error> {
     let digits = normalise(prefix);
     let mut matching = items.into_iter().map(|item| (id(&item).to_string(), item)).filter(|(id, _)| id.starts_with(&digits));
     let Some((first, item)) = matching.next() else { return Ok(None) };
-    match matching.find(|(id, _)| *id != first) {
+    let other = matching.find(|(id, _)| *id != first);
+    match other {
         None => Ok(Some(item)),
-        Some((second, _)) => {
-            let message = format!("several ids begin with {digits:?}, such as {first} and {second}: give a longer prefix");
-            Err(Failure::new(ExitCode::Usage, "Ambiguous", message))
-        }
+        Some((second, _)) => Err(Error::AmbiguousId { digits: digits.clone(), first, second }),
     }
 }
 
@@ -34,7 +31,7 @@ fn normalise(text: &str) -> String {
     text.strip_prefix("0x").unwrap_or(&text).to_owned()
 }
 
-/// A client on the command line.
+/// A client as people name it by its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientArgument {
     /// Its whole signing key.
@@ -62,10 +59,11 @@ impl FromStr for ClientArgument {
 mod tests {
     use super::*;
     use pbft_crypto::SecretKey;
+    use pbft_process::CodedError;
 
     #[test]
     fn a_prefix_must_select_one_id() {
-        let find = |prefix| find_by_prefix(["3f9a01", "3f9b02", "3f9a01"], |id| *id, prefix).map_err(|failure| failure.code);
+        let find = |prefix| find_by_prefix(["3f9a01", "3f9b02", "3f9a01"], |id| *id, prefix).map_err(|error| error.codes().1);
         assert_eq!(["3F9A", "0x3f9b", "3f9a 01"].map(find), [Ok(Some("3f9a01")), Ok(Some("3f9b02")), Ok(Some("3f9a01"))]);
         assert_eq!(["3f9", "4"].map(find), [Err("Ambiguous"), Ok(None)]);
     }

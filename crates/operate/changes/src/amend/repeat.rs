@@ -3,17 +3,16 @@
 //! The hand-offs list every change, so most repeats can be recognised from any home. The exception is a removal by id: ids move
 //! down, so the same words can also ask for the removal of the next replica.
 
-use pbft_command::failure::Failure;
+use crate::error::Error;
 use pbft_crypto::Digest;
-use pbft_diagnosis::submit_change::newest_change;
 use pbft_files::{create_directory, sync_directory};
 use pbft_message::{Amendment, Chain, Change, Configuration, ReplicaId};
-use pbft_process::ExitCode;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
 /// The change that a command asks for.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Intent {
     /// A new change.
     Make(Amendment),
@@ -31,7 +30,7 @@ impl Intent {
     }
 
     /// Decides what `member remove ID` means. If it may be a repeat, it never removes another replica.
-    pub fn of_removal(replica: ReplicaId, chain: &Chain, removals: &Removals) -> Result<Self, Failure> {
+    pub(super) fn of_removal(replica: ReplicaId, chain: &Chain, removals: &Removals) -> Result<Self, Error> {
         let amendment = Amendment::RemoveReplica { replica };
         removals.check_id(&amendment, chain)?;
         let Some(earlier) = newest_change(chain, |change| change.amendment == amendment) else { return Ok(Self::Make(amendment)) };
@@ -42,12 +41,7 @@ impl Intent {
         if removals.stage(digest) == Some(Stage::Sent) && digest == chain.head().digest() {
             return Ok(Self::Done(earlier.clone()));
         }
-        let message = format!(
-            "if this repeats an earlier command, it is already done: a replica {replica} was removed in the change to epoch {}. \
-             Another replica has that id now; to remove it too, name it by its key: pbft member remove {holder}. Nothing was changed",
-            earlier.epoch.0.saturating_add(1)
-        );
-        Err(Failure::new(ExitCode::Refused, "AlreadyRemoved", message))
+        Err(Error::AlreadyRemoved { replica, epoch: earlier.epoch.0.saturating_add(1), holder })
     }
 }
 
@@ -66,12 +60,9 @@ fn is_in_effect(amendment: &Amendment, current: &Configuration) -> bool {
     }
 }
 
-/// The id whose keys an amendment takes out of the cluster.
-const fn leaver(amendment: &Amendment) -> Option<ReplicaId> {
-    match *amendment {
-        Amendment::RemoveReplica { replica } | Amendment::ReplaceReplica { replica, .. } => Some(replica),
-        _ => None,
-    }
+/// The newest change in the chain that `matches` accepts.
+pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option<&Change> {
+    chain.hand_offs().iter().rev().map(|hand_off| &hand_off.change.change).find(|change| matches(change))
 }
 
 /// The progress of a home's command with a removal.
@@ -89,14 +80,15 @@ pub struct Removals {
 }
 
 impl Removals {
+    /// The record in a client's home.
     pub fn in_home(home: &Path) -> Self {
         Self { folder: home.join("removals") }
     }
 
     /// Refuses an amendment that names its replica by id, if this home has sent the same one in vain and another change has since
     /// given that id to another replica.
-    pub fn check_id(&self, amendment: &Amendment, chain: &Chain) -> Result<(), Failure> {
-        let Some(replica) = leaver(amendment) else { return Ok(()) };
+    pub(super) fn check_id(&self, amendment: &Amendment, chain: &Chain) -> Result<(), Error> {
+        let Some(replica) = amendment.leaver() else { return Ok(()) };
         // Attempts before the last one that took effect no longer matter.
         let made_here = newest_change(chain, |made| made.amendment == *amendment && self.stage(made.digest()).is_some());
         let was_sent_in_vain = |earlier: &&Configuration| {
@@ -106,20 +98,12 @@ impl Removals {
         let attempts = chain.head().history().filter(was_sent_in_vain);
         let mut meant = attempts.filter_map(|earlier| Some(earlier.amended().replica(replica)?.signing_key));
         let Some(key) = meant.find(|key| chain.head().replica_with(*key) != Some(replica)) else { return Ok(()) };
-        let fate = match chain.head().replica_with(key) {
-            Some(now) => format!("given that replica the id {now}"),
-            None => "removed that replica or replaced its keys".to_owned(),
-        };
-        let message = format!(
-            "an earlier command for replica {replica} did not take effect, and another change has since {fate}. Name the replica \
-             that you mean by its key; the earlier one has {key}. Nothing was changed"
-        );
-        Err(Failure::new(ExitCode::Refused, "ReplicaMoved", message))
+        Err(Error::ReplicaMoved { replica, key, now: chain.head().replica_with(key) })
     }
 
     /// Records the stage of a change, if it removes or replaces a replica.
     pub fn record(&self, change: &Change, stage: Stage) {
-        if leaver(&change.amendment).is_some() {
+        if change.amendment.leaver().is_some() {
             // Without the record, a repeat is refused instead of being reported as done.
             let _ = self.create(change.digest(), stage);
         }

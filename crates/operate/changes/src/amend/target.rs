@@ -1,24 +1,17 @@
 //! The replica that a command names: by its id, which changes when a replica is removed, by its signing key or by its organisation.
 
-use crate::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
-use crate::membership::repeat::{Intent, Removals};
-use pbft_ceremony::{Names, parse_name};
-use pbft_command::failure::Failure;
+use super::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
+use super::repeat::{Intent, Removals, newest_change};
+use crate::error::Error;
+use pbft_ceremony::Names;
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::submit_change::newest_change;
-use pbft_message::{Amendment, Chain, Change, ReplicaEntry, ReplicaId};
-use pbft_options::home_names;
-use pbft_process::ExitCode;
-use std::path::Path;
+use pbft_message::{Address, Amendment, Chain, Change, Configuration, ReplicaEntry, ReplicaId};
 use std::str::FromStr;
-
-/// A replica on the command line.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReplicaArgument(String);
 
 /// A replica, after any name has been looked up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
+    /// An id in the current epoch.
     Id(ReplicaId),
     /// A signing key, or its first digits.
     Key(String),
@@ -29,24 +22,6 @@ enum Found<'a> {
     Member(ReplicaId),
     /// The key has left the cluster in this change.
     Left(&'a Change),
-}
-
-impl FromStr for ReplicaArgument {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if parse_name(text).is_err() {
-            text.parse::<Target>()?;
-        }
-        Ok(Self(text.to_owned()))
-    }
-}
-
-impl ReplicaArgument {
-    /// An id or a key takes precedence, so that no organisation can capture another's replica by its choice of name.
-    pub fn resolve(&self, chain: &Chain, home: &Path) -> Result<Target, Failure> {
-        self.0.parse().or_else(|_| Target::of_organisation(&self.0, chain, &home_names(home)))
-    }
 }
 
 impl FromStr for Target {
@@ -65,8 +40,14 @@ impl FromStr for Target {
 }
 
 impl Target {
+    /// Reads an id, a key or an organisation's name. An id or a key takes precedence, so that no organisation can capture another's
+    /// replica by its choice of name.
+    pub fn resolve(text: &str, chain: &Chain, names: &Names) -> Result<Self, Error> {
+        text.parse().or_else(|_| Self::of_organisation(text, chain, names))
+    }
+
     /// The organisation's replica, or its last one if it has left, so that a command can be repeated.
-    pub fn of_organisation(name: &str, chain: &Chain, names: &Names) -> Result<Self, Failure> {
+    pub fn of_organisation(name: &str, chain: &Chain, names: &Names) -> Result<Self, Error> {
         let names = names.following(chain);
         for configuration in chain.head().history() {
             let keys = configuration.amended().replicas.iter().map(|entry| entry.signing_key);
@@ -74,23 +55,14 @@ impl Target {
             match own.as_slice() {
                 [] => {}
                 [key] => return Ok(Self::Key(key.to_string())),
-                _ => {
-                    return Err(Failure::new(
-                        ExitCode::Usage,
-                        "Ambiguous",
-                        format!("{name} runs several replicas: give a signing key"),
-                    ));
-                }
+                _ => return Err(Error::SeveralReplicas(name.to_owned())),
             }
         }
-        let message = format!(
-            "this home knows no replica of {name}: give a name or id from pbft member list, or {MIN_KEY_DIGITS} digits of a key"
-        );
-        Err(Failure::new(ExitCode::Usage, "Usage", message))
+        Err(Error::NoReplicaOf(name.to_owned(), MIN_KEY_DIGITS))
     }
 
     /// The replica's id in the current epoch.
-    pub fn current_id(&self, chain: &Chain) -> Result<ReplicaId, Failure> {
+    pub fn current_id(&self, chain: &Chain) -> Result<ReplicaId, Error> {
         match self {
             Self::Id(replica) => Ok(*replica),
             Self::Key(digits) => match find(digits, chain)? {
@@ -101,7 +73,7 @@ impl Target {
     }
 
     /// Decides what removing this replica means.
-    pub fn removal(&self, chain: &Chain, removals: &Removals) -> Result<Intent, Failure> {
+    pub fn removal(&self, chain: &Chain, removals: &Removals) -> Result<Intent, Error> {
         match self {
             Self::Id(replica) => Intent::of_removal(*replica, chain, removals),
             Self::Key(digits) => match find(digits, chain)? {
@@ -112,16 +84,43 @@ impl Target {
         }
     }
 
-    /// Decides what an amendment that replaces this replica means.
-    pub fn replacement(&self, amendment: Amendment, chain: &Chain, removals: &Removals) -> Result<Intent, Failure> {
+    /// Decides what giving this replica's place to `keys` means. Without an `address`, the new replica takes over the old one's.
+    pub fn replacement(
+        &self,
+        keys: ReplicaEntry,
+        address: Option<Address>,
+        chain: &Chain,
+        removals: &Removals,
+    ) -> Result<Intent, Error> {
+        let amendment = Amendment::ReplaceReplica { replica: self.id_for(&keys, chain)?, keys, address };
         if let Self::Id(_) = self {
             removals.check_id(&amendment, chain)?;
         }
         Ok(Intent::of(amendment, chain))
     }
 
+    /// Decides what rotating this replica's keys means. `maker` is the signing key of the replica that made `keys`, if known.
+    ///
+    /// Keys that another replica has made are refused: this one would retire, because it does not hold them.
+    pub fn rotation(
+        &self,
+        keys: ReplicaEntry,
+        maker: Option<PublicKey>,
+        chain: &Chain,
+        removals: &Removals,
+    ) -> Result<Intent, Error> {
+        let replica = self.id_for(&keys, chain)?;
+        if let Some(maker) = maker.filter(|_| !chain.head().has_listed(keys.signing_key)) {
+            let owner = chain.head().replica_with(maker);
+            if owner != Some(replica) {
+                return Err(Error::ForeignKeys { replica, owner });
+            }
+        }
+        self.replacement(keys, None, chain, removals)
+    }
+
     /// The id that `new_keys` are to take over. If they have already done so, it is the id at that time.
-    pub fn id_for(&self, new_keys: &ReplicaEntry, chain: &Chain) -> Result<ReplicaId, Failure> {
+    pub fn id_for(&self, new_keys: &ReplicaEntry, chain: &Chain) -> Result<ReplicaId, Error> {
         match self {
             Self::Id(replica) => Ok(*replica),
             Self::Key(digits) => match find(digits, chain)? {
@@ -135,8 +134,26 @@ impl Target {
     }
 }
 
-fn find<'a>(digits: &str, chain: &'a Chain) -> Result<Found<'a>, Failure> {
-    let unknown = || unknown_replica(format!("no replica's signing key begins with {digits}"));
+/// A replica's addresses for its peers and, if that differs, for clients. Fails if a replica other than `own` is known to have the
+/// first. `configured` holds the addresses of the genesis's replicas.
+pub fn announced_address(
+    replicas: &str,
+    clients: Option<&str>,
+    current: &Configuration,
+    configured: &[String],
+    own: Option<ReplicaId>,
+) -> Result<Address, Error> {
+    let replicas = replicas.to_owned();
+    for (id, address) in (0..).map(ReplicaId).zip(current.addresses()) {
+        if Some(id) != own && [address.for_replicas(configured), address.for_clients(configured)].contains(&Some(&replicas)) {
+            return Err(Error::AddressInUse(replicas, id));
+        }
+    }
+    Ok(Address::Announced { clients: clients.unwrap_or(&replicas).to_owned(), replicas })
+}
+
+fn find<'a>(digits: &str, chain: &'a Chain) -> Result<Found<'a>, Error> {
+    let unknown = || Error::UnknownReplica(digits.to_owned());
     // The history starts with the newest epoch, so this finds the last one that lists the key.
     let listed = chain.head().history().flat_map(|configuration| {
         let members = configuration.amended();
@@ -146,16 +163,13 @@ fn find<'a>(digits: &str, chain: &'a Chain) -> Result<Found<'a>, Failure> {
     Ok(newest_change(chain, |change| change.epoch == epoch).map_or(Found::Member(replica), Found::Left))
 }
 
-fn has_left(digits: &str, change: &Change) -> Failure {
+fn has_left(digits: &str, change: &Change) -> Error {
+    let digits = digits.to_owned();
     let epoch = change.epoch.0.saturating_add(1);
-    unknown_replica(match &change.amendment {
-        Amendment::ReplaceReplica { keys, .. } => format!("key {digits} was replaced by {} in epoch {epoch}", keys.signing_key),
-        _ => format!("the replica with key {digits} was removed in the change to epoch {epoch}"),
-    })
-}
-
-fn unknown_replica(cause: String) -> Failure {
-    Failure::new(ExitCode::Refused, "UnknownReplica", format!("{cause}: see pbft member list. Nothing was changed"))
+    match &change.amendment {
+        Amendment::ReplaceReplica { keys, .. } => Error::KeyReplaced { digits, successor: keys.signing_key, epoch },
+        _ => Error::KeyRemoved(digits, epoch),
+    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use pbft_files::size;
 use pbft_message::{Address, Amendment};
 
+/// An amendment in one line.
 pub fn amendment_text(amendment: &Amendment) -> String {
     match amendment {
         Amendment::AddReplica { keys, address } => {

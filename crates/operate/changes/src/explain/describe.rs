@@ -3,32 +3,32 @@
 use super::amendment_text::place;
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
-use super::proposal::Subject;
+use crate::error::Error;
+use crate::proposal::format::Subject;
 use pbft_ceremony::Names;
 use pbft_ceremony::service_options::{describe_settings, enforced_quota};
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_text, print_warning};
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::submit_change::refusal;
 use pbft_files::size;
 use pbft_message::{Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
-use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat};
+use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat, is_store};
 use serde::Serialize;
 use std::sync::Arc;
 
 /// The effects of a proposal, and the reasons to think twice.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Description {
+    /// The effects, one to a line.
     pub effects: Vec<String>,
+    /// The risks that an approver should weigh.
     pub warnings: Vec<String>,
 }
 
 impl Description {
     /// Describes a proposal for the newest epoch of `chain`. Fails if it is not valid.
-    pub fn of(subject: &Subject, chain: &Chain) -> Result<Self, Failure> {
+    pub fn of(subject: &Subject, chain: &Chain) -> Result<Self, Error> {
         match subject {
             Subject::Change(change) => {
-                let next = chain.head().apply(change).map_err(|error| refusal(&error))?;
+                let next = chain.head().apply(change)?;
                 Ok(of_change(&change.amendment, chain.head(), &next))
             }
             Subject::Succession(succession) => of_succession(succession, chain.head()),
@@ -42,12 +42,18 @@ impl Description {
     }
 
     /// Adds its organisation's name to each key.
-    pub fn named(self, names: &Names) -> Self {
+    pub(crate) fn named(self, names: &Names) -> Self {
         Self { effects: self.effects.iter().map(|line| names.annotate(line)).collect(), ..self }
     }
 
     /// Says whether a replica's own organisation vouches for the keys that replace it, unless a card has those keys.
-    pub fn with_owners_word(mut self, subject: &Subject, signers: &[ClientId], current: &Configuration, names: &Names) -> Self {
+    pub(crate) fn with_owners_word(
+        mut self,
+        subject: &Subject,
+        signers: &[ClientId],
+        current: &Configuration,
+        names: &Names,
+    ) -> Self {
         let Subject::Change(change) = subject else { return self };
         let Amendment::ReplaceReplica { replica, keys, .. } = &change.amendment else { return self };
         let Some(owner) = names.of_replica(current.amended(), *replica) else { return self };
@@ -60,11 +66,6 @@ impl Description {
             self.warnings.push(format!("{owner} runs this replica, and has not vouched for the new keys: find out who holds them"));
         }
         self
-    }
-
-    pub fn print(&self) {
-        self.effects.iter().for_each(|line| print_text(line));
-        self.warnings.iter().for_each(|warning| print_warning(warning));
     }
 }
 
@@ -104,7 +105,7 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         ],
     };
     if before.replica_count() != after.replica_count() {
-        effects.push(format!("The cluster goes from {} to {}.", size(before), size(after)));
+        effects.push(format!("The cluster goes from {} to {}.", size_text(before), size_text(after)));
     }
     // Builds without membership changes have only the first versions.
     let runs_on_first_release = current.epoch().0 == 0 && current.protocol_version() == 1 && current.service_version() == 1;
@@ -117,7 +118,7 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
             .to_owned()
     });
     let [old_format, new_format] = [current, next].map(|configuration| SealedFormat::newest_in(configuration.service_version()));
-    let has_seals = after.service.name == "kv" && current.service_version() >= SEALING_STORE_VERSION;
+    let has_seals = is_store(after) && current.service_version() >= SEALING_STORE_VERSION;
     let readers = (has_seals && old_format != new_format).then(|| {
         "programs before release 0.1.5 then take new sealed values for plain ones: first upgrade all that read a sealed range"
             .to_owned()
@@ -159,7 +160,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let [old, new] = [current, next].map(|configuration| enforced_quota(configuration.amended(), configuration.service_settings()));
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
-        return (is_changed && next.amended().service.name == "kv")
+        return (is_changed && is_store(next.amended()))
             .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 6".to_owned());
     };
     let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
@@ -187,15 +188,14 @@ fn stranded_clients(current: &Configuration, next: &Configuration) -> Option<Str
     ))
 }
 
-fn of_succession(succession: &Succession, current: &Configuration) -> Result<Description, Failure> {
+fn of_succession(succession: &Succession, current: &Configuration) -> Result<Description, Error> {
     let Succession { successor, sequence, .. } = succession;
-    successor.check().map_err(Failure::configuration)?;
-    let state =
-        successor.initial_state().ok_or_else(|| Failure::configuration("the successor's genesis names no initial state"))?;
+    successor.check().map_err(Error::BadSuccessor)?;
+    let state = successor.initial_state().ok_or(Error::NoInitialState)?;
     let mut effects = vec![
         format!("Give up this cluster, and continue in cluster {}.", successor.cluster_id()),
         format!("It starts in state {state}, which holds the writes up to sequence number {sequence}."),
-        format!("It has {}, and {} clients.", size(successor), successor.clients.len()),
+        format!("It has {}, and {} clients.", size_text(successor), successor.clients.len()),
     ];
     if let Some(threshold) = successor.parameters.first_threshold {
         effects.push(format!("A change needs {threshold} of its {} operators.", successor.operators.len()));
@@ -210,9 +210,7 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
         );
     }
     if (&successor.service, successor.test_network) != (&current.amended().service, current.amended().test_network) {
-        return Err(Failure::configuration(
-            "the successor has other service settings or another test_network, so pbft recover did not write this",
-        ));
+        return Err(Error::ForeignSuccessor);
     }
     let parameters = Parameters { first_threshold: current.amended().parameters.first_threshold, ..successor.parameters.clone() };
     if parameters != current.amended().parameters {
@@ -263,6 +261,7 @@ fn key_lines(owner: &str, keys: &ReplicaEntry) -> Vec<String> {
     [("signing key:  ", keys.signing_key), ("transport key:", keys.transport_key)].map(line).into()
 }
 
-pub fn size(members: &Genesis) -> String {
+/// The number of replicas, with the faults that they tolerate and their quorum.
+pub fn size_text(members: &Genesis) -> String {
     format!("{} replicas (f = {}, a quorum is {})", members.replica_count(), members.max_faulty(), members.quorum())
 }

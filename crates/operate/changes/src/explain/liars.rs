@@ -2,11 +2,12 @@
 
 use super::describe::Description;
 use pbft_ceremony::Names;
-use pbft_command::client_home::Cluster;
+use pbft_client::Client;
 use pbft_crypto::PublicKey;
 use pbft_diagnosis::observer::{Observer, QUERY_TIMEOUT, accused};
 use pbft_message::{Amendment, Configuration, ReplicaEntry, ReplicaId};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// The replicas against which the cluster holds verified evidence. Without a network, none are known.
 #[derive(Default)]
@@ -17,8 +18,8 @@ pub struct Liars {
 }
 
 impl Liars {
-    pub async fn fetch(cluster: &Cluster) -> Self {
-        let observer = Observer::of_client(cluster.client.clone(), cluster.addresses.clone(), cluster.timeout);
+    pub async fn fetch(client: &Client, time: Duration) -> Self {
+        let observer = Observer::of_client(client.clone(), Vec::new(), time);
         let reports = observer.reports().await.unwrap_or_default();
         let (lies, earlier) = tokio::join!(observer.lies(&reports), observer.earlier_liars(QUERY_TIMEOUT));
         Self { current: accused(&lies), earlier: earlier.iter().map(|liar| liar.key).collect() }

@@ -1,14 +1,15 @@
 //! Says in plain words what the edits of a policy do. Names are quoted, because a proposal may hold any text.
 
-use pbft_command::failure::Failure;
+use crate::error::Error;
 use pbft_files::size;
 use pbft_message::{PolicyChange, codec};
 use pbft_services::kv::{AccountEdit, Guard, PolicyEdit, SealedRange};
 
-pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Failure> {
-    codec::decode(&change.edits).map_err(|_| Failure::configuration("the proposal's edits are damaged: copy the file again"))
+pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Error> {
+    codec::decode(&change.edits).map_err(|_| Error::DamagedEdits)
 }
 
+/// An edit in one line.
 pub fn edit_text(edit: &PolicyEdit) -> String {
     match edit {
         PolicyEdit::Account(name, edit) => account_edit_text(name, edit),
@@ -23,10 +24,12 @@ pub fn edit_text(edit: &PolicyEdit) -> String {
     }
 }
 
+/// A sealed range, as the object of a sentence.
 pub fn sealed_text(SealedRange { keys, secret, contact }: &SealedRange) -> String {
     format!("{keys} with the secret {secret}, for which to ask {contact:?}")
 }
 
+/// A guard's requirement, as the object of a sentence.
 pub fn guard_text(Guard { keys, accounts, threshold }: &Guard) -> String {
     let remark = if accounts.len() < *threshold as usize { " (too few accounts: replace the guard)" } else { "" };
     format!("the approval of {threshold} of {accounts:?}{remark} for changes to {keys}")

@@ -8,7 +8,9 @@ use std::collections::BTreeSet;
 /// The operators that have signed, and the names that the reader's home knows. The default knows neither.
 #[derive(Clone, Default)]
 pub struct Signers {
+    /// The organisations' names.
     pub names: Names,
+    /// The operators that have signed.
     pub operators: Vec<ClientId>,
 }
 
@@ -22,14 +24,14 @@ pub enum Consent {
 }
 
 impl Signers {
-    pub fn consent_of(&self, account: &Account) -> Consent {
+    pub(super) fn consent_of(&self, account: &Account) -> Consent {
         let Some(owner) = self.owner_of(account) else { return Consent::Unknown };
         let has_signed = self.operators.iter().any(|operator| self.names.of_key(operator.0).as_ref() == Some(&owner));
         if has_signed { Consent::Signed } else { Consent::NotSigned }
     }
 
     /// The organisation with the account's name, or else the only one that has clients in it.
-    pub fn owner_of(&self, account: &Account) -> Option<String> {
+    pub(super) fn owner_of(&self, account: &Account) -> Option<String> {
         if self.names.has_organisation(&account.name) {
             return Some(account.name.clone());
         }

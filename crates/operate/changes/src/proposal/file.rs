@@ -1,19 +1,14 @@
 //! The proposal file: a change, a succession or a policy, its signatures, and the hand-offs that let an offline machine check it.
 
-mod format;
-
-pub use format::{Proposal, Subject};
-
-use super::policy_text::{edit_text, edits_of};
-use format::as_comment;
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
-use pbft_diagnosis::submit_change::{newest_change, refusal};
-use pbft_files::paths::PathError;
+use super::format::{Proposal, Subject, as_comment};
+use crate::amend::repeat::newest_change;
+use crate::error::Error;
+use crate::explain::policy_text::{edit_text, edits_of};
+use pbft_crypto::Digest;
+use pbft_files::paths::write_file;
 use pbft_files::{Kind, Limit, read_text};
 use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PostedChange};
-use pbft_process::ExitCode;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 const LIMIT: Limit = Limit { name: "a proposal", bytes: Limit::GENESIS.bytes };
 const NEW: Kind = Kind { name: LIMIT.name, private: false, replaces: None };
@@ -36,46 +31,71 @@ impl Proposal {
     /// The name of the proposal among the files of a successor.
     pub const SUCCESSOR_FILE: &str = "proposal.toml";
 
-    pub fn read(path: &Path) -> Result<Self, Failure> {
-        let text = read_text(path, LIMIT).map_err(|error| error.to_string());
-        text.and_then(|text| Self::parse(&text)).map_err(|problem| Failure::configuration(format!("{}: {problem}", path.display())))
+    /// Reads a proposal, without verifying it.
+    pub fn read(path: &Path) -> Result<Self, Error> {
+        Self::parse_file(&read_file(path)?, path)
     }
 
     /// Also refuses a file whose comments describe other edits than it holds, because its signer may have read only those.
-    pub fn read_to_sign(path: &Path) -> Result<Self, Failure> {
-        let proposal = Self::read(path)?;
-        let text = read_text(path, LIMIT).map_err(Failure::configuration)?;
+    pub fn read_to_sign(path: &Path) -> Result<Self, Error> {
+        let text = read_file(path)?;
+        let proposal = Self::parse_file(&text, path)?;
         let claimed = described_edits(&text);
         if claimed.is_empty() || claimed == described_edits(&proposal.readable_text()?) {
             return Ok(proposal);
         }
-        Err(Failure::configuration(format!(
-            "{}: its comments do not match its edits. Read it with pbft proposal show; to sign it even so, delete the comments",
-            path.display()
-        )))
+        Err(Error::MisleadingComments(path.to_owned()))
+    }
+
+    /// Reads a proposal, and adds the signatures in other copies of it.
+    pub fn read_copies(first: &Path, others: &[PathBuf]) -> Result<Self, Error> {
+        let mut proposal = Self::read(first)?;
+        for path in others {
+            let copy = Self::read(path)?;
+            if copy.subject != proposal.subject {
+                return Err(Error::OtherProposal(path.clone()));
+            }
+            proposal.add_approvals(copy.approvals);
+        }
+        Ok(proposal)
+    }
+
+    fn parse_file(text: &str, path: &Path) -> Result<Self, Error> {
+        Self::parse(text).map_err(|error| Error::Malformed(path.to_owned(), error))
     }
 
     /// Writes a new file, unless it holds this proposal already. No file is replaced, because it may hold signatures.
-    pub fn create(&self, path: &Path) -> Result<(), Failure> {
+    pub fn create(&self, path: &Path) -> Result<(), Error> {
         if path.is_file() && Self::read(path).is_ok_and(|existing| existing.subject == self.subject) {
             return Ok(());
         }
-        Ok(NEW.write(path, self.readable_text()?.as_bytes()).map_err(|error| PathError::write(path, error))?)
+        Ok(write_file(NEW, path, self.readable_text()?)?)
     }
 
     /// Replaces the file that the proposal was read from.
-    pub fn update(&self, path: &Path) -> Result<(), Failure> {
-        Ok(SIGNED.write(path, self.readable_text()?.as_bytes()).map_err(|error| PathError::write(path, error))?)
+    pub fn update(&self, path: &Path) -> Result<(), Error> {
+        Ok(write_file(SIGNED, path, self.readable_text()?)?)
     }
 
     /// The file's text. A policy's edits are signed as bytes, so comments repeat them in words.
-    fn readable_text(&self) -> Result<String, Failure> {
-        let mut text = self.text().map_err(Failure::configuration)?;
+    fn readable_text(&self) -> Result<String, Error> {
+        let mut text = self.text()?;
         if let Subject::Policy(change) = &self.subject {
             text.push('\n');
             text.extend(edits_of(change)?.iter().map(|edit| as_comment(&edit_text(edit), EDIT_MARKS)));
         }
         Ok(text)
+    }
+
+    /// Adds an operator's signature, unless one of the others is invalid. `sign` receives the digest.
+    pub fn sign<E: From<Error>>(
+        &mut self,
+        configuration: &Configuration,
+        sign: impl FnOnce(&Digest) -> Result<Approval, E>,
+    ) -> Result<(), E> {
+        self.is_approved(configuration)?;
+        self.add_approvals([sign(&self.subject.digest())?]);
+        Ok(())
     }
 
     /// Adds signatures. An operator's earlier signature is replaced.
@@ -87,69 +107,74 @@ impl Proposal {
     }
 
     /// Verifies the proposal's hand-offs from `known`, and returns the chain whose newest configuration it must be for.
-    pub fn chain(&self, known: &Chain) -> Result<Chain, Failure> {
+    /// `warn` is called if a successor lacks changes that `known` has.
+    pub fn chain(&self, known: &Chain, warn: &dyn Fn(&str)) -> Result<Chain, Error> {
         let (cluster, epoch, configuration) = self.subject.target();
         if cluster != known.cluster_id() {
-            return Err(refusal(&ChangeError::OtherCluster(cluster)));
+            return Err(Error::Refused(ChangeError::OtherCluster(cluster)));
         }
-        let chain = known.extend(&self.hand_offs).map_err(|error| Failure::new(ExitCode::Refused, "InvalidChange", error))?;
+        let chain = known.extend(&self.hand_offs).map_err(Error::BadHandOffs)?;
         if newest_change(&chain, |made| matches!(&self.subject, Subject::Change(change) if change == made)).is_some() {
-            let message = format!("already done: this proposal took effect, and started epoch {}", epoch.0.saturating_add(1));
-            return Err(Failure::new(ExitCode::Refused, "StaleProposal", message));
+            return Err(Error::AlreadyDone(epoch.0.saturating_add(1)));
         }
         if let Subject::Succession(succession) = &self.subject
             && let Some(then) =
                 chain.up_to(epoch).filter(|then| then.epoch() < chain.epoch() && then.head().digest() == configuration)
         {
-            return check_missed_changes(&succession.successor, then.head(), chain.head()).map(|()| then);
+            return check_missed_changes(&succession.successor, then.head(), chain.head(), warn).map(|()| then);
         }
         if (epoch, configuration) != (chain.epoch(), chain.head().digest()) {
-            return Err(refusal(&ChangeError::Stale { proposed: epoch, current: chain.epoch() }));
+            return Err(Error::Refused(ChangeError::Stale { proposed: epoch, current: chain.epoch() }));
         }
         Ok(chain)
     }
 
     /// The genesis of the successor that this proposal names. Fails unless enough operators of `lost` have signed.
-    pub fn approved_successor(&self, lost: &Configuration) -> Result<&Genesis, Failure> {
-        let Subject::Succession(succession) = &self.subject else { return Err(Failure::configuration("this is not a succession")) };
+    pub fn approved_successor(&self, lost: &Configuration) -> Result<&Genesis, Error> {
+        let Subject::Succession(succession) = &self.subject else { return Err(Error::NotASuccession) };
         // Nobody can sign for a cluster without operators, so its users must agree on the successor by other means.
         if !lost.amended().operators.is_empty() {
-            lost.check_approvals(&self.subject.digest(), &self.approvals).map_err(|error| refusal(&error))?;
+            lost.check_approvals(&self.subject.digest(), &self.approvals)?;
         }
         Ok(&succession.successor)
     }
 
     /// Checks the signatures. Returns whether there are enough.
-    pub fn is_approved(&self, configuration: &Configuration) -> Result<bool, Failure> {
+    pub fn is_approved(&self, configuration: &Configuration) -> Result<bool, Error> {
         match configuration.check_approvals(&self.subject.digest(), &self.approvals) {
             Ok(()) => Ok(true),
             Err(ChangeError::TooFewSignatures { .. }) => Ok(false),
-            Err(error) => Err(refusal(&error)),
+            Err(error) => Err(Error::Refused(error)),
         }
     }
 }
 
 /// Checks a successor whose builder knew only the configuration `then`. A lost cluster cannot tell it of the later changes, and its
 /// backup may lack them. The same operators can still sign, as long as the successor reuses no key.
-fn check_missed_changes(successor: &Genesis, then: &Configuration, newest: &Configuration) -> Result<(), Failure> {
+fn check_missed_changes(
+    successor: &Genesis,
+    then: &Configuration,
+    newest: &Configuration,
+    warn: &dyn Fn(&str),
+) -> Result<(), Error> {
     if let Some(key) =
         successor.replicas.iter().flat_map(|entry| [entry.signing_key, entry.transport_key]).find(|key| newest.has_listed(*key))
     {
-        return Err(refusal(&ChangeError::KeyInUse(key)));
+        return Err(Error::Refused(ChangeError::KeyInUse(key)));
     }
     let (built_in, reached) = (then.epoch().0, newest.epoch().0);
     if then.amended().operators != newest.amended().operators || then.threshold() != newest.threshold() {
-        let message = format!(
-            "the successor was built from epoch {built_in}, but the operators had changed by epoch {reached}. Run pbft member export \
-             hand-offs with this home, put that file into the builder's home, and have pbft recover run again"
-        );
-        return Err(Failure::new(ExitCode::Refused, "StaleProposal", message));
+        return Err(Error::StaleSuccessor { built_in, reached });
     }
-    print_warning(&format!(
+    warn(&format!(
         "the successor was built from epoch {built_in}, but the lost cluster reached epoch {reached}. It lacks the writes and the \
          settings since then: look for a newer backup, or repeat those changes afterwards"
     ));
     Ok(())
+}
+
+fn read_file(path: &Path) -> Result<String, Error> {
+    read_text(path, LIMIT).map_err(|error| Error::Unreadable(path.to_owned(), error))
 }
 
 pub fn operators_of(approvals: &[Approval]) -> Vec<ClientId> {

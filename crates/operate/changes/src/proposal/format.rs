@@ -1,6 +1,4 @@
 //! The contents of a proposal file, and their form as text.
-//!
-//! The fuzz target `proposals` compiles this file too, so it imports nothing from this crate.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,12 +22,16 @@ const CONTINUED: &str = "#  ";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
+    /// A change of the configuration.
     Change(Change),
+    /// The successor of a lost cluster.
     Succession(Box<Succession>),
+    /// A change of the store's policy.
     Policy(PolicyChange),
 }
 
 impl Subject {
+    /// The digest that operators sign, which is also the proposal's id.
     pub fn digest(&self) -> Digest {
         match self {
             Self::Change(change) => change.digest(),
@@ -39,7 +41,7 @@ impl Subject {
     }
 
     /// The cluster, epoch and configuration whose operators must sign.
-    pub(super) const fn target(&self) -> (Digest, Epoch, Digest) {
+    pub const fn target(&self) -> (Digest, Epoch, Digest) {
         match self {
             Self::Change(change) => (change.cluster, change.epoch, change.configuration),
             Self::Succession(succession) => (succession.cluster, succession.epoch, succession.configuration),
@@ -51,11 +53,37 @@ impl Subject {
 /// The contents of a proposal file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposal {
+    /// The thing that operators sign.
     pub subject: Subject,
+    /// The signatures. Reading a file does not verify them.
     pub approvals: Vec<Approval>,
     /// The warnings that the drafter got. No signature covers them.
     pub warnings: Vec<String>,
-    pub(super) hand_offs: Vec<HandOff>,
+    /// The hand-offs that lead to the proposal's epoch. [`Self::chain`] verifies them.
+    pub hand_offs: Vec<HandOff>,
+}
+
+/// The reason why a text is not a proposal.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FormatError {
+    /// It holds a secret key.
+    #[error("it holds a secret key, not a proposal")]
+    SecretKey,
+    /// It is not TOML, because of this mistake.
+    #[error("{0}. If mail has quoted or wrapped it, ask for it as an attachment")]
+    Syntax(String),
+    /// It is another kind of document.
+    #[error("it is not a proposal: pbft member, operator, change, account and recover write those")]
+    OtherDocument,
+    /// It has this format, which this release does not know.
+    #[error("it has format {0}: use the pbft that wrote it")]
+    UnknownFormat(i64),
+    /// A field is missing or invalid, as this text describes.
+    #[error("{0}")]
+    Field(String),
+    /// Its hand-offs cannot be decoded.
+    #[error("hand_offs is damaged: copy the file again")]
+    DamagedHandOffs,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -81,26 +109,29 @@ impl Proposal {
         Self { subject, approvals: Vec::new(), warnings: Vec::new(), hand_offs: chain.hand_offs().to_vec() }
     }
 
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    /// Parses the text of a file.
+    pub fn parse(text: &str) -> Result<Self, FormatError> {
         // Check before parsing, because a parser's message may quote the text.
         if text.contains("ed25519-secret:") || text.contains("PRIVATE KEY-----") {
-            return Err("it holds a secret key, not a proposal".to_owned());
+            return Err(FormatError::SecretKey);
         }
-        let malformed = |error| format!("{error}. If mail has quoted or wrapped it, ask for it as an attachment");
-        match parse_toml::<Version>(text).map_err(malformed)?.format {
-            None => return Err("it is not a proposal: pbft member, operator, change, account and recover write those".to_owned()),
+        let version: Version = parse_toml(text).map_err(|error| FormatError::Syntax(error.to_string()))?;
+        match version.format {
+            None => return Err(FormatError::OtherDocument),
             Some(format) if !(FIRST_FORMAT.into()..=POLICY_FORMAT.into()).contains(&format) => {
-                return Err(format!("it has format {format}: use the pbft that wrote it"));
+                return Err(FormatError::UnknownFormat(format));
             }
             Some(_) => {}
         }
-        let Document { hand_offs, subject, signatures, .. } = parse_toml(text).map_err(|error| error.to_string())?;
+        let Document { hand_offs, subject, signatures, .. } =
+            parse_toml(text).map_err(|error| FormatError::Field(error.to_string()))?;
         let bytes = STANDARD.decode(hand_offs.split_whitespace().collect::<String>()).ok();
-        let hand_offs = bytes.and_then(|bytes| codec::decode(&bytes).ok()).ok_or("hand_offs is damaged: copy the file again")?;
+        let hand_offs = bytes.and_then(|bytes| codec::decode(&bytes).ok()).ok_or(FormatError::DamagedHandOffs)?;
         Ok(Self { subject, approvals: signatures, warnings: read_warnings(text), hand_offs })
     }
 
-    pub(super) fn text(&self) -> Result<String, toml::ser::Error> {
+    /// The text that [`Self::parse`] reads. A file also describes a policy's edits in comments.
+    pub fn text(&self) -> Result<String, toml::ser::Error> {
         let digits = STANDARD.encode(codec::encode(&self.hand_offs));
         let lines: Vec<_> = digits.as_bytes().chunks(LINE_DIGITS).map(String::from_utf8_lossy).collect();
         let (subject, signatures) = (self.subject.clone(), self.approvals.clone());

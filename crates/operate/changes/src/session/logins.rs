@@ -1,9 +1,9 @@
 //! Checks what a change of the policy does to the protection that the policy does not show: passwords, and the clients' roles and keys (R28).
 
-use crate::membership::policy_warnings::{UNKNOWN_LOGINS, is_strict};
-use pbft_command::client_home::Cluster;
+use super::context::Session;
+use crate::explain::policy_warnings::{UNKNOWN_LOGINS, is_strict};
 use pbft_diagnosis::observer::Observer;
-use pbft_message::{ClientId, ClientRole, ClientStatus, Configuration, MembershipOperation, MembershipResult};
+use pbft_message::{ClientId, ClientRole, ClientStatus, Configuration};
 use pbft_services::kv::{Account, AccountEdit, AccountId, AccountStatus, Move, PolicyEdit, Transition};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,19 +21,20 @@ pub struct Logins {
 }
 
 impl Logins {
-    pub async fn fetch(cluster: &Cluster) -> Self {
-        let observer = Observer::of_client(cluster.client.clone(), cluster.addresses.clone(), cluster.timeout);
-        let claims = observer.accounts(cluster.timeout).await;
-        let head = cluster.client.chain().head().clone();
+    pub async fn fetch(session: &Session) -> Self {
+        let observer = Observer::of_client(session.client.clone(), Vec::new(), session.timeout);
+        let claims = observer.accounts(session.timeout).await;
+        let head = session.client.chain().head().clone();
         let accounts_with = |fact: fn(&AccountStatus) -> bool| {
             let support = |id: AccountId| claims.values().filter(|all| all.get(usize::from(id)).is_some_and(fact)).count();
             (0..=AccountId::MAX).filter(|id| support(*id) >= head.amended().weak_quorum()).collect()
         };
+        let pages = if head.is_operator(session.client.id()) { session.client_pages().await.ok() } else { None };
         Self {
             protected: accounts_with(|account| account.needs_login),
             with_users: accounts_with(|account| account.has_users),
             is_complete: claims.len() >= head.amended().quorum(),
-            clients: if head.is_operator(cluster.client.id()) { list_clients(cluster).await } else { None },
+            clients: pages.map(|pages| pages.into_iter().flatten().collect()),
         }
     }
 
@@ -117,20 +118,4 @@ fn bypassed_passwords(edit: &PolicyEdit, protected: &[&Account]) -> Option<Strin
     // The default account comes first, and says least about whose keys these are.
     let owner = &protected.iter().rfind(|account| account.keys_with(*right).overlaps(keys))?.name;
     Some(format!("{name} asks for no password, and can then {} {keys}, for which the users of {owner} need one", right.verb()))
-}
-
-async fn list_clients(cluster: &Cluster) -> Option<BTreeMap<ClientId, ClientStatus>> {
-    let mut all = BTreeMap::new();
-    let mut after = None;
-    loop {
-        let accepted = cluster.client.request(vec![MembershipOperation::List { after }.encode()]).await.ok()?;
-        let Ok(MembershipResult::Clients { clients, more }) = MembershipResult::decode(accepted.results.first()?) else {
-            return None;
-        };
-        after = clients.last().map(|(client, _)| *client).filter(|_| more);
-        all.extend(clients);
-        if after.is_none() {
-            return Some(all);
-        }
-    }
 }

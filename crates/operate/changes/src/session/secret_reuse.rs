@@ -1,12 +1,11 @@
 //! Refuses to seal a range with a secret that others may hold for another purpose (R38).
 
-use pbft_command::failure::Failure;
-use pbft_kv::{Error, Store};
-use pbft_process::ExitCode;
+use crate::error::Error;
+use pbft_kv::Store;
 use pbft_services::kv::{ApprovedAction, PolicyEdit, RegisterQuery, RegisterScope, SealedRange};
 
 /// All seals that the cluster's policy has had, oldest first.
-pub async fn past_seals(store: &Store) -> Result<Vec<SealedRange>, Error> {
+pub async fn past_seals(store: &Store) -> Result<Vec<SealedRange>, pbft_kv::Error> {
     let mut seals = Vec::new();
     for entry in store.register(RegisterQuery::new(RegisterScope::Cluster)).await? {
         if let ApprovedAction::Policy(record) = entry.action {
@@ -21,18 +20,13 @@ pub fn seals_in(edits: &[PolicyEdit]) -> impl Iterator<Item = &SealedRange> {
 }
 
 /// Checks that the secret of `new` has sealed no other range, and has not been replaced in its own. `earlier` is oldest first.
-pub fn check(new: &SealedRange, earlier: &[&SealedRange]) -> Result<(), Failure> {
+pub fn check(new: &SealedRange, earlier: &[&SealedRange]) -> Result<(), Error> {
     let newest_of_range = earlier.iter().rfind(|old| old.keys == new.keys);
     if newest_of_range.is_some_and(|old| old.secret == new.secret) {
         return Ok(());
     }
     let Some(old) = earlier.iter().rfind(|old| old.secret == new.secret) else { return Ok(()) };
-    let message = format!(
-        "the secret {} has sealed {} already, and whoever got it for that could read the new values too. Make a new secret with \
-         pbft secret create, or give --reuse-secret if that is intended. Nothing was changed",
-        new.secret, old.keys
-    );
-    Err(Failure::new(ExitCode::Refused, "SecretInUse", message))
+    Err(Error::SecretInUse(new.secret, old.keys.clone()))
 }
 
 #[cfg(test)]

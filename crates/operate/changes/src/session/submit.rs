@@ -1,15 +1,12 @@
 //! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
 
-use crate::doctor::observation::name_replicas;
-use crate::voters::able_voters;
-use pbft_client::Client;
-use pbft_command::client_home::client_failure;
-use pbft_command::failure::Failure;
+use crate::amend::repeat::newest_change;
+use crate::error::{ClusterError, Error};
+use pbft_client::{Client, ClientError};
 use pbft_crypto::{Signature, SignedDigest, verify};
-use pbft_message::{
-    Amendment, Chain, Change, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
-};
-use pbft_process::ExitCode;
+use pbft_diagnosis::doctor::observation::name_replicas;
+use pbft_diagnosis::voters::able_voters;
+use pbft_message::{Amendment, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -23,11 +20,14 @@ type Answers = BTreeMap<ReplicaId, Result<Signature, ChangeError>>;
 /// The attempt that made a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MadeBy {
+    /// This call.
     ThisAttempt,
+    /// An earlier call, perhaps by another client.
     EarlierAttempt,
 }
 
-/// Makes a change, reporting each step to `progress`. Each step has `time`.
+/// Makes a change, reporting each step to `progress`. Each step has `time`. With `force`, a quorum of the replicas
+/// must be ready for it, instead of all.
 ///
 /// A change is valid in one epoch only, so it takes effect once however often it is submitted.
 pub async fn submit_change(
@@ -36,38 +36,45 @@ pub async fn submit_change(
     force: bool,
     time: Duration,
     progress: impl Fn(&str),
-) -> Result<MadeBy, Failure> {
+) -> Result<MadeBy, ClusterError> {
     let change = signed.change.clone();
-    let Err(failure) = attempt_change(client, signed, force, time, &progress).await else { return Ok(MadeBy::ThisAttempt) };
+    let error = match attempt_change(client, signed, force, time, &progress).await {
+        Ok(()) => return Ok(MadeBy::ThisAttempt),
+        Err(ClusterError::Client(error)) if is_unconfirmed(&error, client) => ClusterError::Unconfirmed(error),
+        Err(error) => error,
+    };
     // The change that came first may be this very one. Only its hand-off can tell.
-    let is_overtaken = is_overtaken(&failure);
+    let is_overtaken = is_overtaken(&error);
     if is_overtaken {
         progress("a change was ordered before; waiting for its hand-off");
     }
     let next = Epoch(change.epoch.0.saturating_add(1));
     let chain = client.wait_for_epoch(next, if is_overtaken { time } else { Duration::ZERO }).await;
-    judge_attempt(failure, chain.map(|chain| newest_change(&chain, |made| *made == change).is_some()))
+    judge_attempt(error, chain.map(|chain| newest_change(&chain, |made| *made == change).is_some()))
+}
+
+/// Whether a request has failed for lack of answers, so that repeating it can help.
+fn is_unconfirmed(error: &ClientError, client: &Client) -> bool {
+    match error {
+        ClientError::NoQuorum { timestamp, .. } => timestamp.is_some() || !client.is_locked_out(),
+        _ => matches!(error, ClientError::NotSent | ClientError::OutcomeUnknown { .. } | ClientError::NoAgreement),
+    }
 }
 
 /// Whether an attempt failed because a change was ordered before it.
-fn is_overtaken(failure: &Failure) -> bool {
-    matches!(failure.code, "ChangePending" | "StaleProposal")
+fn is_overtaken(error: &ClusterError) -> bool {
+    matches!(error, ClusterError::Change(Error::Refused(ChangeError::Pending | ChangeError::Stale { .. })))
 }
 
 /// The outcome of a failed attempt. `is_made` says whether this change ended the epoch, and is `None` without a hand-off.
-fn judge_attempt(mut failure: Failure, is_made: Option<bool>) -> Result<MadeBy, Failure> {
+fn judge_attempt(error: ClusterError, is_made: Option<bool>) -> Result<MadeBy, ClusterError> {
+    let may_be_ordered = matches!(error, ClusterError::Unconfirmed(_) | ClusterError::Change(Error::HandOffPending));
     match is_made {
-        Some(true) if failure.exit == ExitCode::Unknown => return Ok(MadeBy::ThisAttempt),
-        Some(true) => return Ok(MadeBy::EarlierAttempt),
-        None if is_overtaken(&failure) => {
-            failure = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "a change is in progress, and it may be this one");
-        }
-        _ => {}
+        Some(true) if may_be_ordered => Ok(MadeBy::ThisAttempt),
+        Some(true) => Ok(MadeBy::EarlierAttempt),
+        None if is_overtaken(&error) => Err(Error::InProgress.into()),
+        _ => Err(error),
     }
-    if failure.exit == ExitCode::Unknown {
-        failure.message.push_str("; it is safe to repeat this command");
-    }
-    Err(failure)
 }
 
 async fn attempt_change(
@@ -76,9 +83,9 @@ async fn attempt_change(
     force: bool,
     time: Duration,
     progress: impl Fn(&str),
-) -> Result<(), Failure> {
+) -> Result<(), ClusterError> {
     let current = client.chain().head().clone();
-    let next = current.apply_signed(&signed).map_err(|error| refusal(&error))?;
+    let next = current.apply_signed(&signed)?;
     let amendment = signed.change.amendment.clone();
     let action = ClusterAction::Change(Box::new(signed));
     // After epoch 0 every replica has a build with epochs, so only new parameters, versions and quotas can leave one behind.
@@ -98,14 +105,12 @@ async fn attempt_change(
         return Ok(());
     }
     progress("the change is ordered; waiting for the hand-off");
-    client.wait_for_epoch(next.epoch(), time).await.map(drop).ok_or_else(|| {
-        let message = "the change is ordered and will take effect, but its hand-off has not arrived yet: see pbft member list";
-        Failure::new(ExitCode::Unknown, "HandOffPending", message)
-    })
+    client.wait_for_epoch(next.epoch(), time).await.ok_or(Error::HandOffPending)?;
+    Ok(())
 }
 
 /// Carries out an action other than a change, once all replicas are known to have a build for it.
-pub async fn submit_action(client: &Client, action: ClusterAction, time: Duration) -> Result<(), Failure> {
+pub async fn submit_action(client: &Client, action: ClusterAction, time: Duration) -> Result<(), ClusterError> {
     let current = client.chain().head().clone();
     let check = async |answers: &Answers| if current.epoch().0 == 0 { check_all_ready(answers, &current, None) } else { Ok(()) };
     let ready = collect_ready(client, &action, time, check).await?;
@@ -117,22 +122,22 @@ async fn collect_ready(
     client: &Client,
     action: &ClusterAction,
     time: Duration,
-    check: impl AsyncFn(&Answers) -> Result<(), Failure>,
-) -> Result<SignatureList, Failure> {
+    check: impl AsyncFn(&Answers) -> Result<(), Error>,
+) -> Result<SignatureList, Error> {
     let (began, current) = (Instant::now(), client.chain().head().clone());
     loop {
         let answers = client.readiness(action, time).await;
         if client.chain().epoch() > current.epoch() {
-            return Err(refusal(&ChangeError::Stale { proposed: current.epoch(), current: client.chain().epoch() }));
+            return Err(Error::Refused(ChangeError::Stale { proposed: current.epoch(), current: client.chain().epoch() }));
         }
         if let Some(objection) = shared_objection(&answers, &current).or_else(|| objection_to_rotation(&answers, action)) {
-            return Err(refusal(objection));
+            return Err(objection.clone().into());
         }
         let ready: SignatureList = answers.iter().filter_map(|(replica, answer)| Some((*replica, answer.clone().ok()?))).collect();
         let has_quorum = ready.len() >= current.amended().quorum();
         match check(&answers).await.and_then(|()| if has_quorum { Ok(()) } else { check_all_ready(&answers, &current, None) }) {
             Ok(()) => return Ok(ready),
-            Err(failure) if began.elapsed() >= time => return Err(failure),
+            Err(error) if began.elapsed() >= time => return Err(error),
             Err(_) => sleep(RETRY_INTERVAL).await,
         }
     }
@@ -162,7 +167,7 @@ async fn check_running(
     current: &Configuration,
     next: &Configuration,
     time: Duration,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     let reports = client.prompt_reports(time).await.into_iter().filter_map(|(id, report)| Some((id, report?))).collect();
     check_quorum_stays(able_voters(&reports, &client.chain()).into_iter().collect(), answers, current, next)
 }
@@ -172,7 +177,7 @@ fn check_quorum_stays(
     answers: &Answers,
     current: &Configuration,
     next: &Configuration,
-) -> Result<(), Failure> {
+) -> Result<(), Error> {
     // A replica that objects stops after the change.
     running.retain(|replica| answers.get(replica).is_some_and(Result::is_ok));
     let stays = |replica: &ReplicaId| next.current_id(current.epoch(), *replica).is_some();
@@ -180,57 +185,37 @@ fn check_quorum_stays(
     if staying >= quorum {
         return Ok(());
     }
-    let absent = name_replicas(current.amended().replica_ids().filter(|replica| stays(replica) && !running.contains(replica)));
-    let message = format!(
-        "this change would stop the cluster: only {staying} running replicas would be left to vote, and a quorum would be {quorum}. \
-         First start or replace {absent}, and wait until pbft doctor finds nothing. Nothing was changed"
-    );
-    Err(Failure::new(ExitCode::Refused, "WouldLoseQuorum", message))
+    let absent = current.amended().replica_ids().filter(|replica| stays(replica) && !running.contains(replica)).collect();
+    Err(Error::WouldLoseQuorum { staying, quorum, absent })
 }
 
 /// Refuses if any replica but the one that leaves has not signed READY.
-fn check_all_ready(answers: &Answers, current: &Configuration, leaver: Option<ReplicaId>) -> Result<(), Failure> {
-    let problem = |replica: ReplicaId| match answers.get(&replica) {
-        Some(Ok(_)) => None,
-        Some(Err(objection)) => Some(format!("replica {replica} objects: {objection}")),
-        None => Some(format!("replica {replica} does not answer")),
-    };
-    let problems: Vec<String> =
-        current.amended().replica_ids().filter(|replica| Some(*replica) != leaver).filter_map(problem).collect();
-    if problems.is_empty() {
-        return Ok(());
+fn check_all_ready(answers: &Answers, current: &Configuration, leaver: Option<ReplicaId>) -> Result<(), Error> {
+    let mut unready = Vec::new();
+    for replica in current.amended().replica_ids().filter(|replica| Some(*replica) != leaver) {
+        match answers.get(&replica) {
+            Some(Ok(_)) => {}
+            Some(Err(objection)) => unready.push((replica, Some(objection.clone()))),
+            None => unready.push((replica, None)),
+        }
     }
-    let message = format!(
-        "{}. A replica that cannot follow stops voting, so all must be ready; with --force a quorum suffices for a change. \
-         Nothing was changed",
-        problems.join("; ")
-    );
-    Err(Failure::new(ExitCode::Refused, "NotReady", message))
+    if unready.is_empty() { Ok(()) } else { Err(Error::NotReady(unready)) }
 }
 
-async fn order(client: &Client, action: ClusterAction, ready: SignatureList, time: Duration) -> Result<(), Failure> {
+async fn order(client: &Client, action: ClusterAction, ready: SignatureList, time: Duration) -> Result<(), ClusterError> {
     let current = client.chain().head().clone();
-    if client.apply(action.clone(), ready).await.map_err(|error| client_failure(client, &error))? {
+    if client.apply(action.clone(), ready).await? {
         return Ok(());
     }
     // Something else was ordered since the replicas signed. They now know the reason.
-    Err(refusal(shared_objection(&client.readiness(&action, time).await, &current).unwrap_or(&ChangeError::Pending)))
-}
-
-/// The failure for a change that is refused.
-pub fn refusal(error: &ChangeError) -> Failure {
-    Failure::new(ExitCode::Refused, error.name(), format!("{error}. Nothing was changed"))
-}
-
-/// The newest change in the chain that `matches` accepts.
-pub fn newest_change(chain: &Chain, matches: impl Fn(&Change) -> bool) -> Option<&Change> {
-    chain.hand_offs().iter().rev().map(|hand_off| &hand_off.change.change).find(|change| matches(change))
+    let answers = client.readiness(&action, time).await;
+    Err(shared_objection(&answers, &current).cloned().unwrap_or(ChangeError::Pending).into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::healthy;
+    use pbft_diagnosis::doctor::fixture::healthy;
 
     #[test]
     fn r22_only_the_holder_of_the_new_keys_can_object_to_its_replacement() {
@@ -251,23 +236,23 @@ mod tests {
         let members = Configuration::of_genesis(healthy().genesis);
         let running = [0, 1, 2].map(ReplicaId);
         let mut answers = Answers::from(running.map(|replica| (replica, Ok(Signature::from_bytes([0; 64])))));
-        assert_eq!(check_quorum_stays(running.into(), &answers, &members, &members), Ok(()));
+        check_quorum_stays(running.into(), &answers, &members, &members).unwrap();
         answers.insert(ReplicaId(2), Err(ChangeError::Pending));
-        let failure = check_quorum_stays(running.into(), &answers, &members, &members).unwrap_err();
-        assert!(failure.message.contains("First start or replace replicas 2 and 3"), "{failure:?}");
+        let error = check_quorum_stays(running.into(), &answers, &members, &members).unwrap_err();
+        assert!(error.to_string().contains("First start or replace replicas 2 and 3"), "{error}");
     }
 
     #[test]
     fn r22_a_change_is_reported_as_refused_only_if_it_cannot_be_the_one_in_progress() {
-        let pending = refusal(&ChangeError::Pending);
-        assert_eq!(judge_attempt(pending.clone(), Some(true)), Ok(MadeBy::EarlierAttempt));
-        assert_eq!(judge_attempt(pending.clone(), Some(false)), Err(pending.clone()));
+        let judge = |error: ClusterError, is_made| judge_attempt(error, is_made).map_err(|error| error.to_string());
+        let refusal = |error: &ChangeError| Err(format!("{error}. Nothing was changed"));
+        assert_eq!(judge(ChangeError::Pending.into(), Some(true)), Ok(MadeBy::EarlierAttempt));
+        assert_eq!(judge(ChangeError::Pending.into(), Some(false)), refusal(&ChangeError::Pending));
         let message = "a change is in progress, and it may be this one; it is safe to repeat this command";
-        assert_eq!(judge_attempt(pending, None), Err(Failure::new(ExitCode::Unknown, "OutcomeUnknown", message)));
+        assert_eq!(judge(ChangeError::Pending.into(), None), Err(message.to_owned()));
 
-        let timeout = Failure::new(ExitCode::Unknown, "OutcomeUnknown", "no answer");
-        assert_eq!(judge_attempt(timeout, Some(true)), Ok(MadeBy::ThisAttempt));
-        let invalid = refusal(&ChangeError::Invalid("too few replicas".into()));
-        assert_eq!(judge_attempt(invalid.clone(), None), Err(invalid));
+        assert_eq!(judge(ClusterError::Unconfirmed(ClientError::NoAgreement), Some(true)), Ok(MadeBy::ThisAttempt));
+        let invalid = ChangeError::Invalid("too few replicas".into());
+        assert_eq!(judge(invalid.clone().into(), None), refusal(&invalid));
     }
 }

@@ -1,47 +1,67 @@
 //! Withdraws an operator's approval of a change, so that no copy of its signature counts any longer (R36).
 
-use pbft_command::client_home::Cluster;
-use pbft_command::failure::Failure;
-use pbft_command::signing_key::SigningKey;
-use pbft_diagnosis::postings::Postings;
-use pbft_message::{ClientId, ClusterOperation, PostedChange, WithdrawalError, codec};
-use pbft_process::ExitCode;
+use super::context::Session;
+use super::outcome::Posted;
+use super::pending::Pending;
+use crate::error::{ClusterError, Error};
+use crate::proposal::file::operators_of;
+use crate::proposal::format::{Proposal, Subject};
+use pbft_crypto::Digest;
+use pbft_message::{ChangeError, ClientId, ClusterOperation, PostedChange, WithdrawalError, codec};
 use std::path::Path;
 
 /// The operators that have withdrawn from a change. It is `None` if the cluster's versions have no withdrawals.
 type Answer = Option<Result<Vec<ClientId>, WithdrawalError>>;
 
-/// Makes this operator's signature void, and removes it from the posted proposals. Returns the number of approvals that are left.
-pub async fn withdraw(cluster: &Cluster, home: &Path, change: PostedChange) -> Result<usize, Failure> {
-    let answer = set_withdrawn(cluster, &change, true).await?;
-    let is_void = answer.transpose().map_err(not_withdrawn)?.is_some();
-    let id = change.digest();
-    let key = SigningKey::of_home(home)?;
-    let postings = Postings::post(&cluster.client, &key, change, Vec::new(), cluster.timeout).await?;
-    if !is_void {
-        return Err(not_withdrawn(
-            "the replicas no longer list your approval, but with this cluster's versions a copy of it still counts. Upgrade the \
-             replicas and run pbft change version --protocol-version 3, which also makes this proposal stale",
-        ));
+impl Session {
+    /// Withdraws this operator's approval of a posted proposal. Returns the proposal's remaining approvals.
+    pub async fn withdraw_posted(&self, id: Digest) -> Result<Posted, ClusterError> {
+        let all = Pending::fetch(self).await?;
+        let pending = all.find(id)?;
+        if !operators_of(&pending.approvals).contains(&self.client.id()) {
+            return Err(Error::NotApproved.into());
+        }
+        self.withdraw(pending.change.clone()).await
     }
-    let left = postings.pending(cluster.client.chain().head()).remove(&id);
-    Ok(left.map_or(0, |pending| pending.approvals.len()))
-}
 
-/// Undoes any earlier withdrawal of this operator, whose new signature has the same bytes as the old one. Returns the operators that
-/// have withdrawn.
-pub async fn reinstate(cluster: &Cluster, change: &PostedChange) -> Result<Vec<ClientId>, Failure> {
-    let answer = set_withdrawn(cluster, change, false).await?;
-    // If the change is stale, posting or submitting it gives the exact reason.
-    Ok(answer.and_then(Result::ok).unwrap_or_default())
-}
+    /// Withdraws this operator's approval of the proposal in a file, which need not be posted.
+    pub async fn withdraw_file(&self, file: &Path) -> Result<Posted, ClusterError> {
+        let own = self.client.id();
+        if !self.current_chain().await?.head().is_operator(own) {
+            return Err(ChangeError::NotAnOperator(own).into());
+        }
+        let change = match Proposal::read(file)?.subject {
+            Subject::Change(change) => PostedChange::Configuration(change),
+            Subject::Policy(change) => PostedChange::Policy(change),
+            Subject::Succession(_) => return Err(Error::WithdrawnSuccession.into()),
+        };
+        self.withdraw(change).await
+    }
 
-async fn set_withdrawn(cluster: &Cluster, change: &PostedChange, is_withdrawn: bool) -> Result<Answer, Failure> {
-    let operation = ClusterOperation::SetWithdrawn { change: change.clone(), is_withdrawn };
-    let accepted = cluster.client.request(vec![operation.encode()]).await.map_err(|error| cluster.failure(&error))?;
-    Ok(accepted.results.first().and_then(|result| codec::decode(result).ok()))
-}
+    /// Makes this operator's signature void, and removes it from the posted proposals.
+    async fn withdraw(&self, change: PostedChange) -> Result<Posted, ClusterError> {
+        let answer = self.set_withdrawn(&change, true).await?;
+        let is_void = answer.transpose().map_err(Error::NotWithdrawn)?.is_some();
+        let digest = change.digest();
+        let postings = self.post(change, Vec::new()).await?;
+        if !is_void {
+            return Err(Error::StillCounts.into());
+        }
+        let left = postings.pending(self.client.chain().head()).remove(&digest);
+        Ok(Posted { digest, signatures: left.map_or(0, |pending| pending.approvals.len()) })
+    }
 
-pub fn not_withdrawn(reason: impl std::fmt::Display) -> Failure {
-    Failure::new(ExitCode::Refused, "NotWithdrawn", reason)
+    /// Undoes any earlier withdrawal of this operator, whose new signature has the same bytes as the old one. Returns the operators
+    /// that have withdrawn.
+    pub(super) async fn reinstate(&self, change: &PostedChange) -> Result<Vec<ClientId>, ClusterError> {
+        let answer = self.set_withdrawn(change, false).await?;
+        // If the change is stale, posting or submitting it gives the exact reason.
+        Ok(answer.and_then(Result::ok).unwrap_or_default())
+    }
+
+    async fn set_withdrawn(&self, change: &PostedChange, is_withdrawn: bool) -> Result<Answer, ClusterError> {
+        let operation = ClusterOperation::SetWithdrawn { change: change.clone(), is_withdrawn };
+        let accepted = self.client.request(vec![operation.encode()]).await?;
+        Ok(accepted.results.first().and_then(|result| codec::decode(result).ok()))
+    }
 }

@@ -2,10 +2,10 @@
 
 use super::faults::WAIT_TIMEOUT;
 use super::testbed::{MAX_REPLICAS, Member, Testbed, unused_port};
+use pbft_changes::submit_change;
 use pbft_command::client_home::{connect, load_client_home, read_toml};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_diagnosis::submit_change::submit_change;
 use pbft_files::Limit;
 use pbft_live_view::server::ControlError;
 use pbft_localnet::{Keys, write_replica_home};
@@ -72,6 +72,7 @@ impl Testbed<'_, '_> {
             // All replicas run this build, so a quorum's READY suffices.
             submit_change(&operator, signed, true, STEP_TIMEOUT, |step| self.set_busy(&format!("Changing the members: {step}")))
                 .await
+                .map_err(Failure::io)
         };
         let (result, epoch) = (change.await, operator.chain().epoch());
         tokio::spawn(operator.close());

@@ -1,0 +1,256 @@
+//! `pbft client add|name|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
+
+use super::key;
+use crate::public_keys::KeysFile;
+use crate::session::with_session;
+use clap::{Subcommand, ValueEnum};
+use pbft_ceremony::{Names, with_name};
+use pbft_changes::{ClientSelector, ListedClient, MIN_KEY_DIGITS, membership_error_name, parse_client_name, role_name};
+use pbft_command::client_home::ClientOptions;
+use pbft_command::failure::Failure;
+use pbft_command::output::{print_table, print_text};
+use pbft_crypto::PublicKey;
+use pbft_message::{ClientEntry, ClientId, ClientRole, MAX_NAME_BYTES, MembershipResult};
+use pbft_options::home_names;
+use pbft_process::{ExitCode, escape};
+use serde::Serialize;
+use std::path::{Path, PathBuf};
+
+/// Add, name, revoke and list clients, and rotate their keys (operators only).
+#[derive(clap::Args)]
+pub struct ClientCommand {
+    #[command(subcommand)]
+    command: ClientSubcommand,
+}
+
+#[derive(Subcommand)]
+enum ClientSubcommand {
+    Add(Add),
+    Name(Name),
+    Revoke(Revoke),
+    Rotate(Rotate),
+    List(List),
+}
+
+/// Authorise a new client.
+///
+/// The change takes effect at all replicas, starting with the next request.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\
+        \n  pbft keygen --output new > new.toml\
+        \n  pbft client add new.toml --home net/operator\
+        \n  pbft client add --role read new.toml --home net/operator")]
+struct Add {
+    /// The client's card, or its public keys as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
+    keys: PathBuf,
+    /// The client's permissions: read (read only) or write (read and write).
+    #[arg(long, value_enum, default_value = "write")]
+    role: RoleName,
+    /// A name for the client, as `pbft client name` sets it.
+    #[arg(long, value_parser = parse_client_name)]
+    name: Option<String>,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Give a client or operator a name, or change it. `pbft client list` shows it, and `pbft client revoke` accepts it.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft client name SIGNING-KEY shop --home net/operator")]
+struct Name {
+    #[arg(help = format!("The client's signing key, a unique prefix of at least {MIN_KEY_DIGITS} digits, or its present name"))]
+    signing_key: ClientSelector,
+    #[arg(help = format!("Up to {MAX_NAME_BYTES} ASCII letters, digits and characters from -_.@"))]
+    #[arg(value_parser = parse_client_name)]
+    name: String,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Revoke a client.
+///
+/// The change takes effect starting with the next request. To regain access, the client's owner must be added with new keys. Only where
+/// changes need several operators, and from store version 4 on, can they readmit it together, with `pbft account grant NAME --key`.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
+struct Revoke {
+    #[arg(help = format!(
+        "The client's signing key as shown by `pbft client list`, a unique prefix of at least {MIN_KEY_DIGITS} digits, or \
+         its name"
+    ))]
+    signing_key: ClientSelector,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// Replace the transport key of a client, or this operator's own.
+///
+/// The change takes effect starting with the next request. Connections that use the old key are closed.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft client rotate new.toml --home net/operator")]
+struct Rotate {
+    /// File with the signing key and the new public transport key, as printed by `pbft key rotate-transport`.
+    keys: PathBuf,
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+/// List the clients, suspended and revoked ones included.
+#[derive(clap::Args)]
+#[command(after_help = "Example:\n  pbft client list --home net/operator")]
+struct List {
+    #[command(flatten)]
+    client: ClientOptions,
+}
+
+#[derive(Clone, Copy, ValueEnum)]
+enum RoleName {
+    Read,
+    Write,
+}
+
+#[derive(Serialize)]
+struct Done {
+    ok: bool,
+    client: ClientId,
+    /// Whether an earlier command had the effect.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    already_done: bool,
+}
+
+impl Done {
+    const fn new(client: ClientId) -> (Self, ExitCode) {
+        (Self { ok: true, client, already_done: false }, ExitCode::Yes)
+    }
+}
+
+#[derive(Serialize)]
+struct Listed {
+    ok: bool,
+    clients: Vec<Row>,
+}
+
+#[derive(Serialize)]
+struct Row {
+    client: ClientId,
+    /// read, write, operator or revoked.
+    role: &'static str,
+    /// Whether an account still lists this revoked client, so that the operators can readmit it.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    suspended: bool,
+    transport_key: Option<PublicKey>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<String>,
+    /// The organisation whose card lists the signing key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    organisation: Option<String>,
+}
+
+impl ClientCommand {
+    pub fn run(self) -> ExitCode {
+        match self.command {
+            ClientSubcommand::Add(add) => {
+                let shown = |done: &Done| print_text(&format!("client {} is authorised", done.client));
+                add.client.format.end(add.add(), shown)
+            }
+            ClientSubcommand::Name(Name { signing_key, name, client: options }) => {
+                let named = with_session(&options, home_names(&options.home), async |session| {
+                    session.name_client(&signing_key, &name).await
+                });
+                let shown = |done: &Done| print_text(&format!("client {} is named {name}", done.client));
+                options.format.end(named.map(Done::new), shown)
+            }
+            ClientSubcommand::Revoke(revoke) => {
+                let shown = |done: &Done| print_text(&format!("client {} is revoked", done.client));
+                revoke.client.format.end(revoke.revoke(), shown)
+            }
+            ClientSubcommand::Rotate(rotate) => {
+                let shown = |done: &Done| {
+                    print_text(&format!(
+                        "{}client {} has a new transport key; run `pbft key rotate-transport --finish` on that client to use it",
+                        if done.already_done { "already done: " } else { "" },
+                        done.client
+                    ))
+                };
+                rotate.client.format.end(rotate.rotate(), shown)
+            }
+            ClientSubcommand::List(list) => list.client.format.end(list.list(), show),
+        }
+    }
+}
+
+impl Add {
+    fn add(&self) -> Result<(Done, ExitCode), Failure> {
+        let entry = read_entry(&self.keys)?;
+        let role = match self.role {
+            RoleName::Read => ClientRole::Read,
+            RoleName::Write => ClientRole::Write,
+        };
+        with_session(&self.client, Names::default(), async |session| session.add_client(&entry, role, self.name.as_deref()).await)?;
+        Ok(Done::new(entry.signing_key))
+    }
+}
+
+impl Revoke {
+    fn revoke(&self) -> Result<(Done, ExitCode), Failure> {
+        let names = home_names(&self.client.home);
+        with_session(&self.client, names, async |session| session.revoke_client(&self.signing_key).await).map(Done::new)
+    }
+}
+
+impl Rotate {
+    fn rotate(&self) -> Result<(Done, ExitCode), Failure> {
+        let entry = read_entry(&self.keys)?;
+        let rotated = with_session(&self.client, Names::default(), async |session| session.rotate_client(&entry).await);
+        let already_done = rotated.or_else(|failure| {
+            // An operator that rotates its own key is disconnected and may miss the reply. If the new key connects, it worked.
+            let is_in_effect = (failure.exit == ExitCode::Unknown || failure.code == "ConnectionRefused")
+                && key::is_next_key(&self.client.home, entry.transport_key)
+                && key::check_next_key(&self.client).is_ok();
+            if is_in_effect { Ok(failure.exit != ExitCode::Unknown) } else { Err(failure) }
+        })?;
+        Ok((Done { ok: true, client: entry.signing_key, already_done }, ExitCode::Yes))
+    }
+}
+
+impl List {
+    fn list(&self) -> Result<(Listed, ExitCode), Failure> {
+        let clients = with_session(&self.client, home_names(&self.client.home), async |session| session.clients().await)?;
+        Ok((Listed { ok: true, clients: clients.into_iter().map(Row::new).collect() }, ExitCode::Yes))
+    }
+}
+
+impl Row {
+    fn new(ListedClient { client, status, is_suspended, name, organisation }: ListedClient) -> Self {
+        Self {
+            client,
+            role: role_name(&status),
+            suspended: is_suspended,
+            transport_key: status.transport_key(),
+            name,
+            organisation,
+        }
+    }
+}
+
+/// Reads a client's public keys from a file.
+pub fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
+    KeysFile::read(file, pbft_ceremony::Role::Client).map(|file| file.keys.into())
+}
+
+/// The error code and message, if the encoded result is a refused membership operation.
+pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
+    match MembershipResult::decode(result) {
+        Ok(MembershipResult::Refused(error)) => Some((membership_error_name(&error), error.to_string())),
+        _ => None,
+    }
+}
+
+fn show(listed: &Listed) {
+    let key = |key: Option<PublicKey>| key.map_or_else(String::new, |key| key.to_string());
+    let rows = listed.clients.iter().map(|row| {
+        let client = with_name(row.client, row.organisation.as_deref());
+        let role = if row.suspended { "suspended" } else { row.role };
+        [client, escape(row.name.as_deref().unwrap_or_default()), role.to_owned(), key(row.transport_key)]
+    });
+    print_table(&["client", "name", "role", "transport key"], rows);
+}

@@ -1,0 +1,79 @@
+//! Posts a change of the configuration, writes it to a proposal file, or makes it if it has enough signatures (R22).
+
+use super::approve::Approved;
+use super::context::{Route, Session};
+use super::outcome::{Outcome, State};
+use super::submit::{MadeBy, submit_change};
+use crate::amend::repeat::{Intent, Stage, newest_change};
+use crate::error::ClusterError;
+use crate::explain::describe::Description;
+use crate::explain::liars::Liars;
+use crate::proposal::format::{Proposal, Subject};
+use pbft_message::{Approval, Chain, Change, PostedChange, SignedChange};
+use std::path::Path;
+
+impl Session {
+    /// Proposes a change to the newest epoch of `chain`. With `force`, a quorum of the replicas must be ready for it, instead of all.
+    pub async fn propose(&self, intent: Intent, chain: &Chain, route: &Route, force: bool) -> Result<Outcome, ClusterError> {
+        let current = chain.head();
+        let change = match intent {
+            Intent::Make(amendment) => current.propose(amendment),
+            Intent::Done(change) => return Ok(Outcome::of_repeat(change, chain, &self.names)?),
+        };
+        current.apply(&change)?.check_hazards()?;
+        let mut description = Description::of(&Subject::Change(change.clone()), chain)?;
+        if Liars::matter_to(&change.amendment) && !self.client.connected().is_empty() {
+            let liars = Liars::fetch(&self.client, self.timeout).await;
+            liars.explain(&mut description, &change.amendment, current, &self.names.following(chain));
+        }
+        if !self.writes_file(route, chain) {
+            return self.approve_change(change, &[], chain, description, force).await;
+        }
+        let mut proposal = Proposal::new(Subject::Change(change), chain);
+        // An offline signer cannot ask for evidence.
+        let offline = Description::of(&proposal.subject, chain)?.warnings;
+        proposal.warnings = description.warnings.iter().filter(|warning| !offline.contains(warning)).cloned().collect();
+        let default = format!("proposal-{}.toml", chain.epoch().0.saturating_add(1));
+        let file = route.file().unwrap_or(Path::new(&default));
+        proposal.create(file)?;
+        Ok(Outcome::of_change(State::Written(file.to_owned()), description, chain, &self.names))
+    }
+
+    /// Approves a change to the newest epoch of `chain`, and submits it if it then has enough signatures.
+    pub(super) async fn approve_change(
+        &self,
+        change: Change,
+        offline: &[Approval],
+        chain: &Chain,
+        mut description: Description,
+        force: bool,
+    ) -> Result<Outcome, ClusterError> {
+        self.announce_warnings(&mut description);
+        match self.add_approval(PostedChange::Configuration(change.clone()), offline).await {
+            Ok(Approved::Fully(approvals)) => self.make_change(SignedChange { change, approvals }, chain, description, force).await,
+            Ok(Approved::Partly(posted)) => Ok(Outcome::of_change(State::Posted(posted), description, chain, &self.names)),
+            // Another operator gave the last approval meanwhile.
+            Err(_) if newest_change(&self.client.chain(), |made| *made == change).is_some() => {
+                Ok(Outcome::of_repeat(change, chain, &self.names)?)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Submits a change to the newest epoch of `chain`.
+    pub(super) async fn make_change(
+        &self,
+        signed: SignedChange,
+        chain: &Chain,
+        description: Description,
+        force: bool,
+    ) -> Result<Outcome, ClusterError> {
+        let change = signed.change.clone();
+        self.removals.record(&change, Stage::Sent);
+        let (state, made) = match submit_change(&self.client, signed, force, self.timeout, &self.progress).await? {
+            MadeBy::ThisAttempt => (State::Applied, Some(change)),
+            MadeBy::EarlierAttempt => (State::AlreadyDone, None),
+        };
+        Ok(Outcome { made, ..Outcome::of_change(state, description, chain, &self.names) })
+    }
+}

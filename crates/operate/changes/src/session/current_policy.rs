@@ -1,0 +1,142 @@
+//! Checks and describes edits of the store's policy, and writes them to a proposal file (R28).
+
+use super::context::Session;
+use super::logins::Logins;
+use super::outcome::{Outcome, State};
+use super::secret_reuse::{self, seals_in};
+use crate::error::{ClusterError, Error};
+use crate::explain::describe::Description;
+use crate::explain::policy_text::{edit_text, edits_of};
+use crate::explain::policy_warnings::{Assessment, assess, first_policy};
+use crate::explain::signers::Signers;
+use crate::proposal::format::{Proposal, Subject};
+use pbft_ceremony::Names;
+use pbft_message::{Chain, Configuration, PolicyChange, codec};
+use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, is_store};
+use std::path::Path;
+
+/// The edits that an operator asks for.
+#[derive(Clone, Debug)]
+pub struct PolicyRequest {
+    /// The edits, in the order in which they apply.
+    pub edits: Vec<PolicyEdit>,
+    /// Whether a range may be sealed with a secret that has been used before.
+    pub may_reuse_secret: bool,
+}
+
+impl PolicyRequest {
+    pub(super) fn needs_new_secret(&self) -> bool {
+        !self.may_reuse_secret && seals_in(&self.edits).next().is_some()
+    }
+
+    pub(super) fn check_secrets<'a>(&self, earlier: impl Iterator<Item = &'a SealedRange>) -> Result<(), Error> {
+        if self.may_reuse_secret {
+            return Ok(());
+        }
+        let earlier: Vec<&SealedRange> = earlier.collect();
+        seals_in(&self.edits).try_for_each(|new| secret_reuse::check(new, &earlier))
+    }
+}
+
+/// The state to which edits of the policy apply.
+pub struct CurrentPolicy {
+    pub(super) chain: Chain,
+    pub(super) policy: Policy,
+    logins: Logins,
+    /// The seals against which a new one is checked, oldest first. They are fetched only when needed.
+    pub(super) past_seals: Vec<SealedRange>,
+}
+
+impl CurrentPolicy {
+    /// The policy of a cluster that is not running yet.
+    pub fn first(chain: Chain) -> Self {
+        Self { policy: first_policy(chain.head()), chain, logins: Logins::default(), past_seals: Vec::new() }
+    }
+
+    /// Whether the cluster's service has a policy.
+    pub(super) fn exists(configuration: &Configuration) -> bool {
+        is_store(configuration.amended()) && configuration.service_version() >= ACCESS_STORE_VERSION
+    }
+
+    pub(super) async fn fetch(session: &Session) -> Result<Self, ClusterError> {
+        require_store(session.client.chain().head())?;
+        let chain = session.current_chain().await?;
+        let report = session.store().policy().await?;
+        Ok(Self { chain, policy: report.policy, logins: Logins::fetch(session).await, past_seals: Vec::new() })
+    }
+
+    /// Writes a proposal to `file`, by default `policy-REVISION.toml`. If that holds an unsigned one, the edits are added to it.
+    pub fn write(&self, request: &PolicyRequest, file: Option<&Path>, names: &Names) -> Result<Outcome, Error> {
+        let default = format!("policy-{}.toml", self.policy.revision.saturating_add(1));
+        let file = file.unwrap_or(Path::new(&default));
+        let earlier = if file.is_file() { self.unsigned_edits(file)? } else { Vec::new() };
+        request.check_secrets(self.past_seals.iter().chain(seals_in(&earlier)))?;
+        let edits = [earlier.as_slice(), &request.edits].concat();
+        // The file keeps these warnings while others sign it.
+        let mut description = self.check(&edits, &Signers::default())?;
+        let mut proposal = Proposal::new(Subject::Policy(self.change(&edits)), &self.chain);
+        proposal.warnings.clone_from(&description.warnings);
+        if earlier.is_empty() {
+            proposal.create(file)?;
+        } else {
+            proposal.update(file)?;
+            let summary = format!("After the {} edits that the proposal holds already:", earlier.len());
+            description.effects.splice(..earlier.len(), [summary]);
+        }
+        Ok(self.outcome(State::Written(file.to_owned()), description, names))
+    }
+
+    /// The edits of a proposal to which more may be added.
+    fn unsigned_edits(&self, file: &Path) -> Result<Vec<PolicyEdit>, Error> {
+        let Proposal { subject, approvals, .. } = Proposal::read(file)?;
+        match subject {
+            _ if !approvals.is_empty() => Err(Error::SignedAlready(file.to_owned())),
+            Subject::Policy(change) if change.check_target(self.chain.head(), self.policy.revision).is_ok() => edits_of(&change),
+            _ => Err(Error::OtherSubject(file.to_owned())),
+        }
+    }
+
+    pub(super) fn change(&self, edits: &[PolicyEdit]) -> PolicyChange {
+        PolicyChange::new(self.chain.head(), self.policy.revision, codec::encode(&edits))
+    }
+
+    pub(super) fn outcome(&self, state: State, description: Description, names: &Names) -> Outcome {
+        Outcome::of_policy(state, description, self.policy.revision.saturating_add(1), &self.chain, names)
+    }
+
+    /// Whether a change is for an earlier revision.
+    pub(super) const fn has_passed(&self, change: &PolicyChange) -> bool {
+        change.revision < self.policy.revision
+    }
+
+    /// Describes a change with all its warnings, including those that an offline signer cannot work out.
+    pub(super) fn describe(&self, change: &PolicyChange, signers: &Signers) -> Result<Description, Error> {
+        change.check_target(self.chain.head(), self.policy.revision).map_err(Error::OtherPolicy)?;
+        self.check(&edits_of(change)?, signers)
+    }
+
+    /// Checks edits as the replicas will, and describes them.
+    pub(super) fn check(&self, edits: &[PolicyEdit], signers: &Signers) -> Result<Description, Error> {
+        let configuration = self.chain.head();
+        let (members, settings) = (configuration.amended(), configuration.service_settings());
+        let needed_version = edits.iter().map(PolicyEdit::first_store_version).max().unwrap_or(ACCESS_STORE_VERSION);
+        if settings.version < needed_version {
+            return Err(Error::UnsupportedEdit);
+        }
+        if members.operators.is_empty() {
+            return Err(Error::NoPolicySigners);
+        }
+        let next = self.policy.edited(edits, settings.quota_bytes, members.service.max_result_bytes).map_err(Error::BadEdits)?;
+        let transition = Transition { before: &self.policy, after: &next, edits };
+        let Assessment { agreed, mut warnings } = assess(&transition, configuration, signers);
+        warnings.extend(self.logins.check(&transition, configuration).map_err(Error::LosesLogin)?);
+        let effects = edits.iter().map(edit_text).chain(agreed.iter().map(|effect| format!("Agreed: {effect}."))).collect();
+        Ok(Description { effects, warnings })
+    }
+}
+
+/// Keeps the store's commands from reaching another service.
+pub(super) fn require_store(configuration: &Configuration) -> Result<(), Error> {
+    let genesis = configuration.genesis();
+    if is_store(genesis) { Ok(()) } else { Err(Error::NoStore(genesis.service.name.clone())) }
+}

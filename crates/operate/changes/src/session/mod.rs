@@ -1,0 +1,17 @@
+//! The steps that need the cluster (R22, R36).
+
+mod approve;
+mod change;
+pub mod clients;
+pub mod context;
+pub mod current_policy;
+mod logins;
+pub mod outcome;
+pub mod pending;
+mod policy;
+mod post;
+mod respond;
+pub mod secret_reuse;
+pub mod submit;
+mod suspend;
+mod withdraw;

@@ -1,0 +1,153 @@
+//! Posts a change of the policy, or makes it if it has enough signatures (R28).
+
+use super::approve::Approved;
+use super::context::{Route, Session};
+use super::current_policy::{CurrentPolicy, PolicyRequest};
+use super::outcome::{Outcome, State};
+use super::secret_reuse::past_seals;
+use crate::error::{ClusterError, Error};
+use crate::explain::describe::Description;
+use crate::explain::policy_text::{edit_text, edits_of};
+use crate::explain::signers::Signers;
+use crate::proposal::file::operators_of;
+use crate::proposal::format::Proposal;
+use pbft_client::ClientError;
+use pbft_crypto::Digest;
+use pbft_kv::SEALING_DELAY;
+use pbft_message::{Approval, PolicyChange, PolicyRefusal, PostedChange};
+use pbft_process::{CodedError, ExitCode};
+use pbft_services::kv::{ApprovedAction, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope};
+use std::time::Duration;
+use tokio::time::sleep;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+impl Session {
+    /// Proposes edits of the current policy.
+    pub async fn propose_policy(&self, request: &PolicyRequest, route: &Route) -> Result<Outcome, ClusterError> {
+        let mut current = CurrentPolicy::fetch(self).await?;
+        if request.needs_new_secret() && current.chain.head().service_version() >= REGISTER_STORE_VERSION {
+            current.past_seals = past_seals(&self.store()).await?;
+            // The register omits the edits of a very large change.
+            current.past_seals.extend_from_slice(current.policy.sealed.all());
+        }
+        if self.writes_file(route, &current.chain) {
+            return Ok(current.write(request, route.file(), &self.names)?);
+        }
+        request.check_secrets(current.past_seals.iter())?;
+        let signers = Signers { names: self.names.clone(), operators: vec![self.client.id()] };
+        let description = current.check(&request.edits, &signers)?;
+        let outcome = current.outcome(State::Applied, description, &self.names);
+        self.approve_edits(outcome, &current.change(&request.edits), &[]).await
+    }
+
+    /// Submits a signed proposal, whose subject is `change`.
+    pub(super) async fn submit_policy(&self, proposal: &Proposal, change: &PolicyChange) -> Result<Outcome, ClusterError> {
+        let signers = Signers { names: self.names.clone(), operators: operators_of(&proposal.approvals) };
+        let outcome = self.check_policy(proposal, change, &signers).await?;
+        self.make_edits(change, proposal.approvals.clone()).await?;
+        Ok(outcome)
+    }
+
+    /// Approves a proposal, whose subject is `change`. `signers` includes the approver.
+    pub(super) async fn approve_policy(
+        &self,
+        proposal: &Proposal,
+        change: &PolicyChange,
+        signers: &Signers,
+    ) -> Result<Outcome, ClusterError> {
+        let approve = async {
+            let outcome = self.check_policy(proposal, change, signers).await?;
+            let result = self.approve_edits(outcome, change, &proposal.approvals).await;
+            // The replicas ignore the posting if another operator has just given the last approval.
+            if matches!(result, Err(ClusterError::Change(Error::NotPosted { .. }))) {
+                self.check_policy(proposal, change, signers).await?;
+            }
+            result
+        };
+        match approve.await {
+            Err(error) if is_refusal(&error) => self.registered(change.digest()).await.ok_or(error),
+            result => result,
+        }
+    }
+
+    /// Checks a proposal against the current policy. Returns the outcome that making the change would have.
+    async fn check_policy(&self, proposal: &Proposal, change: &PolicyChange, signers: &Signers) -> Result<Outcome, ClusterError> {
+        let mut current = CurrentPolicy::fetch(self).await?;
+        current.chain = proposal.chain(&current.chain, &self.warn)?;
+        change.check_target(current.chain.head(), current.policy.revision).map_err(pbft_kv::Error::Policy)?;
+        let description = current.check(&edits_of(change)?, signers)?;
+        Ok(current.outcome(State::Applied, description, &self.names))
+    }
+
+    /// The outcome of a change that has taken effect already, according to the register.
+    pub(super) async fn registered(&self, id: Digest) -> Option<Outcome> {
+        let chain = self.client.chain();
+        if !CurrentPolicy::exists(chain.head()) || chain.head().service_version() < REGISTER_STORE_VERSION {
+            return None;
+        }
+        let entries = self.store().register(RegisterQuery::new(RegisterScope::Cluster)).await.ok()?;
+        let record = entries.into_iter().find_map(|entry| match entry.action {
+            ApprovedAction::Policy(record) if record.digest == id => Some(record),
+            _ => None,
+        })?;
+        wait_for_seals(&record.edits).await;
+        let description = Description { effects: record.edits.iter().map(edit_text).collect(), warnings: Vec::new() };
+        Some(Outcome::of_policy(State::AlreadyDone, description, record.revision, &chain, &self.names))
+    }
+
+    /// Approves the change, and submits it if it then has enough signatures.
+    async fn approve_edits(
+        &self,
+        mut outcome: Outcome,
+        change: &PolicyChange,
+        offline: &[Approval],
+    ) -> Result<Outcome, ClusterError> {
+        self.announce_warnings(&mut outcome.description);
+        let approval = Box::pin(self.add_approval(PostedChange::Policy(change.clone()), offline));
+        let approved = tokio::select! {
+            approved = approval => approved?,
+            refusal = Box::pin(self.overtaken(change)) => return Err(ClusterError::Store(refusal.into())),
+        };
+        match approved {
+            Approved::Fully(approvals) => self.make_edits(change, approvals).await?,
+            Approved::Partly(posted) => outcome.state = State::Posted(posted),
+        }
+        Ok(outcome)
+    }
+
+    /// Returns once the change is stale. The replicas then drop its postings, so waiting for them would last until the timeout.
+    async fn overtaken(&self, change: &PolicyChange) -> PolicyRefusal {
+        let store = self.store();
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let Ok(report) = store.policy().await else { continue };
+            if let Err(refusal) = change.check_target(self.client.chain().head(), report.policy.revision) {
+                return refusal;
+            }
+        }
+    }
+
+    async fn make_edits(&self, change: &PolicyChange, approvals: Vec<Approval>) -> Result<(), ClusterError> {
+        self.store().change_policy(change.clone(), approvals).await?;
+        wait_for_seals(&edits_of(change)?).await;
+        Ok(())
+    }
+}
+
+/// A seal may be reported as done only once no running client sends another plain value.
+async fn wait_for_seals(edits: &[PolicyEdit]) {
+    if edits.iter().any(|edit| matches!(edit, PolicyEdit::Seal(_))) {
+        sleep(SEALING_DELAY).await;
+    }
+}
+
+/// Whether the replicas answer but refuse, which they also do if the change has just taken effect.
+fn is_refusal(error: &ClusterError) -> bool {
+    match error {
+        ClusterError::Change(error) => error.codes().0 == ExitCode::Refused,
+        ClusterError::Client(error) => matches!(error, ClientError::Refused(_) | ClientError::ResultGone(_)),
+        ClusterError::Store(_) => true,
+        _ => false,
+    }
+}
