@@ -13,7 +13,7 @@ use crate::setup::signer::check_signer;
 use crate::setup::tcp;
 use crate::setup::transport::checked_address;
 use crate::setup::warnings::{config_warnings, genesis_warnings};
-use crate::startup::{check_limits, recover_replica, verification_pool};
+use crate::startup::{RecoveryInputs, check_limits, recover_replica, verification_pool};
 use crate::telemetry::disk_space::disk_space;
 use crate::telemetry::http::HttpError;
 use pbft_crypto::{SecretKey, key_path};
@@ -133,7 +133,8 @@ fn try_recovery(home: &Home, (chain, identity): (Chain, Identity), service: Box<
     writable.and_then(|()| FileDisk::check_lock_file(&path)).map_err(HomeError::Lock)?;
     let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
     let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
-    let recovered = recover_replica((home, &identity, disks), service, chain, Clock::start(), &verification_pool()?)?;
+    let inputs = RecoveryInputs { home, identity: &identity, disks, chain, clock: Clock::start(), pool: &verification_pool()? };
+    let recovered = recover_replica(inputs, service)?;
     if let Some(sequence) = recovered.diverged {
         return Err(RunError::ReplayDiffers { path, sequence });
     }

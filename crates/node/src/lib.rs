@@ -10,8 +10,17 @@
 //! The entry point is [`run()`]. It takes a [`Home`], a service and, for Byzantine replicas in test networks, an
 //! [`Outbound`](pbft_protocol::Outbound) hook.
 //!
-//! `lifecycle`, `run`, `startup` and `threads` wire the folders together. Each folder imports only from those after it: `epoch`,
-//! `ingress`, `pipeline`, `telemetry`, `shared`, `setup`.
+//! `lifecycle` repeats `run` for each pair of keys. `run` recovers the replica (`startup`), opens its ports (`network`), gives each
+//! thread the handles that it uses (`wiring`) and waits for the threads (`threads`). Each folder imports only from those below it:
+//!
+//! | folder | job |
+//! |---|---|
+//! | `epoch` | joins, follows and leaves the cluster's epochs |
+//! | `ingress` | decodes, limits and verifies incoming messages |
+//! | `pipeline` | the core, journal, executor and snapshot threads, and outgoing messages |
+//! | `telemetry` | reads the shared state for metrics, reports and the log |
+//! | `shared` | the state that threads share outside their channels, with a table of its writers and readers |
+//! | `setup` | the home directory and its settings |
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
@@ -22,6 +31,8 @@ mod error;
 mod exit;
 mod ingress;
 mod lifecycle;
+mod memory_bound;
+mod network;
 mod pipeline;
 mod run;
 mod setup;
@@ -30,6 +41,7 @@ mod startup;
 mod telemetry;
 mod threads;
 mod version;
+mod wiring;
 
 pub use check::{check, check_with};
 pub use error::RunError;

@@ -2,7 +2,7 @@
 
 use crate::epoch::join::{Admission, Search, find_admission};
 use crate::error::RunError;
-use crate::run::{Ended, run_with_keys};
+use crate::run::{Ended, Run, run_with_keys};
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
@@ -88,7 +88,8 @@ async fn run_all_keys(
         };
         require_signer(&home.signing_key);
         let service = new_service().ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
-        match run_boxed(home.clone(), (chain.clone(), identity), service, outbound.take(), damaged_chunks, &stop).await {
+        let run = Run { home: home.clone(), chain: chain.clone(), identity, service, outbound: outbound.take(), damaged_chunks };
+        match run_boxed(run, &stop).await {
             Ok(Ended::Stopped) => return Ok(()),
             Ok(Ended::Retired(newest)) => {
                 let Some(keys) = home.next_keys()?.filter(|[signing, _]| was_admitted(&newest, signing.public())) else {
@@ -120,15 +121,8 @@ async fn run_all_keys(
 
 /// The box has the daemon compiled once, here. A bare future would be compiled again in each program that awaits it.
 #[inline(never)]
-fn run_boxed(
-    home: Arc<Home>,
-    membership: (Chain, Identity),
-    service: Box<dyn Service>,
-    outbound: Option<Outbound>,
-    damaged_chunks: u64,
-    stop: &CancellationToken,
-) -> Pin<Box<dyn Future<Output = Result<Ended, RunError>> + Send + '_>> {
-    Box::pin(run_with_keys(home, membership, service, outbound, damaged_chunks, stop))
+fn run_boxed(run: Run, stop: &CancellationToken) -> Pin<Box<dyn Future<Output = Result<Ended, RunError>> + Send + '_>> {
+    Box::pin(run_with_keys(run, stop))
 }
 
 /// Finds the keys to run with, a chain that admits them, and the identity of the data.

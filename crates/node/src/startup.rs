@@ -31,15 +31,24 @@ pub fn verification_pool() -> Result<ThreadPool, RunError> {
     pool.map_err(|error| RunError::Thread(io::Error::other(error)))
 }
 
+/// The inputs of a recovery, apart from the service.
+pub struct RecoveryInputs<'a, D> {
+    pub home: &'a Home,
+    /// The identity of the data directory.
+    pub identity: &'a Identity,
+    /// Three handles to the data directory.
+    pub disks: (D, D, D),
+    /// A chain that admits the home's keys.
+    pub chain: Chain,
+    pub clock: Clock,
+    /// Verifies the journal's signatures.
+    pub pool: &'a ThreadPool,
+}
+
 /// Recovers the core and the executor from the initial state, the journal and the newest snapshot, and checks that this build and
-/// its settings can run the epoch found there. `disks` are three handles to the data directory.
-pub fn recover_replica<D: Disk, S: Service>(
-    (home, identity, mut disks): (&Home, &Identity, (D, D, D)),
-    service: S,
-    chain: Chain,
-    clock: Clock,
-    pool: &ThreadPool,
-) -> Result<Recovered<D, S>, RunError> {
+/// its settings can run the epoch found there.
+pub fn recover_replica<D: Disk, S: Service>(inputs: RecoveryInputs<'_, D>, service: S) -> Result<Recovered<D, S>, RunError> {
+    let RecoveryInputs { home, identity, mut disks, chain, clock, pool } = inputs;
     home.check_admitted_keys(&chain)?;
     Journal::bind(&mut disks.0, identity).map_err(|source| RunError::Disk { path: home.data(), source })?;
     let signer = Signer::new(home.config.replica, *chain.head().domain(), home.signing_key.clone());
@@ -57,7 +66,9 @@ pub fn recover_replica<D: Disk, S: Service>(
     };
     log_findings(&recovered);
     let cache_bytes = home.storage()?.cache_bytes;
-    recovered.snapshots.chunk_files().into_iter().for_each(|files| files.set_cache_bytes(cache_bytes));
+    if let Some(files) = recovered.snapshots.chunk_files() {
+        files.set_cache_bytes(cache_bytes);
+    }
     check_limits(home, recovered.replica.chain())?;
     let unsupported = |reason| HomeError::Config { path: home.path.clone(), reason };
     recovered.executor.check_versions().map_err(|error| unsupported(error.to_string()))?;

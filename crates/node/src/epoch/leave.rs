@@ -1,6 +1,6 @@
 //! Ends a replica whose key a change has removed.
 
-use crate::shared::Shared;
+use crate::shared::epoch_state::EpochState;
 use pbft_protocol::agreement::Retirement;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -9,9 +9,9 @@ use tokio::time::timeout;
 const MAX_LINGER: Duration = Duration::from_secs(60);
 
 /// Completes once the replica has retired and the others no longer need it.
-pub async fn retired(shared: &Shared) {
-    let mut retirement = shared.retirement.subscribe();
-    // Waiting fails only if the sender is gone, and `shared` holds it.
+pub async fn retired(epoch: &EpochState) {
+    let mut retirement = epoch.watch_retirement();
+    // Waiting fails only if the sender is gone, and `epoch` holds it.
     drop(retirement.wait_for(Option::is_some).await);
     drop(timeout(MAX_LINGER, retirement.wait_for(|state| state.as_ref().is_some_and(Retirement::is_complete))).await);
 }

@@ -1,11 +1,11 @@
 //! Keeps the connections to the other replicas in step with the epoch.
 
 use crate::error::RunError;
-use crate::pipeline::sender::MessageSender;
+use crate::pipeline::access_list::AccessList;
+use crate::pipeline::followers::Followers;
 use crate::setup::home::Home;
 use crate::setup::routes::unused_routes;
 use crate::setup::transport::settings;
-use crate::shared::Shared;
 use crate::shared::roster::Roster;
 use pbft_crypto::PublicKey;
 use pbft_message::Address;
@@ -13,6 +13,7 @@ use pbft_network::{Class, Dial, Endpoint, Routes, Settings, Turn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::sleep;
 
 /// A removed replica stays connected for this long, so that it receives the confirmation of the hand-off.
@@ -52,14 +53,13 @@ impl Peers {
     }
 
     /// Follows the changes of epoch for ever.
-    pub async fn follow(mut self, shared: Arc<Shared>, sender: MessageSender) {
-        let mut rosters = shared.watch_roster();
+    pub async fn follow(mut self, mut rosters: watch::Receiver<Arc<Roster>>, access: Arc<AccessList>, followers: Arc<Followers>) {
         loop {
             let epoch = self.roster.epoch();
             let Ok(next) = rosters.wait_for(|roster| roster.epoch() > epoch).await.map(|roster| roster.clone()) else { return };
             let old = std::mem::replace(&mut self.roster, next);
-            sender.update_directory();
-            sender.announce_epoch();
+            access.update_directory();
+            followers.announce_epoch();
             self.apply_limits(&old);
             if let Err(error) = self.dial_new() {
                 tracing::error!(event = "dial_failed", %error, "cannot dial a new replica");

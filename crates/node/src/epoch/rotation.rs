@@ -5,7 +5,7 @@
 use super::join::{Admission, Search, find_admission};
 use crate::setup::home::Home;
 use crate::setup::membership::was_admitted;
-use crate::shared::Shared;
+use crate::shared::epoch_state::EpochState;
 use pbft_crypto::PublicKey;
 use pbft_message::Chain;
 use pbft_network::{Class, Endpoint};
@@ -16,14 +16,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Completes with a chain that admits the home's next keys. It asks with those keys only while the replica lacks a quorum of
 /// connections, because each attempt before the change counts as a refusal at its peers.
-pub async fn missed_rotation(home: &Home, shared: &Shared, endpoint: &Endpoint) -> Chain {
+pub async fn missed_rotation(home: &Home, epoch: &EpochState, endpoint: &Endpoint) -> Chain {
     loop {
         sleep(CHECK_INTERVAL).await;
-        let roster = shared.roster();
+        let roster = epoch.roster();
         let is_cut_off = endpoint.connected(Class::Replica).len().saturating_add(1) < roster.members().quorum();
         if is_cut_off
             && let Ok(Some([signing, transport])) = home.next_keys()
-            && let Some(search) = search_for(shared, signing.public())
+            && let Some(search) = search_for(epoch, signing.public())
             && let Ok(Admission::Admitted(chain)) = find_admission(home, roster.chain.clone(), [&signing, &transport], search).await
         {
             return chain;
@@ -32,12 +32,12 @@ pub async fn missed_rotation(home: &Home, shared: &Shared, endpoint: &Endpoint) 
 }
 
 /// The search to make with the next keys, or `None` if a change has removed the replica without admitting them.
-fn search_for(shared: &Shared, next_signing_key: PublicKey) -> Option<Search> {
-    match &*shared.retirement.borrow() {
+fn search_for(epoch: &EpochState, next_signing_key: PublicKey) -> Option<Search> {
+    match epoch.retired_by() {
         None => Some(Search::Probe),
         // This replica may be the only correct one with the hand-off, and needs its old keys to pass that on. It therefore keeps
         // them until a weak quorum has the hand-off.
-        Some(retirement) if was_admitted(retirement.chain(), next_signing_key) => Some(Search::Confirm),
+        Some(chain) if was_admitted(&chain, next_signing_key) => Some(Search::Confirm),
         Some(_) => None,
     }
 }

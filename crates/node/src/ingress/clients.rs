@@ -1,10 +1,13 @@
 //! The clients' path through ingress: rate limits, verification of requests, and routing of reads and queries.
 
 use crate::ingress::context::Context;
+use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty};
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
 use crate::pipeline::fetches::Asker;
+use crate::pipeline::followers::Followers;
 use crate::pipeline::service_queries::ArrivedQuery;
+use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
 use crate::telemetry::cpu::CpuClock;
@@ -16,6 +19,7 @@ use pbft_message::{
 };
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::{ArrivedRead, AttestationQuery, MAX_QUESTION_BYTES, ServiceQuery};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -24,7 +28,7 @@ pub const QUERIES_PER_SECOND: u32 = 100;
 /// Retry delay suggested to clients while the core's queue is full, in milliseconds.
 const RETRY_AFTER_MS: u64 = 100;
 
-/// The queues and rate limits that only clients' messages pass.
+/// The queues, handles and rate limits that only clients' messages need.
 pub struct ClientIngress {
     pub inbound: mpsc::Receiver<Inbound>,
     pub core_clients: Sender<CoreMessage>,
@@ -32,6 +36,9 @@ pub struct ClientIngress {
     pub fetches: Sender<(Asker, Fetch)>,
     pub reads: Sender<(ConnectionId, ArrivedRead)>,
     pub attestation_queries: Sender<AttestationQuery<(ConnectionId, PublicKey)>>,
+    pub queries: Queries,
+    pub followers: Arc<Followers>,
+    pub request_budget: ByteBudget,
     pub request_limiter: ClientRateLimiter,
     /// Rate limit for client queries, in addition to the limit on all client messages.
     pub query_limiter: ClientRateLimiter,
@@ -50,20 +57,20 @@ impl ClientIngress {
             let (peer, connection, bytes) = match inbound {
                 Inbound::Frame { peer, connection, bytes, .. } => (peer, connection, bytes),
                 Inbound::Down { peer, connection, .. } => {
-                    context.queries.sender.remove_follower(connection);
+                    self.followers.remove(connection);
                     self.request_limiter.disconnected(&peer, now);
                     self.query_limiter.disconnected(&peer, now);
                     continue;
                 }
                 Inbound::Up { connection, .. } => {
-                    context.queries.sender.add_follower(connection);
+                    self.followers.add(connection);
                     continue;
                 }
             };
             let admitted = self.request_limiter.admit(peer, now);
             match codec::decode::<ClientMessage>(&bytes) {
                 Ok(ClientMessage::Request(request)) => {
-                    context.meters().requests_received.inc();
+                    context.meters.requests_received.inc();
                     match admitted {
                         Ok(()) => requests.push(((connection, peer), request)),
                         Err(wait) => refuse_busy(context, (connection, peer), &request, wait),
@@ -83,7 +90,7 @@ impl ClientIngress {
                     }
                 }
                 Ok(ClientMessage::Read(read)) if codec::encoded_size(&read.operations) <= MAX_READ_BYTES => {
-                    let barrier = *context.queries.shared.read_barrier();
+                    let barrier = context.status.read_barrier();
                     if let Some(barrier) = barrier.filter(|_| admitted.is_ok())
                         && self.reads.try_send((connection, ArrivedRead { read, peer, barrier })).is_ok()
                     {
@@ -102,7 +109,7 @@ impl ClientIngress {
                 }
                 // Drop queries beyond the rate limit; the client retries.
                 Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
-                    context.queries.shared.refusals.count("throttled", Source::Key(peer))
+                    context.refusals.count("throttled", Source::Key(peer))
                 }
                 Ok(ClientMessage::Report { query }) => {
                     if query == CHECKPOINT_QUERY {
@@ -110,27 +117,25 @@ impl ClientIngress {
                         let _ = self.core_clients.try_send(CoreMessage::CheckpointRequest);
                         context.wake_core();
                     }
-                    context.queries.report(connection, query);
+                    self.queries.report(connection, query);
                 }
-                Ok(ClientMessage::Links { query }) => context.queries.links(connection, query),
-                Ok(ClientMessage::FastPath { query }) => context.queries.fast_path(connection, query),
-                Ok(ClientMessage::Timeout { query }) => context.queries.timeout(connection, query),
-                Ok(ClientMessage::Addresses { query }) => {
-                    self.charge_answer(peer, context.queries.addresses(connection, query), now)
-                }
-                Ok(ClientMessage::Evidence { query }) => self.charge_answer(peer, context.queries.evidence(connection, query), now),
+                Ok(ClientMessage::Links { query }) => self.queries.links(connection, query),
+                Ok(ClientMessage::FastPath { query }) => self.queries.fast_path(connection, query),
+                Ok(ClientMessage::Timeout { query }) => self.queries.timeout(connection, query),
+                Ok(ClientMessage::Addresses { query }) => self.charge_answer(peer, self.queries.addresses(connection, query), now),
+                Ok(ClientMessage::Evidence { query }) => self.charge_answer(peer, self.queries.evidence(connection, query), now),
                 Ok(ClientMessage::PastEvidence { query }) => {
-                    self.charge_answer(peer, context.queries.past_evidence(connection, query), now)
+                    self.charge_answer(peer, self.queries.past_evidence(connection, query), now)
                 }
                 Ok(ClientMessage::HandOffs { query, known }) => {
-                    self.charge_answer(peer, context.queries.hand_offs(connection, query, known), now);
+                    self.charge_answer(peer, self.queries.hand_offs(connection, query, known), now);
                 }
                 Ok(ClientMessage::Postings { query, new }) => {
                     if let Some(posting) = new {
                         self.charge_answer(peer, bytes.len(), now);
-                        context.queries.shared.add_posting(*posting, context.clock);
+                        self.queries.postings.add(*posting);
                     }
-                    self.charge_answer(peer, context.queries.postings(connection, query, context.clock), now);
+                    self.charge_answer(peer, self.queries.postings(connection, query), now);
                 }
                 Ok(ClientMessage::Ready { query, action }) => {
                     self.charge_answer(peer, bytes.len(), now);
@@ -148,7 +153,7 @@ impl ClientIngress {
                 }
             }
         }
-        context.meters().add_cpu_time(Stage::Codec, cpu.lap());
+        context.meters.add_cpu_time(Stage::Codec, cpu.lap());
         self.verify_requests(context, requests, &mut cpu)
     }
 
@@ -172,7 +177,7 @@ impl ClientIngress {
         let verified = context.verifier.verify_requests(requests, cpu);
         for (((connection, peer), (client, timestamp)), result) in connections.into_iter().zip(ids).zip(verified) {
             let refusal = match result {
-                Ok(request) => match self.enqueue_request(context, (connection, peer), request) {
+                Ok(request) => match self.enqueue_request((connection, peer), request) {
                     Ok(()) => continue,
                     // Refuse instead of blocking, so that replica messages never wait behind clients (R19).
                     Err(EnqueueError::Full) => RequestRefusal::Busy { retry_after_ms: RETRY_AFTER_MS },
@@ -189,13 +194,8 @@ impl ClientIngress {
         true
     }
 
-    fn enqueue_request(
-        &self,
-        context: &Context,
-        origin: (ConnectionId, PublicKey),
-        request: Verified<Signed<Request>>,
-    ) -> Result<(), EnqueueError> {
-        let permit = context.queries.shared.request_budget.take(request.size()).ok_or(EnqueueError::Full)?;
+    fn enqueue_request(&self, origin: (ConnectionId, PublicKey), request: Verified<Signed<Request>>) -> Result<(), EnqueueError> {
+        let permit = self.request_budget.take(request.size()).ok_or(EnqueueError::Full)?;
         let request = CoreMessage::Request { origin, request: Box::new(request), permit };
         let sent = self.core_clients.try_send(request);
         sent.map_err(|error| if error.is_full() { EnqueueError::Full } else { EnqueueError::CoreGone })
@@ -225,7 +225,7 @@ fn refuse(
     refusal: RequestRefusal,
 ) {
     let (connection, peer) = origin;
-    context.queries.shared.refusals.count(refusal.name(), Source::Client(peer, timestamp));
-    let view = context.queries.shared.status().view;
-    context.queries.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
+    context.refusals.count(refusal.name(), Source::Client(peer, timestamp));
+    let view = context.status.current().view;
+    context.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
 }

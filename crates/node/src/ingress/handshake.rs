@@ -1,7 +1,8 @@
 //! The replica's side of the hello exchange that opens every connection.
 
-use crate::shared::Shared;
-use crate::shared::refusals::Source;
+use crate::shared::core_status::CoreStatus;
+use crate::shared::epoch_state::EpochState;
+use crate::shared::refusals::{Refusals, Source};
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Epoch, Genesis, Hello, HelloRefused, ReplicaId, Role, codec};
@@ -16,13 +17,21 @@ pub struct ReplicaHandshake {
     /// A hello names the id that the key has in the genesis, because peers in different epochs must agree on it. For a key that
     /// joined later, the id means nothing.
     founders: BTreeMap<PublicKey, ReplicaId>,
-    shared: Arc<Shared>,
+    epoch: Arc<EpochState>,
+    status: Arc<CoreStatus>,
+    refusals: Arc<Refusals>,
 }
 
 impl ReplicaHandshake {
-    pub fn new(transport_key: PublicKey, genesis: &Genesis, shared: Arc<Shared>) -> Self {
+    pub fn new(
+        transport_key: PublicKey,
+        genesis: &Genesis,
+        epoch: Arc<EpochState>,
+        status: Arc<CoreStatus>,
+        refusals: Arc<Refusals>,
+    ) -> Self {
         let founders = genesis.transport_keys().map(|(id, key)| (key, id)).collect();
-        Self { transport_key, cluster: shared.roster().chain.cluster_id(), founders, shared }
+        Self { transport_key, cluster: epoch.roster().chain.cluster_id(), founders, epoch, status, refusals }
     }
 
     fn check(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), HelloRefused> {
@@ -39,8 +48,8 @@ impl ReplicaHandshake {
 
 impl Handshake for ReplicaHandshake {
     fn greeting(&self, class: Class) -> Bytes {
-        let status = || self.shared.details().as_ref().map(|details| details.status.clone());
-        let roster = self.shared.roster();
+        let status = || self.status.details().as_ref().map(|details| details.status.clone());
+        let roster = self.epoch.roster();
         // A hello cannot name the epoch of its status.
         let status = if class == Class::Replica && roster.epoch() == Epoch(0) { status() } else { None };
         let replica = self.founders.get(&self.transport_key).copied().unwrap_or(roster.own);
@@ -50,7 +59,7 @@ impl Handshake for ReplicaHandshake {
     fn accept_greeting(&self, peer: &PublicKey, class: Class, hello: &[u8]) -> Result<(), String> {
         self.check(peer, class, hello).map_err(|refused| {
             if let HelloRefused::OtherCluster { .. } = refused {
-                self.shared.refusals.count("other_cluster", Source::Key(*peer));
+                self.refusals.count("other_cluster", Source::Key(*peer));
             }
             refused.to_string()
         })

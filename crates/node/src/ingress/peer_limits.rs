@@ -3,12 +3,14 @@
 use crate::ingress::context::Context;
 use crate::ingress::known_evidence::KnownEvidence;
 use crate::ingress::verify_budget::{VerifyBudget, has_requests, is_useful};
+use crate::shared::journal_state::JournalState;
+use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
 use pbft_message::{Envelope, Evidence, Message, ReplicaId, SequenceNumber, StatementKey, StatementKind, View};
 use pbft_protocol::agreement::UnverifiedVote;
 use pbft_replica::{Route, Throttle, route};
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The limits on what each replica can make this one verify. They start afresh in every epoch.
@@ -23,10 +25,17 @@ pub struct PeerLimits {
     deferred: BTreeMap<(ReplicaId, StatementKind), (View, SequenceNumber)>,
     pub verify_budget: VerifyBudget,
     pub known_evidence: KnownEvidence,
+    journal: Arc<JournalState>,
+    requested_bodies: Arc<RequestedBodies>,
 }
 
 impl PeerLimits {
-    pub fn new(max_batch_bytes: usize, max_burst_batches: usize) -> Self {
+    pub fn new(
+        max_batch_bytes: usize,
+        max_burst_batches: usize,
+        journal: Arc<JournalState>,
+        requested_bodies: Arc<RequestedBodies>,
+    ) -> Self {
         let max_burst_bytes = max_batch_bytes.saturating_mul(max_burst_batches);
         let (throttle, deferred, known_evidence) = Default::default();
         Self {
@@ -36,22 +45,24 @@ impl PeerLimits {
             deferred,
             verify_budget: VerifyBudget::new(max_burst_bytes),
             known_evidence,
+            journal,
+            requested_bodies,
         }
     }
 
     pub fn enter_epoch(&mut self, roster: &Roster) {
-        *self = Self::new(roster.members().parameters.max_batch_bytes, self.max_burst_batches);
+        let max_batch_bytes = roster.members().parameters.max_batch_bytes;
+        *self = Self::new(max_batch_bytes, self.max_burst_batches, self.journal.clone(), self.requested_bodies.clone());
     }
 
     /// Returns the message if it belongs to this epoch. Otherwise answers or drops it (R22).
     pub fn route(&mut self, context: &Context, from: ReplicaId, envelope: Envelope, now: Duration) -> Option<Message> {
         // A removed replica exits on such answers, so they must wait until a crash cannot lose the hand-off.
-        let is_durable =
-            || context.queries.shared.durable_epoch.load(Ordering::Relaxed) >= context.verifier.authenticator.chain().epoch().0;
+        let is_durable = || self.journal.durable_epoch() >= context.verifier.authenticator.chain().epoch();
         match route(context.verifier.authenticator.chain(), from, envelope, &mut self.throttle, now) {
             Route::Deliver(message) => return Some(message),
-            Route::Answer(answer) if is_durable() => context.queries.sender.send(from, answer),
-            Route::Answer(_) | Route::Ignore => context.meters().ignored.add("other_epoch", 1),
+            Route::Answer(answer) if is_durable() => context.sender.send(from, answer),
+            Route::Answer(_) | Route::Ignore => context.meters.ignored.add("other_epoch", 1),
         }
         None
     }
@@ -70,17 +81,17 @@ impl PeerLimits {
         if let Message::Evidence(evidence) = message
             && !self.is_new(context, evidence)
         {
-            context.meters().ignored.add("known_evidence", 1);
+            context.meters.ignored.add("known_evidence", 1);
             return false;
         }
         // Judge by message type, not by lane: the sender chooses the lane.
         let fits = !has_requests(message) || fits(taken, size, self.max_burst_bytes);
         if !fits || !self.throttle.admits(from, message, now) {
             // Not a refusal: over a slow link a correct replica may retransmit more batches than the limit (R23).
-            context.meters().ignored.add("throttled", 1);
+            context.meters.ignored.add("throttled", 1);
             return false;
         }
-        let wasted = if is_useful(message, &context.queries.shared) { 0 } else { size };
+        let wasted = if is_useful(message, &context.status, &self.requested_bodies) { 0 } else { size };
         self.within_budget(context, from, wasted, now)
     }
 
@@ -89,7 +100,7 @@ impl PeerLimits {
     pub fn defer(&mut self, context: &Context, from: ReplicaId, message: &Message) -> Option<UnverifiedVote> {
         let vote = UnverifiedVote::of(message)?;
         let StatementKey { signer, kind, view, sequence } = vote.key();
-        let (status, window) = (context.queries.shared.status(), context.roster().members().parameters.log_window);
+        let (status, window) = (context.status.current(), context.roster().members().parameters.log_window);
         let is_in_log = status.active && view == status.view && (1..=window).contains(&sequence.above(status.stable_checkpoint));
         let highest = self.deferred.entry((from, kind)).or_default();
         if signer != from || !is_in_log || (view, sequence) <= *highest {
@@ -101,7 +112,7 @@ impl PeerLimits {
 
     fn is_new(&self, context: &Context, evidence: &Evidence) -> bool {
         let (accused, _, view) = evidence.lie();
-        let ends_view = view == context.queries.shared.status().view && accused == context.roster().members().primary(view);
+        let ends_view = view == context.status.current().view && accused == context.roster().members().primary(view);
         self.known_evidence.is_new(evidence.lie(), ends_view)
     }
 
@@ -109,7 +120,7 @@ impl PeerLimits {
     pub fn within_budget(&mut self, context: &Context, from: ReplicaId, bytes: usize, now: Duration) -> bool {
         let within_budget = self.verify_budget.admits(from, bytes, now);
         if !within_budget {
-            context.meters().ignored.add("in_vain", 1);
+            context.meters.ignored.add("in_vain", 1);
         }
         within_budget
     }

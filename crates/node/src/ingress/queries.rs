@@ -1,8 +1,10 @@
 //! Answers the client queries that need no ordering: status reports, evidence, hand-offs and postings.
 
-use crate::clock::Clock;
 use crate::pipeline::sender::MessageSender;
-use crate::shared::Shared;
+use crate::shared::epoch_state::EpochState;
+use crate::shared::held_evidence::HeldEvidence;
+use crate::shared::postings::Postings;
+use crate::shared::publisher::Publisher;
 use crate::telemetry::inspector::Inspector;
 use pbft_message::{Epoch, ReplicaMessage, codec};
 use pbft_network::ConnectionId;
@@ -11,8 +13,10 @@ use std::sync::Arc;
 
 /// Answers queries from the shared state, without involving the core.
 pub struct Queries {
-    pub shared: Arc<Shared>,
     pub inspector: Arc<Inspector>,
+    pub evidence: Arc<HeldEvidence>,
+    pub epoch: Arc<EpochState>,
+    pub postings: Publisher<Postings>,
     pub sender: MessageSender,
 }
 
@@ -45,27 +49,27 @@ impl Queries {
 
     /// Sends as much of the held evidence as fits in one message. Returns its size in bytes.
     pub fn evidence(&self, connection: ConnectionId, query: u64) -> usize {
-        let evidence = self.fitting(&self.shared.evidence());
+        let evidence = self.fitting(&self.evidence.current());
         self.send(connection, &ReplicaMessage::Evidence { query, evidence })
     }
 
     /// Does the same for the evidence from earlier epochs.
     pub fn past_evidence(&self, connection: ConnectionId, query: u64) -> usize {
-        let evidence = self.fitting(&self.shared.past_evidence());
+        let evidence = self.fitting(&self.evidence.past());
         self.send(connection, &ReplicaMessage::PastEvidence { query, evidence })
     }
 
     /// Sends a page of the hand-offs that lead on from `known`. Returns its size in bytes.
     pub fn hand_offs(&self, connection: ConnectionId, query: u64, known: Epoch) -> usize {
         // A retired replica knows of an epoch that it is not in.
-        let retired = self.shared.retirement.borrow().as_ref().map(|retirement| retirement.chain().clone());
-        let hand_offs = retired.unwrap_or_else(|| self.shared.roster().chain.clone()).page(known);
+        let retired = self.epoch.retired_by();
+        let hand_offs = retired.unwrap_or_else(|| self.epoch.roster().chain.clone()).page(known);
         self.send(connection, &ReplicaMessage::HandOffs { query, hand_offs })
     }
 
     /// Sends the saved postings. Returns their size in bytes.
-    pub fn postings(&self, connection: ConnectionId, query: u64, clock: Clock) -> usize {
-        self.send(connection, &ReplicaMessage::Postings { query, postings: self.shared.saved_postings(clock) })
+    pub fn postings(&self, connection: ConnectionId, query: u64) -> usize {
+        self.send(connection, &ReplicaMessage::Postings { query, postings: self.postings.saved() })
     }
 
     fn send(&self, connection: ConnectionId, message: &ReplicaMessage) -> usize {

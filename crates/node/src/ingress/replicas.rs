@@ -8,9 +8,11 @@ use crate::ingress::verifier::is_view_change;
 use crate::ingress::verify_budget::{has_invalid_batch, has_requests};
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage};
 use crate::pipeline::sender::is_for_executor;
+use crate::shared::epoch_state::EpochState;
+use crate::shared::last_heard::LastHeard;
 use crate::shared::meters::Stage;
 use crate::shared::refusals::Source;
-use crate::shared::watchdog::Worker;
+use crate::shared::watchdog::{Watchdog, Worker};
 use crate::telemetry::cpu::CpuClock;
 use bytes::Bytes;
 use crossbeam_channel::{SendTimeoutError, Sender};
@@ -19,6 +21,7 @@ use pbft_message::{Blob, Envelope, Epoch, Hello, Message, Notice, ReplicaId, Rol
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::ExecutorCommand;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A larger message with requests is verified alone, so that votes and heartbeats never wait behind several and a duplicate costs
@@ -35,13 +38,16 @@ pub struct Ingress {
     pub clients: ClientIngress,
     pub peer_limits: PeerLimits,
     pub core_replicas: Sender<CoreMessage>,
+    pub epoch: Arc<EpochState>,
+    pub last_heard: Arc<LastHeard>,
+    pub watchdog: Arc<Watchdog>,
 }
 
 impl Ingress {
     /// Handles a burst and passes the results on. Returns `false` if the core has exited.
     pub(super) fn handle(&mut self, burst: Burst) -> bool {
-        let shared = self.context.queries.shared.clone();
-        let _watch = shared.watchdog.watch(Worker::Ingress);
+        let watchdog = self.watchdog.clone();
+        let _watch = watchdog.watch(Worker::Ingress);
         self.context.is_burst_small = burst.is_small();
         self.follow_epoch();
         let is_running = self.handle_replica_burst(burst.from_replicas) && self.clients.handle(&self.context, burst.from_clients);
@@ -74,14 +80,14 @@ impl Ingress {
                     }
                 }
                 Inbound::Down { peer, reason, .. } => {
-                    self.context.queries.sender.set_wire_version(peer, None);
+                    self.context.sender.set_wire_version(peer, None);
                     if let Some(from) = self.context.roster().peer_with(&peer) {
                         tracing::info!(event = "peer_down", peer = %from, %reason, "lost the connection to a replica");
                     }
                 }
                 Inbound::Frame { peer, connection, bytes, .. } => {
                     let Some(from) = self.context.roster().peer_with(&peer) else { continue };
-                    self.context.queries.shared.record_message(from, now);
+                    self.last_heard.record_message(from, now);
                     let Ok(envelope) = Envelope::decode_shared(&Blob(bytes.clone())) else {
                         self.context.drop_peer(connection, "malformed_message", Source::Replica(from));
                         continue;
@@ -90,10 +96,10 @@ impl Ingress {
                     if !self.peer_limits.admits(&self.context, from, &message, bytes.len(), sent.entry(from).or_default(), now) {
                         continue;
                     }
-                    self.context.meters().messages_received.add(message.name(), 1);
-                    let message = self.context.queries.sender.received(from, message);
+                    self.context.meters.messages_received.add(message.name(), 1);
+                    let message = self.context.sender.received(from, message);
                     if let Message::Notice(Notice::Cancel(digest)) = &message {
-                        self.context.queries.sender.cancel_transfer(from, digest);
+                        self.context.sender.cancel_transfer(from, digest);
                         continue;
                     }
                     #[cfg(pbft_next_wire)]
@@ -124,24 +130,25 @@ impl Ingress {
                 }
             }
         }
-        self.context.meters().add_cpu_time(Stage::Codec, cpu.lap());
+        self.context.meters.add_cpu_time(Stage::Codec, cpu.lap());
         self.verify_and_forward(messages, &mut cpu)
     }
 
     /// Switches to the core's epoch. This happens only between bursts of replicas' messages, whose ids must not mix.
     fn follow_epoch(&mut self) {
-        let roster = self.context.queries.shared.roster();
+        let roster = self.epoch.roster();
         if roster.epoch() == self.context.roster().epoch() {
             return;
         }
         self.context.verifier.enter_epoch(&roster.chain);
-        self.context.queries.sender.enter_epoch(roster.chain.clone());
+        self.context.sender.enter_epoch(roster.chain.clone());
+        self.clients.queries.sender.enter_epoch(roster.chain.clone());
         self.peer_limits.enter_epoch(&roster);
     }
 
     fn handle_hello(&mut self, from: ReplicaId, peer: PublicKey, hello: &Bytes) {
         let Ok(Hello { wire_max, role: Role::Replica { status, .. }, .. }) = codec::decode(hello) else { return };
-        self.context.queries.sender.set_wire_version(peer, Some(wire_max));
+        self.context.sender.set_wire_version(peer, Some(wire_max));
         let Some(status) = status else { return };
         let message = Box::new(VerifiedMessage::Status(status));
         self.send_to_core(CoreMessage::Message { epoch: Epoch(0), from, message });

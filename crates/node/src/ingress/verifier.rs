@@ -1,8 +1,7 @@
 //! Verifies the signatures of messages and requests in parallel, and meters that work.
 
 use crate::ingress::known_views::KnownViews;
-use crate::shared::Shared;
-use crate::shared::meters::Stage;
+use crate::shared::meters::{Meters, Stage};
 use crate::telemetry::cpu::CpuClock;
 use pbft_crypto::{Job, Workers};
 use pbft_message::{Authenticator, Chain, Invalid, Message, ReplicaId, Request, RequestRefusal, Signed, Verified, VerifiedMessage};
@@ -20,13 +19,13 @@ pub struct Verifier {
     /// Verifies requests that backups relay (R2). It has its own cache so that they do not evict view change signatures.
     relays: Authenticator,
     pool: ThreadPool,
-    shared: Arc<Shared>,
+    meters: Arc<Meters>,
 }
 
 impl Verifier {
     /// `caching` creates an authenticator with a signature cache of its own.
-    pub fn new(authenticator: Authenticator, caching: impl Fn() -> Authenticator, pool: ThreadPool, shared: Arc<Shared>) -> Self {
-        Self { authenticator, views: caching(), known_views: KnownViews::default(), relays: caching(), pool, shared }
+    pub fn new(authenticator: Authenticator, caching: impl Fn() -> Authenticator, pool: ThreadPool, meters: Arc<Meters>) -> Self {
+        Self { authenticator, views: caching(), known_views: KnownViews::default(), relays: caching(), pool, meters }
     }
 
     pub fn enter_epoch(&mut self, chain: &Chain) {
@@ -72,7 +71,7 @@ impl Verifier {
 
     /// Runs verification jobs on the pool, and meters them.
     fn workers(&self) -> Workers<impl Fn(&mut [Job<'_>])> {
-        let (pool, meters) = (&self.pool, &self.shared.meters);
+        let (pool, meters) = (&self.pool, &self.meters);
         let run = move |job: &mut Job<'_>| {
             let mut cpu = CpuClock::start();
             job.run();
@@ -85,9 +84,9 @@ impl Verifier {
     }
 
     fn count<T, E>(&self, kind: &'static str, verified: &[Result<T, E>], cpu: &mut CpuClock) {
-        self.shared.meters.add_cpu_time(Stage::Verify, cpu.lap());
-        self.shared.meters.verify_bursts.inc();
-        self.shared.meters.verified.add(kind, verified.iter().filter(|result| result.is_ok()).count() as u64);
+        self.meters.add_cpu_time(Stage::Verify, cpu.lap());
+        self.meters.verify_bursts.inc();
+        self.meters.verified.add(kind, verified.iter().filter(|result| result.is_ok()).count() as u64);
     }
 }
 

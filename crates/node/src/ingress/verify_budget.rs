@@ -1,6 +1,7 @@
 //! Limits the verification work that a peer can waste (R19).
 
-use crate::shared::Shared;
+use crate::shared::core_status::CoreStatus;
+use crate::shared::requested_bodies::RequestedBodies;
 use pbft_message::{Message, Proposal, ReplicaId, VerifiedMessage, batch_digest};
 use pbft_protocol::Bucket;
 use std::collections::BTreeMap;
@@ -54,11 +55,11 @@ pub const fn has_invalid_batch(message: &VerifiedMessage) -> bool {
 }
 
 /// Returns whether the core can use a message, as far as is known before verification. A body uses up its outstanding request.
-pub fn is_useful(message: &Message, shared: &Shared) -> bool {
+pub fn is_useful(message: &Message, status: &CoreStatus, requested_bodies: &RequestedBodies) -> bool {
     match message {
-        Message::PrePrepare { header, .. } => header.view == shared.status().view,
-        Message::Committed { certificate, .. } => certificate.sequence > shared.status().executed,
-        Message::Body(body) => shared.requested_bodies.take(&batch_digest(body)),
+        Message::PrePrepare { header, .. } => header.view == status.current().view,
+        Message::Committed { certificate, .. } => certificate.sequence > status.current().executed,
+        Message::Body(body) => requested_bodies.take(&batch_digest(body)),
         _ => true,
     }
 }
@@ -66,32 +67,35 @@ pub fn is_useful(message: &Message, shared: &Shared) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shared::core_status::ReplicaStatus;
+    use crate::shared::publisher::Publisher;
     use crate::shared::requested_bodies::MAX_REQUESTED;
     use pbft_crypto::Digest;
     use pbft_message::{Blob, CommitCertificate, SequenceNumber, View};
 
     #[test]
     fn r19_body_is_useful_once_per_request() {
-        let (shared, body) = (Shared::for_test(), Blob::from(&b"body"[..]));
-        let useful = || is_useful(&Message::Body(body.clone()), &shared);
+        let requested_bodies = RequestedBodies::default();
+        let body = Blob::from(&b"body"[..]);
+        let useful = || is_useful(&Message::Body(body.clone()), &CoreStatus::default(), &requested_bodies);
         assert!(!useful());
-        shared.requested_bodies.insert(batch_digest(&body));
-        shared.requested_bodies.insert(batch_digest(&body));
+        requested_bodies.insert(batch_digest(&body));
+        requested_bodies.insert(batch_digest(&body));
         assert!(useful() && !useful());
-        shared.requested_bodies.insert(batch_digest(&body));
-        (0..MAX_REQUESTED as u64).for_each(|other| shared.requested_bodies.insert(Digest::of("other", &[&other.to_le_bytes()])));
+        requested_bodies.insert(batch_digest(&body));
+        (0..MAX_REQUESTED as u64).for_each(|other| requested_bodies.insert(Digest::of("other", &[&other.to_le_bytes()])));
         assert!(!useful(), "the oldest request is evicted");
-        assert!(shared.requested_bodies.take(&Digest::of("other", &[&0_u64.to_le_bytes()])), "only the oldest request is evicted");
+        assert!(requested_bodies.take(&Digest::of("other", &[&0_u64.to_le_bytes()])), "only the oldest request is evicted");
     }
 
     #[test]
     fn r19_committed_batch_is_useful_until_executed() {
-        let shared = Shared::for_test();
-        shared.status().executed = SequenceNumber(7);
+        let status = Publisher::<CoreStatus>::default();
+        status.set_current(ReplicaStatus { executed: SequenceNumber(7), ..ReplicaStatus::default() });
         let useful = |sequence| {
             let (view, sequence, digest) = (View(0), SequenceNumber(sequence), Digest::ZERO);
             let certificate = CommitCertificate { view, sequence, digest, commits: vec![] };
-            is_useful(&Message::Committed { certificate, body: Blob::default() }, &shared)
+            is_useful(&Message::Committed { certificate, body: Blob::default() }, &status, &RequestedBodies::default())
         };
         assert_eq!([6, 7, 8].map(useful), [false, false, true]);
     }

@@ -1,6 +1,6 @@
 //! Tracks records that were sent to the journal thread and are not yet durable.
 
-use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
+use crate::shared::journal_state::MAX_JOURNAL_BACKLOG_BYTES;
 use pbft_invariant::deduct;
 use pbft_protocol::agreement::{JournalPosition, Record, Unpersisted};
 use std::collections::VecDeque;

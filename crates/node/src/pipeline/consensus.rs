@@ -4,11 +4,16 @@ use crate::clock::Clock;
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::channels::{CoreMessage, DurablePosition, ExecutorMessage, ExecutorReport, send_client_query};
 use crate::pipeline::sender::MessageSender;
-use crate::shared::meters::Stage;
-use crate::shared::refusals::Source;
-use crate::shared::{ReplicaStatus, Shared, StatusDetails};
+use crate::shared::core_status::{CoreStatus, ReplicaStatus, StatusDetails};
+use crate::shared::epoch_state::EpochState;
+use crate::shared::held_evidence::HeldEvidence;
+use crate::shared::journal_state::JournalState;
+use crate::shared::last_heard::LastHeard;
+use crate::shared::meters::{Meters, Stage};
+use crate::shared::publisher::Publisher;
+use crate::shared::refusals::{Refusals, Source};
 use crate::telemetry::cpu::CpuClock;
-use crate::telemetry::log::events::{log_event, log_timeout};
+use crate::telemetry::log::events::{EventLog, log_timeout};
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ClientId, ReplicaId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
@@ -57,7 +62,14 @@ pub struct Core {
     pub executor: Sender<ExecutorMessage>,
     pub queries: Sender<ExecutorMessage>,
     pub sender: MessageSender,
-    pub shared: Arc<Shared>,
+    pub status: Publisher<CoreStatus>,
+    pub evidence: Publisher<HeldEvidence>,
+    pub epoch: Publisher<EpochState>,
+    pub journal_state: Arc<JournalState>,
+    pub last_heard: Arc<LastHeard>,
+    pub events: EventLog,
+    pub meters: Arc<Meters>,
+    pub refusals: Arc<Refusals>,
     pub last_execution: LastExecution,
     /// Monotonic deadline for the handover, set once a stop is requested.
     pub stop_deadline: Option<Duration>,
@@ -120,23 +132,23 @@ impl Core {
         if let Some(deadline) = self.replica.poll_timeout().filter(|deadline| *deadline <= now.monotonic) {
             self.replica.handle_stall(now, now.monotonic.saturating_sub(deadline));
             let expired = self.replica.timers().filter(|(_, deadline)| *deadline <= now.monotonic);
-            expired.for_each(|(timer, _)| self.shared.meters.timers_expired.add(timer.name(), 1));
+            expired.for_each(|(timer, _)| self.meters.timers_expired.add(timer.name(), 1));
             self.replica.handle_timeout(now);
         }
         loop {
             let effects = self.replica.poll_effects();
             // No vote may leave before reads wait for its batch (R21).
-            *self.shared.read_barrier() = self.replica.read_barrier();
-            self.shared.meters.add_cpu_time(Stage::Agreement, cpu.lap());
+            self.status.set_read_barrier(self.replica.read_barrier());
+            self.meters.add_cpu_time(Stage::Agreement, cpu.lap());
             if effects.is_empty() {
                 break;
             }
             if !self.dispatch(effects) {
                 return false;
             }
-            self.shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
+            self.meters.add_cpu_time(Stage::Codec, cpu.lap());
         }
-        self.shared.meters.core_turns.inc();
+        self.meters.core_turns.inc();
         self.publish(now);
         true
     }
@@ -144,7 +156,7 @@ impl Core {
     /// Returns `true` while the disk or the journal backlog is full, so that no vote can be persisted. The core then handles no
     /// messages and no timers. A blocked primary sends no heartbeats or proposals, and the others replace it (R15).
     fn is_blocked(&self) -> bool {
-        self.backlog.is_full() || self.shared.journal_full.load(Ordering::Relaxed)
+        self.backlog.is_full() || self.journal_state.is_full()
     }
 
     /// Waits until the core is no longer blocked. Returns `false` if the replica is shutting down.
@@ -152,7 +164,7 @@ impl Core {
         let mut peers_up = BTreeSet::new();
         let mut evidence = Vec::new();
         while self.is_blocked() {
-            let is_full = self.shared.journal_full.load(Ordering::Relaxed);
+            let is_full = self.journal_state.is_full();
             // While the disk is full, drop replica messages: a full queue would block ingress and with it status queries. Peers
             // retransmit them on request (R23). Evidence is sent only once, so it is kept (R17).
             let replicas = if is_full { (*self.from_replicas).clone() } else { crossbeam_channel::never() };
@@ -227,7 +239,7 @@ impl Core {
         // The sender's id, and the keys that verified the message, may belong to the previous epoch.
         if matches!(&message, CoreMessage::Message { epoch, .. } | CoreMessage::Vote { epoch, .. } if *epoch != self.replica.chain().epoch())
         {
-            return self.shared.meters.ignored.add("other_epoch", 1);
+            return self.meters.ignored.add("other_epoch", 1);
         }
         // Every connection begins with a status, whereas `PeerUp` is rate-limited.
         if let CoreMessage::Message { from, message, .. } = &message
@@ -238,9 +250,13 @@ impl Core {
         }
         match message {
             CoreMessage::Message { from, message, .. } => {
-                count_rejection(self.replica.handle_message(now, from, *message), from, &self.shared)
+                let result = self.replica.handle_message(now, from, *message);
+                self.count_rejection(result, from);
             }
-            CoreMessage::Vote { from, vote, .. } => count_rejection(self.replica.handle_vote(now, from, vote), from, &self.shared),
+            CoreMessage::Vote { from, vote, .. } => {
+                let result = self.replica.handle_vote(now, from, vote);
+                self.count_rejection(result, from);
+            }
             CoreMessage::Request { origin, request, permit } => {
                 drop(permit);
                 let (client, timestamp, view) = (request.client, request.timestamp, self.replica.view().0);
@@ -254,9 +270,17 @@ impl Core {
         }
     }
 
+    fn count_rejection(&self, result: Result<(), Rejection>, from: ReplicaId) {
+        match result {
+            Ok(()) => {}
+            Err(rejection) if rejection.is_ordinary() => self.meters.ignored.add(rejection.name(), 1),
+            Err(rejection) => self.refusals.count(rejection.name(), Source::Replica(from)),
+        }
+    }
+
     fn refuse(&self, origin: (ConnectionId, PublicKey), client: ClientId, timestamp: Timestamp, refusal: RequestRefusal) {
         let (connection, peer) = origin;
-        self.shared.refusals.count(refusal.name(), Source::Client(peer, timestamp));
+        self.refusals.count(refusal.name(), Source::Client(peer, timestamp));
         let view = self.replica.view();
         self.sender.answer(connection, &ReplicaMessage::Refused { client, timestamp, view, refusal });
     }
@@ -301,7 +325,7 @@ impl Core {
             Action::Send(to, message) => self.sender.send(to, message),
             // The journal thread logs it, once it is durable.
             Action::Tell(Event::EpochEntered(chain)) => return self.enter_epoch(chain),
-            Action::Tell(event) => log_event(&event, &self.shared),
+            Action::Tell(event) => self.events.log(&event),
             Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
         }
         true
@@ -309,20 +333,24 @@ impl Core {
 
     fn enter_epoch(&mut self, chain: Chain) -> bool {
         self.sender.enter_epoch(chain.clone());
-        self.shared.enter_epoch(self.sender.roster().clone());
+        // These are recorded under the ids of the old epoch.
+        self.evidence.current_mut().clear();
+        self.last_heard.clear();
+        self.epoch.enter(self.sender.roster().clone());
         self.publish_past_evidence();
         self.executor.send(ExecutorMessage::EnterEpoch(chain)).is_ok()
     }
 
     pub fn publish_past_evidence(&self) {
-        *self.shared.past_evidence() = self.replica.past_evidence().map(|(epoch, evidence)| (epoch, evidence.clone())).collect();
+        let past = self.replica.past_evidence().map(|(epoch, evidence)| (epoch, evidence.clone()));
+        self.evidence.set_past(past.collect());
     }
 
     /// Sends a command to the executor. Returns `false` if the executor has exited.
     fn send_to_executor(&self, command: ExecutorCommand) -> bool {
         if let ExecutorCommand::Execute(Ordered { body: Some(batch), .. }) = &command {
             let ahead = i128::from(batch.time()).saturating_sub(i128::from(self.clock.now().wall));
-            self.shared.meters.proposed_time_ahead.store(i64::try_from(ahead).unwrap_or(i64::MAX), Ordering::Relaxed);
+            self.meters.proposed_time_ahead.store(i64::try_from(ahead).unwrap_or(i64::MAX), Ordering::Relaxed);
         }
         match command {
             // Dropped if the queue is full: the next stable checkpoint supersedes it.
@@ -337,8 +365,7 @@ impl Core {
     /// Copies the replica's status and evidence into the shared state.
     fn publish(&mut self, now: Now) {
         let stable = self.replica.stable_certificate();
-        let mut status = self.shared.status();
-        *status = ReplicaStatus {
+        self.status.set_current(ReplicaStatus {
             view: self.replica.view(),
             active: self.replica.is_active(),
             non_voting: self.replica.non_voting_reason(),
@@ -347,16 +374,15 @@ impl Core {
             stable_checkpoint: self.replica.low_watermark(),
             state_root: stable.map(|stable| stable.digest),
             view_changes: self.replica.view_change_count(),
-        };
-        drop(status);
-        let mut evidence = self.shared.evidence();
+        });
+        let mut evidence = self.evidence.current_mut();
         // Publish evidence only once it is durable, so that an audit of the journal finds all that was shown (R17).
         if evidence.len() != self.replica.evidence().len() && !self.backlog.has_pending_evidence() {
             *evidence = self.replica.evidence().iter().map(|evidence| (**evidence).clone()).collect();
         }
         drop(evidence);
         if let Some(retirement) = self.replica.retirement() {
-            self.shared.retirement.send_replace(Some(retirement.clone()));
+            self.epoch.retire(retirement.clone());
         }
         self.publish_details(now.monotonic);
     }
@@ -366,7 +392,7 @@ impl Core {
         if executed != self.last_execution.executed {
             self.last_execution = LastExecution { executed, at: now };
         }
-        let mut details = self.shared.details();
+        let mut details = self.status.details_mut();
         if details.as_ref().is_some_and(|before| now.saturating_sub(before.at) < DETAILS_INTERVAL) {
             return;
         }
@@ -387,14 +413,6 @@ impl Core {
             total_fast_path: self.replica.total_fast_path(),
             timeout,
         });
-    }
-}
-
-fn count_rejection(result: Result<(), Rejection>, from: ReplicaId, shared: &Shared) {
-    match result {
-        Ok(()) => {}
-        Err(rejection) if rejection.is_ordinary() => shared.meters.ignored.add(rejection.name(), 1),
-        Err(rejection) => shared.refusals.count(rejection.name(), Source::Replica(from)),
     }
 }
 

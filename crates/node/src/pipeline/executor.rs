@@ -1,27 +1,29 @@
 //! The executor thread: runs the service, replies to clients and handles state transfer.
 
 use crate::clock::Clock;
+use crate::pipeline::access_list::AccessList;
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::pipeline::execution::Execution;
 use crate::pipeline::fetches::FetchServer;
 use crate::pipeline::inbox::Inbox;
 use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
-use crate::pipeline::snapshot::SnapshotWriter;
+use crate::pipeline::snapshot::{SnapshotWriter, StableState};
 use crate::pipeline::time_slice::{QuestionTurns, TimeSlice};
-use crate::shared::Shared;
-use crate::shared::meters::Stage;
-use crate::shared::refusals::Source;
-use crate::shared::watchdog::Worker;
+use crate::shared::executor_state::ExecutorState;
+use crate::shared::meters::{Meters, Stage};
+use crate::shared::publisher::Publisher;
+use crate::shared::refusals::{Refusals, Source};
+use crate::shared::watchdog::{Watchdog, Worker};
 use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::metered_service::HashingStart;
 use crossbeam_channel::{RecvTimeoutError, Sender};
 use pbft_message::{Authenticator, ReplicaMessage, RequestState, StableCertificate};
 use pbft_protocol::execution::{FrozenState, Ordered};
-use pbft_protocol::service::Service;
-use pbft_replica::{ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, keep_for_forensics};
+use pbft_replica::{ExecutionEffect, ExecutionError, ExecutorCommand, FromExecutor, keep_for_forensics};
 use pbft_storage::{FileDisk, Identity, fail_point};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -34,8 +36,8 @@ const RECLAIM_AFTER: Duration = Duration::from_secs(2);
 const ACCOUNTS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The service and the channel ends that the executor thread owns.
-pub struct ExecutionThread<S> {
-    pub execution: ExecutionStage<S, FileDisk>,
+pub struct ExecutionThread {
+    pub execution: Execution,
     pub inbox: Inbox<ExecutorMessage>,
     pub core: Sender<ExecutorReport>,
     pub ready: ReadySigner,
@@ -51,15 +53,20 @@ pub struct ExecutionThread<S> {
     pub forensics: FileDisk,
     /// The identity recorded in a saved diverged state.
     pub owner: Identity,
-    pub shared: Arc<Shared>,
+    pub access: Arc<AccessList>,
+    pub state: Publisher<ExecutorState>,
+    pub meters: Arc<Meters>,
+    pub refusals: Arc<Refusals>,
+    pub watchdog: Arc<Watchdog>,
     pub clock: Clock,
     pub hashing: HashingStart,
 }
 
-impl<S: Service> ExecutionThread<S> {
+impl ExecutionThread {
     /// Runs until a stop is requested or the core exits.
     pub fn run(mut self) -> Result<(), ExecutionError> {
-        let (mut cpu, shared) = (CpuClock::start(), self.shared.clone());
+        let mut cpu = CpuClock::start();
+        let watchdog = self.watchdog.clone();
         let mut turns = QuestionTurns::default();
         self.publish_accounts();
         let mut accounts_due = Duration::ZERO;
@@ -67,7 +74,7 @@ impl<S: Service> ExecutionThread<S> {
         loop {
             let timeout = || if turns.has_backlog() { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
             let message = self.inbox.next(timeout);
-            let _watch = shared.watchdog.watch(Worker::Executor);
+            let _watch = watchdog.watch(Worker::Executor);
             self.attestations.receive(self.clock.now().monotonic, &self.execution, &self.sender);
             match message {
                 Ok(ExecutorMessage::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -105,7 +112,7 @@ impl<S: Service> ExecutionThread<S> {
             let now = self.clock.now();
             if turns.is_due(now.monotonic) || !self.inbox.has_commands() {
                 let has_queries = self.queries.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
-                let has_reads = self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &shared.meters);
+                let has_reads = self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &self.meters);
                 let has_fetches = self.fetches.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
                 turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads || has_fetches);
             }
@@ -115,7 +122,7 @@ impl<S: Service> ExecutionThread<S> {
             self.report_disk_space();
             self.report_usage();
             let policy = self.execution.policy_revision();
-            if self.shared.postings.policy_revision.swap(policy, Ordering::Relaxed) != policy {
+            if self.state.swap_policy_revision(policy) != policy {
                 self.publish_accounts();
             }
             if now.monotonic >= accounts_due {
@@ -134,29 +141,28 @@ impl<S: Service> ExecutionThread<S> {
 
     fn report_usage(&mut self) {
         let usage = self.execution.usage();
-        self.shared.meters.usage.set(usage);
+        self.meters.usage.set(usage);
         self.snapshots.record_usage(usage);
         self.snapshots.record_work(self.execution.extra_replay_bytes());
-        let counts = self.execution.chunk_counts();
-        *self.shared.chunk_counts() = counts;
+        self.state.set_chunk_counts(self.execution.chunk_counts());
         let unmigrated = self.execution.unmigrated_entries();
-        if self.shared.meters.unmigrated_entries.swap(unmigrated, Ordering::Relaxed) > 0 && unmigrated == 0 {
+        if self.meters.unmigrated_entries.swap(unmigrated, Ordering::Relaxed) > 0 && unmigrated == 0 {
             tracing::info!(event = "migrated", "all entries have moved to the format of the new store version");
         }
     }
 
     fn publish_accounts(&self) {
-        self.sender.set_accounts(|peer| self.execution.account_of_peer(peer));
+        self.access.set_accounts(|peer| self.execution.account_of_peer(peer));
     }
 
     fn report_accounts(&self) {
-        *self.shared.accounts() = self.execution.account_metrics();
+        self.state.set_accounts(self.execution.account_metrics());
     }
 
     /// Publishes whether state transfer is waiting for free space, and logs when that changes.
     fn report_disk_space(&self) {
         let waits = self.execution.waits_for_space();
-        match (self.shared.transfer_full.swap(waits, Ordering::Relaxed), waits) {
+        match (self.state.swap_transfer_waits(waits), waits) {
             (false, true) => tracing::error!(
                 event = "disk_full",
                 "the disk is full: state transfer is paused; free some space and it will resume"
@@ -169,29 +175,29 @@ impl<S: Service> ExecutionThread<S> {
     fn handle_command(&mut self, command: ExecutorCommand, cpu: &mut CpuClock) -> Result<(), ExecutionError> {
         let now = self.clock.now().monotonic;
         if let ExecutorCommand::Transfer(target) = &command {
-            self.shared.meters.transfers.inc();
+            self.meters.transfers.inc();
             tracing::info!(event = "state_transfer", sequence = target.sequence.0, "fetching the state of a stable checkpoint");
         }
         let executes = self.count(&command);
         let effects = self.execution.handle(now, command)?;
         if executes {
-            self.shared.meters.executions.observe(self.clock.now().monotonic.saturating_sub(now).as_secs_f64());
+            self.meters.executions.observe(self.clock.now().monotonic.saturating_sub(now).as_secs_f64());
         }
         if let Some(started) = self.hashing.take() {
-            self.shared.meters.add_cpu_time(Stage::Execute, cpu.lap_until(started));
-            self.shared.meters.add_cpu_time(Stage::Hash, cpu.lap());
+            self.meters.add_cpu_time(Stage::Execute, cpu.lap_until(started));
+            self.meters.add_cpu_time(Stage::Hash, cpu.lap());
         } else {
-            self.shared.meters.add_cpu_time(Stage::Execute, cpu.lap());
+            self.meters.add_cpu_time(Stage::Execute, cpu.lap());
         }
         effects.into_iter().for_each(|effect| self.apply(effect));
-        self.shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
+        self.meters.add_cpu_time(Stage::Codec, cpu.lap());
         Ok(())
     }
 
     /// Updates the execution counters. Returns `true` if the command executes a batch or a null request.
     fn count(&self, command: &ExecutorCommand) -> bool {
         let ExecutorCommand::Execute(Ordered { view, sequence, body }) = command else { return false };
-        let meters = &self.shared.meters;
+        let meters = &self.meters;
         let Some(batch) = body else {
             meters.null_requests_executed.inc();
             return true;
@@ -225,7 +231,7 @@ impl<S: Service> ExecutionThread<S> {
                 self.sender.reply(replies);
             }
             ExecutionEffect::Authorise(clients) => {
-                self.sender.authorise(clients);
+                self.access.authorise(clients);
                 self.publish_accounts();
             }
             ExecutionEffect::Send(to, message) => self.sender.send(to, message),
@@ -237,16 +243,18 @@ impl<S: Service> ExecutionThread<S> {
                 }
                 if let FromExecutor::Installed { sequence, fetched_bytes, .. } = &message {
                     fail_point("install", "state");
-                    self.shared.meters.installed.inc();
-                    self.shared.meters.fetched_bytes.inc_by(*fetched_bytes);
+                    self.meters.installed.inc();
+                    self.meters.fetched_bytes.inc_by(*fetched_bytes);
                     tracing::info!(event = "state_installed", sequence = sequence.0, fetched_bytes, "installed the fetched state");
                 }
                 let _ = self.core.send(ExecutorReport::Execution(message));
             }
-            ExecutionEffect::Save { state, certificate, installed } => self.snapshots.consider((state, certificate), installed),
+            ExecutionEffect::Save { state, certificate, installed } => {
+                self.snapshots.consider(StableState { state, certificate }, installed)
+            }
             ExecutionEffect::Diverged { state, certificate } => self.save_diverged(&state, &certificate),
             ExecutionEffect::Poisoned { peer, what } => {
-                self.shared.refusals.count("poisoned_state", Source::Replica(peer));
+                self.refusals.count("poisoned_state", Source::Replica(peer));
                 tracing::error!(event = "refused", reason = "poisoned_state", %peer, %what, "a replica sent invalid state");
             }
         }
@@ -254,7 +262,7 @@ impl<S: Service> ExecutionThread<S> {
 }
 
 /// Returns the time until the next execution timer expires.
-fn next_timeout<S: Service>(execution: &ExecutionStage<S, FileDisk>, clock: Clock) -> Duration {
+fn next_timeout(execution: &Execution, clock: Clock) -> Duration {
     let now = clock.now();
     let timer = execution.poll_timeout().map(|deadline| deadline.saturating_sub(now.monotonic));
     let shortest = timer.into_iter().chain(execution.clock_report_timeout(now)).min();

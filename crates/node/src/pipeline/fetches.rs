@@ -1,14 +1,14 @@
 //! Carries the clients' fetches from the ingress thread to the executor thread, which works on them between batches (R34).
 
+use crate::pipeline::execution::Execution;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::time_slice::TimeSlice;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_crypto::PublicKey;
 use pbft_message::Fetch;
 use pbft_network::ConnectionId;
-use pbft_protocol::service::{FetchProgress, Service};
-use pbft_replica::{ExecutionStage, Fetches, MAX_WAITING_FETCHES};
-use pbft_storage::FileDisk;
+use pbft_protocol::service::FetchProgress;
+use pbft_replica::{Fetches, MAX_WAITING_FETCHES};
 
 /// A client's connection, with its transport key.
 #[derive(Clone, Copy, PartialEq)]
@@ -30,7 +30,7 @@ impl FetchServer {
     }
 
     /// Works for one slice. Returns whether work may be left.
-    pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) -> bool {
+    pub fn serve(&mut self, slice: TimeSlice, execution: &Execution, sender: &MessageSender) -> bool {
         for (asker, fetch) in self.arrivals.try_iter().take(self.arrivals.len()) {
             self.fetches.push(slice.began, asker, execution.account_of_peer(asker.peer), fetch);
         }

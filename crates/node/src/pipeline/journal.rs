@@ -4,17 +4,17 @@ use crate::pipeline::channels::DurablePosition;
 use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::journal_pauses::Pauses;
 use crate::pipeline::sender::MessageSender;
-use crate::shared::Shared;
-use crate::shared::meters::Stage;
-use crate::shared::watchdog::Worker;
+use crate::shared::journal_state::JournalState;
+use crate::shared::meters::{Meters, Stage};
+use crate::shared::publisher::Publisher;
+use crate::shared::watchdog::{Watchdog, Worker};
 use crate::telemetry::cpu::CpuClock;
-use crate::telemetry::log::events::log_event;
+use crate::telemetry::log::events::EventLog;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use pbft_protocol::agreement::{Action, Event, Unpersisted};
 use pbft_replica::JournalWriter;
 use pbft_storage::{DiskWork, FileDisk, Journal, JournalError};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// Interval between removals of obsolete segments while writes are too few to remove them, but too many for a seal.
@@ -24,93 +24,106 @@ const SMALL_GROUP_BYTES: usize = 16 << 10;
 /// Interval between write attempts while the disk is full.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs until the core exits. A write to a full disk is retried indefinitely; any other error is fatal.
-pub fn run(
-    journal: Journal<FileDisk>,
-    inbox: &Receiver<Unpersisted>,
-    mut sender: MessageSender,
-    (durable, core): (&DurablePosition, &CoreRunner),
-    shared: &Arc<Shared>,
-) -> Result<(), JournalError> {
-    let mut writer = JournalWriter::new(journal);
-    let mut reported = writer.disk().work();
-    let mut pauses = Pauses::default();
-    let mut last_removal = Instant::now();
-    shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
-    loop {
-        if writer.is_idle() {
-            match inbox.recv_timeout(pauses.seal_delay()) {
-                Ok(first) => writer.push(first),
-                Err(RecvTimeoutError::Timeout) => {
-                    let _watch = shared.watchdog.watch(Worker::Journal);
-                    writer.seal()?;
+/// The handles of the journal thread.
+pub struct JournalThread {
+    pub inbox: Arc<Receiver<Unpersisted>>,
+    pub sender: MessageSender,
+    pub durable: DurablePosition,
+    pub core: CoreRunner,
+    pub state: Publisher<JournalState>,
+    pub events: EventLog,
+    pub meters: Arc<Meters>,
+    pub watchdog: Arc<Watchdog>,
+}
+
+impl JournalThread {
+    /// Runs until the core exits. A write to a full disk is retried indefinitely; any other error is fatal.
+    pub fn run(mut self, journal: Journal<FileDisk>) -> Result<(), JournalError> {
+        let mut writer = JournalWriter::new(journal);
+        let mut reported = writer.disk().work();
+        let mut pauses = Pauses::default();
+        let mut last_removal = Instant::now();
+        self.state.set_bytes(writer.bytes());
+        loop {
+            if writer.is_idle() {
+                match self.inbox.recv_timeout(pauses.seal_delay()) {
+                    Ok(first) => writer.push(first),
+                    Err(RecvTimeoutError::Timeout) => {
+                        let _watch = self.watchdog.watch(Worker::Journal);
+                        writer.seal()?;
+                        continue;
+                    }
+                    Err(RecvTimeoutError::Disconnected) => return writer.seal(),
+                }
+            }
+            let group_deadline = Instant::now().checked_add(pauses.group_delay());
+            let mut awaited = writer.is_awaited();
+            while !writer.is_full()
+                && let Some(later) = next(&self.inbox, group_deadline.filter(|_| !awaited))
+            {
+                awaited |= later.is_awaited();
+                writer.push(later);
+            }
+            let Some(group) = writer.next_group() else { continue };
+            let (records, started) = (group.records().len(), Instant::now());
+            let mut cpu = if group.size() < SMALL_GROUP_BYTES { CpuClock::sample() } else { CpuClock::start() };
+            let watch = self.watchdog.watch(Worker::Journal);
+            let written = writer.write(group);
+            drop(watch);
+            pauses.record_write(started.elapsed());
+            let (actions, position) = match written {
+                Err(JournalError::Full(error)) => {
+                    if !self.state.swap_full(true) {
+                        self.core.wake();
+                        tracing::error!(
+                            event = "disk_full",
+                            %error,
+                            "the disk is full: this replica takes no part in agreement; free some space and it will resume"
+                        );
+                    }
+                    if !wait_for_retry(&mut writer, &self.inbox) {
+                        return Ok(());
+                    }
                     continue;
                 }
-                Err(RecvTimeoutError::Disconnected) => return writer.seal(),
+                written => written?,
+            };
+            if self.state.swap_full(false) {
+                tracing::info!(event = "disk_has_room", "the disk has free space again: this replica resumes");
+            }
+            self.state.set_bytes(writer.bytes());
+            self.meters.journal_groups.observe(started.elapsed().as_secs_f64());
+            self.meters.journal_records.inc_by(records as u64);
+            reported = report_disk_work(&mut writer, reported, &self.meters);
+            self.meters.add_cpu_time(Stage::Journal, cpu.lap());
+            for action in actions {
+                self.perform(action);
+            }
+            self.meters.add_cpu_time(Stage::Codec, cpu.lap());
+            self.durable.set(position);
+            self.core.run_or_wake();
+            if last_removal.elapsed() >= REMOVAL_INTERVAL {
+                let _watch = self.watchdog.watch(Worker::Journal);
+                writer.remove_obsolete_segment()?;
+                last_removal = Instant::now();
             }
         }
-        let group_deadline = Instant::now().checked_add(pauses.group_delay());
-        let mut awaited = writer.is_awaited();
-        while !writer.is_full()
-            && let Some(later) = next(inbox, group_deadline.filter(|_| !awaited))
-        {
-            awaited |= later.is_awaited();
-            writer.push(later);
-        }
-        let Some(group) = writer.next_group() else { continue };
-        let (records, started) = (group.records().len(), Instant::now());
-        let mut cpu = if group.size() < SMALL_GROUP_BYTES { CpuClock::sample() } else { CpuClock::start() };
-        let watch = shared.watchdog.watch(Worker::Journal);
-        let written = writer.write(group);
-        drop(watch);
-        pauses.record_write(started.elapsed());
-        let (actions, position) = match written {
-            Err(JournalError::Full(error)) => {
-                if !shared.journal_full.swap(true, Ordering::Relaxed) {
-                    core.wake();
-                    tracing::error!(
-                        event = "disk_full",
-                        %error,
-                        "the disk is full: this replica takes no part in agreement; free some space and it will resume"
-                    );
+    }
+
+    /// Performs an action whose records are durable.
+    fn perform(&mut self, action: Action) {
+        match action {
+            Action::Broadcast(message) => self.sender.broadcast(message),
+            Action::Send(to, message) => self.sender.send(to, message),
+            Action::Tell(event) => {
+                self.events.log(&event);
+                if let Event::EpochEntered(chain) = event {
+                    self.state.set_durable_epoch(chain.epoch());
+                    self.sender.enter_epoch(chain);
                 }
-                if !wait_for_retry(&mut writer, inbox) {
-                    return Ok(());
-                }
-                continue;
             }
-            written => written?,
-        };
-        if shared.journal_full.swap(false, Ordering::Relaxed) {
-            tracing::info!(event = "disk_has_room", "the disk has free space again: this replica resumes");
-        }
-        shared.journal_bytes.store(writer.bytes(), Ordering::Relaxed);
-        shared.meters.journal_groups.observe(started.elapsed().as_secs_f64());
-        shared.meters.journal_records.inc_by(records as u64);
-        reported = report_disk_work(&mut writer, reported, shared);
-        shared.meters.add_cpu_time(Stage::Journal, cpu.lap());
-        for action in actions {
-            match action {
-                Action::Broadcast(message) => sender.broadcast(message),
-                Action::Send(to, message) => sender.send(to, message),
-                Action::Tell(event) => {
-                    log_event(&event, shared);
-                    if let Event::EpochEntered(chain) = event {
-                        shared.durable_epoch.store(chain.epoch().0, Ordering::Relaxed);
-                        sender.enter_epoch(chain);
-                    }
-                }
-                // The core performs these immediately; they never wait for the journal.
-                Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
-            }
-        }
-        shared.meters.add_cpu_time(Stage::Codec, cpu.lap());
-        durable.set(position);
-        core.run_or_wake();
-        if last_removal.elapsed() >= REMOVAL_INTERVAL {
-            let _watch = shared.watchdog.watch(Worker::Journal);
-            writer.remove_obsolete_segment()?;
-            last_removal = Instant::now();
+            // The core performs these immediately; they never wait for the journal.
+            Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
         }
     }
 }
@@ -124,10 +137,10 @@ fn next(inbox: &Receiver<Unpersisted>, until: Option<Instant>) -> Option<Unpersi
 }
 
 /// Adds the disk work done since `reported` to the metrics, and returns the new total.
-fn report_disk_work(writer: &mut JournalWriter<FileDisk>, reported: DiskWork, shared: &Shared) -> DiskWork {
+fn report_disk_work(writer: &mut JournalWriter<FileDisk>, reported: DiskWork, meters: &Meters) -> DiskWork {
     let work = writer.disk().work();
-    shared.meters.journal_syncs.inc_by(work.syncs.saturating_sub(reported.syncs));
-    shared.meters.journal_written_bytes.inc_by(work.written_bytes.saturating_sub(reported.written_bytes));
+    meters.journal_syncs.inc_by(work.syncs.saturating_sub(reported.syncs));
+    meters.journal_written_bytes.inc_by(work.written_bytes.saturating_sub(reported.written_bytes));
     work
 }
 

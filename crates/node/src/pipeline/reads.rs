@@ -1,14 +1,13 @@
 //! Carries unordered reads from the ingress thread to the executor thread, which answers them (R21).
 
+use crate::pipeline::execution::Execution;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::time_slice::TimeSlice;
 use crate::shared::meters::Meters;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_message::ReplicaMessage;
 use pbft_network::ConnectionId;
-use pbft_protocol::service::Service;
-use pbft_replica::{ArrivedRead, ExecutionStage, MAX_WAITING_READS, Reads};
-use pbft_storage::FileDisk;
+use pbft_replica::{ArrivedRead, MAX_WAITING_READS, Reads};
 
 /// The executor thread's end.
 pub struct ReadServer {
@@ -23,13 +22,7 @@ impl ReadServer {
     }
 
     /// Answers the reads whose barriers are passed. Returns whether some may be left for another call.
-    pub fn serve<S: Service>(
-        &mut self,
-        slice: TimeSlice,
-        execution: &ExecutionStage<S, FileDisk>,
-        sender: &MessageSender,
-        meters: &Meters,
-    ) -> bool {
+    pub fn serve(&mut self, slice: TimeSlice, execution: &Execution, sender: &MessageSender, meters: &Meters) -> bool {
         let began = slice.began;
         self.arrivals
             .try_iter()

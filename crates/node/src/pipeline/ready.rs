@@ -1,14 +1,12 @@
 //! Signs READY for the actions that this replica can carry out (R22).
 
+use crate::pipeline::execution::Execution;
 use crate::setup::config::LimitsConfig;
 use crate::setup::keys::NEXT_KEY_FILES;
 use crate::setup::signer::{read_signing_key, try_signer_within};
 use crate::shared::roster::Roster;
 use pbft_crypto::{SecretKey, Signature, read_secret_key};
 use pbft_message::{ChangeError, ClusterAction, Genesis, Ready, Signer};
-use pbft_protocol::service::Service;
-use pbft_replica::ExecutionStage;
-use pbft_storage::FileDisk;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,12 +23,7 @@ pub struct ReadySigner {
 
 impl ReadySigner {
     /// The signature, or the reason why the action is invalid, is unsafe or would not work on this replica.
-    pub fn answer<S: Service>(
-        &self,
-        action: &ClusterAction,
-        execution: &ExecutionStage<S, FileDisk>,
-        roster: &Roster,
-    ) -> Result<Signature, ChangeError> {
+    pub fn answer(&self, action: &ClusterAction, execution: &Execution, roster: &Roster) -> Result<Signature, ChangeError> {
         if let Some(next) = execution.check_action(action)? {
             next.check_hazards()?;
             self.try_next_key(action, next.amended())?;

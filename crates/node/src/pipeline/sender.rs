@@ -1,18 +1,18 @@
 //! Encodes outgoing messages and queues them on the network.
 
 use crate::clock::Clock;
-use crate::shared::Shared;
+use crate::pipeline::access_list::AccessList;
+use crate::shared::meters::Meters;
+use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
 use bytes::Bytes;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{
-    Chain, ClientId, Envelope, Epoch, Message, ReplicaId, ReplicaMessage, Reply, VerifiedMessage, WIRE_VERSIONS, codec,
-};
-use pbft_network::{Class, ConnectionId, Directory, Endpoint, Lane};
+use pbft_message::{Chain, ClientId, Envelope, Message, ReplicaId, ReplicaMessage, Reply, VerifiedMessage, WIRE_VERSIONS, codec};
+use pbft_network::{ConnectionId, Endpoint, Lane};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_storage::fail_point;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 
 /// Sends messages from any thread without blocking. If a peer's queue is full, the network drops and counts the message, and the
@@ -29,28 +29,37 @@ struct Inner {
     clock: Clock,
     /// The highest wire version of each peer. A peer without an entry is assumed to speak the lowest.
     versions: RwLock<BTreeMap<PublicKey, u16>>,
-    /// The clients' connections, which are told of each change of epoch.
-    followers: Mutex<BTreeSet<ConnectionId>>,
-    clients: RwLock<BTreeMap<ClientId, PublicKey>>,
-    directory: Directory,
+    access: Arc<AccessList>,
     outbound: Option<Mutex<Outbound>>,
-    shared: Arc<Shared>,
+    requested_bodies: Arc<RequestedBodies>,
+    meters: Arc<Meters>,
     /// Maximum bytes of replies packed into one frame.
     max_reply_frame_bytes: usize,
 }
 
+/// The parts that a [`MessageSender`] is made from.
+pub struct SenderParts {
+    pub endpoint: Endpoint,
+    pub clock: Clock,
+    pub roster: Arc<Roster>,
+    /// Finds the transport keys of clients.
+    pub access: Arc<AccessList>,
+    pub outbound: Option<Outbound>,
+    pub requested_bodies: Arc<RequestedBodies>,
+    pub meters: Arc<Meters>,
+}
+
 impl MessageSender {
-    pub fn new(endpoint: Endpoint, clock: Clock, outbound: Option<Outbound>, directory: Directory, shared: Arc<Shared>) -> Self {
-        let roster = shared.roster();
+    pub fn new(parts: SenderParts) -> Self {
+        let SenderParts { endpoint, clock, roster, access, outbound, requested_bodies, meters } = parts;
         let inner = Inner {
             endpoint,
             clock,
             versions: RwLock::default(),
-            followers: Mutex::default(),
-            clients: RwLock::default(),
-            directory,
+            access,
             outbound: outbound.map(Mutex::new),
-            shared,
+            requested_bodies,
+            meters,
             max_reply_frame_bytes: roster.members().service.max_result_bytes,
         };
         Self { inner: Arc::new(inner), roster }
@@ -63,56 +72,6 @@ impl MessageSender {
     /// Sends all further messages of this handle in the newest epoch of `chain`.
     pub fn enter_epoch(&mut self, chain: Chain) {
         self.roster = self.roster.next(chain);
-    }
-
-    /// Replaces the set of authorised clients and disconnects all others (R8).
-    pub fn authorise(&self, clients: BTreeMap<ClientId, PublicKey>) {
-        let keys: BTreeSet<PublicKey> = clients.values().copied().collect();
-        *self.inner.clients.write().unwrap_or_else(PoisonError::into_inner) = clients;
-        self.update_directory();
-        for key in self.inner.endpoint.connected(Class::Client) {
-            if !keys.contains(&key) {
-                self.inner.endpoint.close_all(&key, "this client is no longer authorised");
-            }
-        }
-    }
-
-    /// Tells the network the account of each authorised client's transport key.
-    pub fn set_accounts(&self, account_of: impl Fn(PublicKey) -> Option<u8>) {
-        let clients = self.inner.clients.read().unwrap_or_else(PoisonError::into_inner);
-        self.inner.directory.set_accounts(clients.values().filter_map(|key| Some((*key, account_of(*key)?))).collect());
-    }
-
-    /// Admits connections from the current replicas and the authorised clients.
-    pub fn update_directory(&self) {
-        // The lock orders concurrent updates.
-        let clients = self.inner.clients.write().unwrap_or_else(PoisonError::into_inner);
-        let roster = self.inner.shared.roster();
-        let replicas = roster.members().transport_keys().map(|(_, key)| (key, Class::Replica));
-        self.inner.directory.replace(replicas.chain(clients.values().map(|key| (*key, Class::Client))));
-    }
-
-    /// Tells a client's connection of every epoch after 0, from the current one on (R22).
-    pub fn add_follower(&self, connection: ConnectionId) {
-        self.followers().insert(connection);
-        let epoch = self.inner.shared.roster().epoch();
-        if epoch > Epoch(0) {
-            self.answer(connection, &ReplicaMessage::Epoch(epoch));
-        }
-    }
-
-    pub fn remove_follower(&self, connection: ConnectionId) {
-        self.followers().remove(&connection);
-    }
-
-    /// Tells all followers of the current epoch.
-    pub fn announce_epoch(&self) {
-        let message = ReplicaMessage::Epoch(self.inner.shared.roster().epoch());
-        self.followers().iter().for_each(|connection| self.answer(*connection, &message));
-    }
-
-    fn followers(&self) -> MutexGuard<'_, BTreeSet<ConnectionId>> {
-        self.inner.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records the highest wire version that a connected replica speaks, or forgets it.
@@ -151,7 +110,7 @@ impl MessageSender {
             Some(digest) => self.inner.endpoint.transfer(key, digest, frame),
             None => self.inner.endpoint.send(key, lane(message), frame),
         };
-        self.inner.shared.meters.messages_sent.add(message.name(), 1);
+        self.inner.meters.messages_sent.add(message.name(), 1);
     }
 
     /// Aborts a transfer that the replica no longer needs.
@@ -176,7 +135,7 @@ impl MessageSender {
 
     pub fn send(&self, to: ReplicaId, message: Message) {
         if let Message::FetchBody { digest } = &message {
-            self.inner.shared.requested_bodies.insert(*digest);
+            self.inner.requested_bodies.insert(*digest);
         }
         self.route(Traffic::Leaving { to, message: Box::new(message) });
     }
@@ -212,7 +171,7 @@ impl MessageSender {
             Outgoing::Client(message) => {
                 let Some(key) = self.client(&message) else { return };
                 if let ReplicaMessage::Replies(replies) = &message {
-                    self.inner.shared.meters.replies_sent.inc_by(replies.len() as u64);
+                    self.inner.meters.replies_sent.inc_by(replies.len() as u64);
                 }
                 let _ = self.inner.endpoint.send(&key, Lane::Votes, codec::encode(&message).into());
             }
@@ -226,7 +185,7 @@ impl MessageSender {
             ReplicaMessage::Refused { client, .. } => *client,
             _ => return None,
         };
-        self.inner.clients.read().unwrap_or_else(PoisonError::into_inner).get(&client).copied()
+        self.inner.access.transport_key(&client)
     }
 
     /// Sends replies to every connection of their client. Replies to the same client share frames.

@@ -1,14 +1,13 @@
 //! Carries the clients' service queries from the ingress thread to the executor thread, which answers them (R26).
 
+use crate::pipeline::execution::Execution;
 use crate::pipeline::sender::MessageSender;
 use crate::pipeline::time_slice::TimeSlice;
 use crossbeam_channel::{Receiver, Sender, bounded};
 use pbft_crypto::PublicKey;
 use pbft_message::{Blob, ReplicaMessage};
 use pbft_network::ConnectionId;
-use pbft_protocol::service::Service;
-use pbft_replica::{ExecutionStage, MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
-use pbft_storage::FileDisk;
+use pbft_replica::{MAX_WAITING_QUERIES, ServiceQueries, ServiceQuery};
 
 /// A query whose asker is a connection and its transport key.
 pub type ArrivedQuery = ServiceQuery<(ConnectionId, PublicKey)>;
@@ -26,7 +25,7 @@ impl QueryServer {
     }
 
     /// Sends the answers that the service has. Returns whether some may be left for another call.
-    pub fn serve<S: Service>(&mut self, slice: TimeSlice, execution: &ExecutionStage<S, FileDisk>, sender: &MessageSender) -> bool {
+    pub fn serve(&mut self, slice: TimeSlice, execution: &Execution, sender: &MessageSender) -> bool {
         for query in self.arrivals.try_iter().take(self.arrivals.len()) {
             let (connection, peer) = query.asker;
             if execution.may_query(peer, &query.question) {

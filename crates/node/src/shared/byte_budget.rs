@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// Maximum total size of the client requests queued for the core.
 pub const MAX_QUEUED_REQUEST_BYTES: usize = 64 << 20;
 
-/// The unused part of [`MAX_QUEUED_REQUEST_BYTES`].
-#[derive(Debug)]
+/// The unused part of [`MAX_QUEUED_REQUEST_BYTES`]. Clones share one budget.
+#[derive(Clone, Debug)]
 pub struct ByteBudget(Arc<AtomicUsize>);
 
 /// One request's share of the budget, returned on drop.

@@ -1,14 +1,15 @@
 //! Keeps the operators' postings, and saves them in a file (R36).
 
-use super::Shared;
 use crate::clock::Clock;
+use crate::shared::epoch_state::EpochState;
+use crate::shared::executor_state::ExecutorState;
+use crate::shared::publisher::Publisher;
 use pbft_crypto::Digest;
 use pbft_files::{Kind, Limit, read_bytes};
 use pbft_message::{Board, BoardContext, Posting, codec};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -22,41 +23,57 @@ const KIND: Kind = Kind { name: LIMIT.name, private: true, replaces: Some(|_| tr
 /// The pause after each write, so that a faulty operator cannot keep the disk from the journal.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-#[derive(Debug, Default)]
+/// The proposals that operators have posted.
+#[derive(Debug)]
 pub struct Postings {
     received: watch::Sender<Board>,
     /// Only these are reported, so an operator who sees its posting knows that it survives a restart.
     saved: watch::Sender<Board>,
-    /// The revision that the executor last reported.
-    pub policy_revision: AtomicU64,
+    epoch: Arc<EpochState>,
+    executor: Arc<ExecutorState>,
+    clock: Clock,
 }
 
-impl Shared {
-    pub fn add_posting(&self, posting: Posting, clock: Clock) {
-        self.with_context(clock, |context| self.postings.received.send_if_modified(|board| board.add(posting, context)));
+impl Postings {
+    /// A posting is valid only for the current epoch, the executor's policy revision and a limited time.
+    pub fn new(epoch: Arc<EpochState>, executor: Arc<ExecutorState>, clock: Clock) -> Self {
+        Self { received: watch::Sender::default(), saved: watch::Sender::default(), epoch, executor, clock }
     }
 
-    pub fn saved_postings(&self, clock: Clock) -> Vec<Posting> {
-        self.with_context(clock, |context| self.postings.saved.borrow().postings(context))
+    pub fn saved(&self) -> Vec<Posting> {
+        self.with_context(|context| self.saved.borrow().postings(context))
     }
 
     /// The ids of the proposals that wait for approvals.
-    pub fn pending_proposals(&self, clock: Clock) -> Vec<Digest> {
-        self.with_context(clock, |context| self.postings.saved.borrow().pending(context).into_keys().collect())
+    pub fn pending_proposals(&self) -> Vec<Digest> {
+        self.with_context(|context| self.saved.borrow().pending(context).into_keys().collect())
+    }
+
+    fn with_context<T>(&self, work: impl FnOnce(&BoardContext<'_>) -> T) -> T {
+        let policy_revision = self.executor.policy_revision();
+        let roster = self.epoch.roster();
+        work(&BoardContext { configuration: roster.chain.head(), policy_revision, now: self.clock.now().wall })
+    }
+}
+
+impl Publisher<Postings> {
+    pub fn add(&self, posting: Posting) {
+        self.with_context(|context| self.received.send_if_modified(|board| board.add(posting, context)));
     }
 
     /// Loads the file, and returns the task that keeps it up to date.
-    pub fn keep_postings(self: Arc<Self>, path: PathBuf, clock: Clock) -> impl Future<Output = ()> {
+    pub fn keep_in(&self, path: PathBuf) -> impl Future<Output = ()> + use<> {
         let mut board = Board::default();
-        self.with_context(clock, |context| board.merge(read(&path), context));
-        self.postings.saved.send_replace(board.clone());
-        self.postings.received.send_replace(board);
-        let mut received = self.postings.received.subscribe();
+        self.with_context(|context| board.merge(read(&path), context));
+        self.saved.send_replace(board.clone());
+        self.received.send_replace(board);
+        let mut received = self.received.subscribe();
+        let postings = self.reader();
         async move {
             while received.changed().await.is_ok() {
                 let board = received.borrow_and_update().clone();
-                match write(path.clone(), self.with_context(clock, |context| board.postings(context))).await {
-                    Ok(()) => _ = self.postings.saved.send_replace(board),
+                match write(path.clone(), postings.with_context(|context| board.postings(context))).await {
+                    Ok(()) => _ = postings.saved.send_replace(board),
                     Err(error) => {
                         tracing::warn!(event = "postings_not_saved", %error, "cannot save the posted proposals: check the disk");
                         received.mark_changed();
@@ -65,11 +82,6 @@ impl Shared {
                 sleep(SAVE_INTERVAL).await;
             }
         }
-    }
-
-    fn with_context<T>(&self, clock: Clock, work: impl FnOnce(&BoardContext<'_>) -> T) -> T {
-        let policy_revision = self.postings.policy_revision.load(Ordering::Relaxed);
-        work(&BoardContext { configuration: self.roster().chain.head(), policy_revision, now: clock.now().wall })
     }
 }
 

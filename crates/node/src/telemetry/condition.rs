@@ -1,7 +1,7 @@
 //! Builds the report that `pbft doctor` and other clients request.
 
 use crate::clock::millis;
-use crate::shared::StatusDetails;
+use crate::shared::core_status::StatusDetails;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
 use pbft_message::{Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport, TimeoutReport};
@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 impl Inspector {
     /// The replica's status report.
     pub fn report(&self) -> ReplicaReport {
-        let status = self.shared.status().clone();
+        let status = self.readers.status.current().clone();
         let condition = self.condition();
         ReplicaReport {
             replica: self.replica(),
@@ -27,9 +27,9 @@ impl Inspector {
             state_root: status.state_root.unwrap_or(Digest::ZERO),
             peers_up: condition.peers.iter().filter(|peer| peer.up).map(|peer| peer.replica).collect(),
             view_changes: status.view_changes,
-            requests_executed: self.shared.meters.requests_executed.get(),
-            evidence: self.shared.lies().len() as u64,
-            disk_full: self.shared.is_disk_full(),
+            requests_executed: self.readers.meters.requests_executed.get(),
+            evidence: self.lies().len() as u64,
+            disk_full: self.is_disk_full(),
             refused: self.refused().into_iter().collect(),
             condition,
         }
@@ -48,23 +48,23 @@ impl Inspector {
 
     /// The paths on which the most recent batches committed.
     pub fn fast_path_report(&self) -> FastPathReport {
-        self.shared.details().as_ref().map(|details| details.recent_fast_path.clone()).unwrap_or_default()
+        self.readers.status.details().as_ref().map(|details| details.recent_fast_path.clone()).unwrap_or_default()
     }
 
     /// The timeout for the primary, and the reasons why it is raised.
     pub fn timeout_report(&self) -> TimeoutReport {
-        self.shared.details().as_ref().map(|details| details.timeout.clone()).unwrap_or_default()
+        self.readers.status.details().as_ref().map(|details| details.timeout.clone()).unwrap_or_default()
     }
 
     /// Collects the replica's health, progress, timers and view of its peers.
     pub fn condition(&self) -> Condition {
-        let details = self.shared.details().clone();
+        let details = self.readers.status.details().clone();
         let now = self.clock.now().monotonic;
         let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let disk = self.disk.space().map(|space| (space.free_bytes, space.size_bytes));
         let mut condition = Condition {
             unready: self.unready().map(|reason| (reason.name().to_owned(), reason.to_string())),
-            silence: self.shared.status().non_voting.map(|silence| silence.name().to_owned()),
+            silence: self.readers.status.current().non_voting.map(|silence| silence.name().to_owned()),
             clock: micros(wall),
             clock_drift: micros(self.clock_drift),
             disk,

@@ -2,25 +2,24 @@
 
 use crate::clock::Clock;
 use crate::setup::home::Home;
-use crate::shared::Shared;
+use crate::shared::handles::Readers;
 use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
 use pbft_crypto::PublicKey;
-use pbft_message::{Chain, Genesis, PeerAddresses, ReplicaId};
+use pbft_message::{Chain, Genesis, Lie, PeerAddresses, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::NonVotingReason;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 /// A read-only view of a replica.
 pub struct Inspector {
-    pub(super) shared: Arc<Shared>,
+    pub(super) readers: Readers,
     pub(super) clock: Clock,
-    pub disk: DiskMonitor,
+    pub(super) disk: DiskMonitor,
     pub addresses: PeerAddresses,
     pub(super) started_at: SystemTime,
     pub(super) client_connections: usize,
@@ -40,11 +39,11 @@ pub struct Running {
 }
 
 impl Inspector {
-    pub fn new(home: &Home, shared: Arc<Shared>, clock: Clock, memory_bound: u64) -> Self {
+    pub fn new(home: &Home, readers: Readers, disk: DiskMonitor, clock: Clock, memory_bound: u64) -> Self {
         Self {
-            shared,
+            readers,
             clock,
-            disk: DiskMonitor::default(),
+            disk,
             addresses: PeerAddresses {
                 replicas: home.config.replicas.clone(),
                 has_client_port: home.config.listen_clients.is_some(),
@@ -64,16 +63,16 @@ impl Inspector {
     }
 
     pub(super) fn replica(&self) -> ReplicaId {
-        self.shared.roster().own
+        self.readers.epoch.roster().own
     }
 
     pub(super) fn chain(&self) -> Chain {
-        self.shared.roster().chain.clone()
+        self.readers.epoch.roster().chain.clone()
     }
 
     /// The current epoch's replicas and parameters.
     pub(super) fn members(&self) -> Arc<Genesis> {
-        self.shared.roster().members().clone()
+        self.readers.epoch.roster().members().clone()
     }
 
     pub(super) fn queues(&self) -> &[QueueGauge] {
@@ -99,31 +98,37 @@ impl Inspector {
     pub fn refused(&self) -> BTreeMap<String, u64> {
         let network = self.connections_refused().into_iter();
         let network = network.filter(|(name, count)| *count > 0 && !matches!(*name, "connection_replaced" | "unreachable"));
-        let all = self.shared.refusals.by_reason().into_iter().chain(network);
+        let all = self.readers.refusals.by_reason().into_iter().chain(network);
         all.map(|(name, count)| (name.to_owned(), count)).collect()
     }
 
     /// The other replicas.
     pub(super) fn peers(&self) -> impl Iterator<Item = (ReplicaId, PublicKey)> {
-        self.shared.roster().others.clone().into_iter()
+        self.readers.epoch.roster().others.clone().into_iter()
     }
 
     pub(super) fn silent_for(&self, peer: ReplicaId) -> Option<Duration> {
-        self.shared.silent_for(peer, self.clock.now().monotonic)
+        self.readers.last_heard.silent_for(peer, self.clock.now().monotonic)
     }
 
-    fn disk_full(&self) -> bool {
-        self.shared.journal_full.load(Ordering::Relaxed)
+    /// Whether the journal, a snapshot or state transfer is waiting for free space.
+    pub(super) fn is_disk_full(&self) -> bool {
+        self.readers.journal.is_full() || self.readers.snapshots.is_full() || self.readers.executor.transfer_waits()
+    }
+
+    /// The proven faults of the current members.
+    pub(super) fn lies(&self) -> Vec<Lie> {
+        self.readers.evidence.lies(self.readers.epoch.roster().chain.head())
     }
 
     pub(super) fn is_learner(&self) -> bool {
-        self.shared.status().non_voting == Some(NonVotingReason::Learner)
+        self.readers.status.current().non_voting == Some(NonVotingReason::Learner)
     }
 
     /// Returns the reason why the replica is not ready, or `None` if it is ready.
     pub(super) fn unready(&self) -> Option<Unready> {
-        let status = self.shared.status().clone();
-        let details = self.shared.details().clone().filter(|_| self.running.get().is_some());
+        let status = self.readers.status.current().clone();
+        let details = self.readers.status.details().clone().filter(|_| self.running.get().is_some());
         // A recovering peer counts as a voter: it votes as soon as a quorum is reachable. So does one that has sent no status
         // yet.
         let reported = |peer| details.as_ref()?.peers.iter().find(|reported| reported.replica == peer)?.status.as_ref();
@@ -137,9 +142,9 @@ impl Inspector {
             details: details.as_ref(),
             present: others.saturating_add(own),
             quorum: self.members().quorum(),
-            disk_full: self.disk_full(),
-            is_damaged: self.shared.is_damaged.load(Ordering::Relaxed),
-            stall: self.shared.watchdog.stall(Instant::now()),
+            disk_full: self.readers.journal.is_full(),
+            is_damaged: self.readers.snapshots.is_damaged(),
+            stall: self.readers.watchdog.stall(Instant::now()),
             checkpoint_interval: self.members().parameters.checkpoint_interval,
         };
         inputs.unready()

@@ -68,8 +68,8 @@ pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
 
 /// Renders the document.
 pub(super) fn page(inspector: &Inspector) -> String {
-    let peers = inspector.shared.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
-    let lies = inspector.shared.lies();
+    let peers = inspector.readers.status.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
+    let lies = inspector.lies();
     let document = LocalReport {
         cluster: inspector.chain().cluster_id(),
         report: inspector.report(),
@@ -77,11 +77,11 @@ pub(super) fn page(inspector: &Inspector) -> String {
         lies,
         links: inspector.link_report(),
         hand_offs: inspector.chain().hand_offs().to_vec(),
-        usage: inspector.shared.meters.usage.get(),
+        usage: inspector.readers.meters.usage.get(),
         fast_path: inspector.fast_path_report(),
         timeout: inspector.timeout_report(),
-        pending_proposals: inspector.shared.pending_proposals(inspector.clock),
-        past_liars: inspector.shared.past_evidence().iter().map(|(epoch, evidence)| (*epoch, evidence.accused().0)).collect(),
+        pending_proposals: inspector.readers.postings.pending_proposals(),
+        past_liars: inspector.readers.evidence.past().iter().map(|(epoch, evidence)| (*epoch, evidence.accused().0)).collect(),
     };
     // Serialization cannot fail: all keys are strings.
     serde_json::to_string(&document).unwrap_or_default() + "\n"

@@ -2,7 +2,7 @@
 
 mod condition;
 pub mod cpu;
-mod disk_monitor;
+pub mod disk_monitor;
 pub mod disk_space;
 pub mod healthcheck;
 pub mod http;

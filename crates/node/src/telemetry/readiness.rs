@@ -1,7 +1,7 @@
 //! Decides whether a replica is ready, as reported by `/readyz`.
 
+use crate::shared::core_status::{ReplicaStatus, StatusDetails};
 use crate::shared::watchdog::{STALL_TIMEOUT, Stall, Worker};
-use crate::shared::{ReplicaStatus, StatusDetails};
 use pbft_protocol::agreement::{Alarm, NonVotingReason};
 use std::time::Duration;
 

@@ -3,14 +3,13 @@
 #![allow(missing_docs, reason = "the fields are described in the manual")]
 
 use crate::clock::millis;
-use crate::shared::{ReplicaStatus, StatusDetails};
+use crate::shared::core_status::{ReplicaStatus, StatusDetails};
 use crate::telemetry::inspector::Inspector;
 use pbft_message::ReplicaId;
 use pbft_process::escape_json;
 use pbft_protocol::agreement::{NonVotingReason, PeerProgress};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The document served at `/status`.
@@ -137,9 +136,9 @@ pub fn page(inspector: &Inspector) -> String {
 }
 
 fn status(inspector: &Inspector) -> StatusPage {
-    let shared = &inspector.shared;
-    let status = shared.status().clone();
-    let details = shared.details().clone();
+    let readers = &inspector.readers;
+    let status = readers.status.current().clone();
+    let details = readers.status.details().clone();
     let unready = inspector.unready();
     StatusPage {
         replica: inspector.replica(),
@@ -159,8 +158,8 @@ fn status(inspector: &Inspector) -> StatusPage {
         executed: status.executed.0,
         stable_checkpoint: status.stable_checkpoint.0,
         state_root: status.state_root.map(|root| root.to_string()),
-        requests_executed: shared.meters.requests_executed.get(),
-        operations_executed: shared.meters.operations_executed.get(),
+        requests_executed: readers.meters.requests_executed.get(),
+        operations_executed: readers.meters.operations_executed.get(),
         peers: peers(inspector, details.as_ref()),
         progress: details.as_ref().map(|details| progress(details, inspector.clock.now().monotonic)),
         clients: clients(inspector),
@@ -208,7 +207,7 @@ fn progress(details: &StatusDetails, now: Duration) -> ProgressPart {
 fn peers(inspector: &Inspector, details: Option<&StatusDetails>) -> Vec<PeerPart> {
     let reported: BTreeMap<ReplicaId, &PeerProgress> =
         details.iter().flat_map(|details| &details.peers).map(|peer| (peer.replica, peer)).collect();
-    let refused = inspector.shared.refusals.by_replica();
+    let refused = inspector.readers.refusals.by_replica();
     let part = |(replica, key)| {
         let (usage, progress) = (inspector.usage(Some(key)), reported.get(&replica));
         let status = progress.and_then(|progress| progress.status.as_ref());
@@ -241,18 +240,19 @@ fn clients(inspector: &Inspector) -> ClientsPart {
 }
 
 fn disk(inspector: &Inspector) -> DiskPart {
-    let (shared, space) = (&inspector.shared, inspector.disk.space());
+    let readers = &inspector.readers;
+    let space = inspector.disk.space();
     DiskPart {
-        full: shared.is_disk_full(),
+        full: inspector.is_disk_full(),
         free_bytes: space.map(|space| space.free_bytes),
         size_bytes: space.map(|space| space.size_bytes),
-        journal_bytes: shared.journal_bytes.load(Ordering::Relaxed),
-        syncs: shared.meters.journal_syncs.get(),
+        journal_bytes: readers.journal.bytes(),
+        syncs: readers.meters.journal_syncs.get(),
     }
 }
 
 fn evidence(inspector: &Inspector) -> Vec<EvidencePart> {
-    let held = inspector.shared.evidence();
+    let held = inspector.readers.evidence.current();
     let part =
         |evidence: &pbft_message::Evidence| EvidencePart { accused: evidence.accused().0, kind: evidence.kind().name().to_owned() };
     held.iter().map(part).collect()

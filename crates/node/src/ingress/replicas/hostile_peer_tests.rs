@@ -7,19 +7,25 @@ use crate::ingress::handshake::ReplicaHandshake;
 use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::ClientRateLimiter;
 use crate::ingress::verifier::Verifier;
+use crate::pipeline::access_list::AccessList;
 use crate::pipeline::core_runner::CoreRunner;
-use crate::pipeline::sender::MessageSender;
+use crate::pipeline::followers::Followers;
+use crate::pipeline::sender::{MessageSender, SenderParts};
 use crate::setup::config::{LimitsConfig, ReplicaConfig, TimingConfig};
 use crate::setup::home::Home;
-use crate::shared::Shared;
+use crate::shared::core_status::{CoreStatus, ReplicaStatus};
+use crate::shared::handles::{Publishers, Readers};
+use crate::shared::held_evidence::HeldEvidence;
+use crate::shared::publisher::Publisher;
+use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
+use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::inspector::Inspector;
 use crossbeam_channel::{Receiver, bounded};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Lane, Settings};
 use std::path::PathBuf;
-use std::sync::Arc;
 use tokio::sync::mpsc;
 
 const MIB: usize = 1 << 20;
@@ -70,6 +76,8 @@ fn endpoint(key: u8, knows: u8) -> (Endpoint, mpsc::Receiver<Inbound>) {
 /// The ingress of replica 3 in view 0. Its clock is frozen, so rate limits do not depend on the speed of the machine.
 struct Fixture {
     ingress: Ingress,
+    status: Publisher<CoreStatus>,
+    evidence: Publisher<HeldEvidence>,
     domain: Domain,
     core: Receiver<CoreMessage>,
     executor: Receiver<ExecutorMessage>,
@@ -87,7 +95,9 @@ impl Fixture {
         let Some(Inbound::Up { connection, .. }) = arriving.recv().await else { panic!("the peer did not connect") };
 
         let replica = ReplicaId(3);
-        let shared = Arc::new(Shared::new(Roster::new(pbft_message::Chain::new(genesis.clone()), secret(7).public(), replica)));
+        let roster = Roster::new(pbft_message::Chain::new(genesis.clone()), secret(7).public(), replica);
+        let publishers = Publishers::new(roster.clone(), clock);
+        let readers = Readers::new(&publishers);
         let config = ReplicaConfig {
             replica,
             listen: endpoint.local_address().unwrap(),
@@ -99,16 +109,38 @@ impl Fixture {
         };
         let (path, signing_key, transport_key) = (PathBuf::new(), secret(7), secret(8));
         let home = Home { path, config, genesis: genesis.clone(), signing_key, transport_key };
-        let inspector = Arc::new(Inspector::new(&home, shared.clone(), clock, 0));
-        let sender = MessageSender::new(endpoint, clock, None, Directory::default(), shared.clone());
+        let inspector = Arc::new(Inspector::new(&home, readers.clone(), DiskMonitor::default(), clock, 0));
+        let requested_bodies = Arc::new(RequestedBodies::default());
+        let sender = MessageSender::new(SenderParts {
+            access: Arc::new(AccessList::new(endpoint.clone(), Directory::default(), readers.epoch.clone())),
+            endpoint,
+            clock,
+            roster,
+            outbound: None,
+            requested_bodies: requested_bodies.clone(),
+            meters: readers.meters.clone(),
+        });
         let authenticator = Authenticator::new(genesis.clone());
         let domain = *authenticator.domain();
         let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
         let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
-        let verifier = Verifier::new(authenticator, || Authenticator::with_memory(genesis.clone(), 1000), pool, shared.clone());
-        let queries = Queries { shared, inspector, sender };
+        let verifier =
+            Verifier::new(authenticator, || Authenticator::with_memory(genesis.clone(), 1000), pool, readers.meters.clone());
+        let Publishers { status, evidence, postings, .. } = publishers;
+        let queries =
+            Queries { inspector, evidence: readers.evidence, epoch: readers.epoch.clone(), postings, sender: sender.clone() };
         let ingress = Ingress {
-            context: Context { verifier, queries, core: CoreRunner::new().0, executor, clock, is_burst_small: false },
+            context: Context {
+                verifier,
+                sender: sender.clone(),
+                core: CoreRunner::new().0,
+                executor,
+                status: readers.status,
+                meters: readers.meters,
+                refusals: readers.refusals,
+                clock,
+                is_burst_small: false,
+            },
             clients: ClientIngress {
                 inbound: arriving,
                 core_clients,
@@ -116,13 +148,19 @@ impl Fixture {
                 fetches: bounded(1).0,
                 reads: bounded(1).0,
                 attestation_queries: bounded(1).0,
+                queries,
+                followers: Arc::new(Followers::new(readers.epoch.clone(), sender)),
+                request_budget: readers.request_budget,
                 request_limiter: ClientRateLimiter::new(50_000),
                 query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
             },
-            peer_limits: PeerLimits::new(4 * MIB, 5),
+            peer_limits: PeerLimits::new(4 * MIB, 5, readers.journal, requested_bodies),
             core_replicas,
+            epoch: readers.epoch,
+            last_heard: readers.last_heard,
+            watchdog: readers.watchdog,
         };
-        Self { ingress, domain, core, executor: questions, connection, _clients, _peer: peer }
+        Self { ingress, status, evidence, domain, core, executor: questions, connection, _clients, _peer: peer }
     }
 
     fn signer(&self, id: u8) -> Signer {
@@ -148,7 +186,7 @@ impl Fixture {
     }
 
     fn refused(&self, reason: &str) -> u64 {
-        self.ingress.context.queries.shared.refusals.by_reason().get(reason).copied().unwrap_or(0)
+        self.ingress.context.refusals.by_reason().get(reason).copied().unwrap_or(0)
     }
 
     /// A request of client 100, signed with this key.
@@ -223,7 +261,7 @@ async fn r19_throttled_messages_are_not_counted_as_refusals() {
     let certificate = CommitCertificate { view, sequence, digest, commits: [0, 1, 2].map(commit).to_vec() };
     let passed = fixture.replica_sends(1, &Message::Committed { certificate, body: Blob::default() }, 1000);
     assert!((640..1000).contains(&passed), "{passed}");
-    assert_eq!(fixture.ingress.context.queries.shared.refusals.by_replica(), BTreeMap::new());
+    assert_eq!(fixture.ingress.context.refusals.by_replica(), BTreeMap::new());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -257,7 +295,7 @@ async fn r11_retransmitted_view_messages_reach_the_core_but_are_verified_once_pe
     for verifications in [2, 4] {
         assert_eq!(fixture.replica_sends(1, &change, 5), 5);
         assert_eq!([0, 1, 2].map(|id| fixture.replica_sends(id, &new_view, 5)), [5; 3]);
-        assert_eq!(fixture.ingress.context.meters().verify_bursts.get(), verifications);
+        assert_eq!(fixture.ingress.context.meters.verify_bursts.get(), verifications);
         fixture.ingress.context.verifier.enter_epoch(&Chain::new(genesis()));
     }
 }
@@ -302,7 +340,7 @@ async fn r19_client_with_bad_signatures_is_throttled_and_others_are_not() {
     let busy = fixture.refused("Busy");
     fixture.client_sends(103, &ClientMessage::Request(valid), 100);
     assert_eq!(fixture.refused("Busy"), busy);
-    assert_eq!(fixture.ingress.context.meters().requests_received.get(), 1100, "refused ones included");
+    assert_eq!(fixture.ingress.context.meters.requests_received.get(), 1100, "refused ones included");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -319,7 +357,7 @@ async fn second_query_after_large_evidence_is_answered() {
     let body = fixture.body();
     let (view, sequence, digest, replica) = (View(0), SequenceNumber(1), batch_digest(&body), ReplicaId(0));
     let header = fixture.signer(0).sign(PrePrepare { view, sequence, digest, replica }).into_inner();
-    *fixture.ingress.context.queries.shared.evidence() = vec![Evidence::InvalidBatch(header, body); 3];
+    *fixture.evidence.current_mut() = vec![Evidence::InvalidBatch(header, body); 3];
     for query in [1, 3] {
         fixture.client_sends(101, &ClientMessage::Evidence { query }, 1);
         fixture.client_sends(101, &ClientMessage::Report { query: query + 1 }, 1);
@@ -356,7 +394,7 @@ async fn r19_replica_reconnects_are_budgeted() {
 #[tokio::test(flavor = "multi_thread")]
 async fn r33_only_a_new_vote_for_the_log_is_left_to_the_core_and_it_stays_behind_its_proposal() {
     let mut fixture = Fixture::new().await;
-    fixture.ingress.context.queries.shared.status().active = true;
+    fixture.status.set_current(ReplicaStatus { active: true, ..ReplicaStatus::default() });
     let (header, body) = invalid_batch(&fixture, 0, 1);
     let commit = |view, sequence| {
         let vote = Commit { view: View(view), sequence: SequenceNumber(sequence), digest: Digest::ZERO, replica: ReplicaId(0) };
@@ -375,7 +413,8 @@ async fn r33_only_a_new_vote_for_the_log_is_left_to_the_core_and_it_stays_behind
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replica_without_a_common_wire_version_is_refused() {
     let fixture = Fixture::new().await;
-    let handshake = ReplicaHandshake::new(secret(8).public(), &genesis(), fixture.ingress.context.queries.shared.clone());
+    let Ingress { epoch, context, .. } = fixture.ingress;
+    let handshake = ReplicaHandshake::new(secret(8).public(), &genesis(), epoch, context.status, context.refusals);
     for (wire_max, is_accepted) in [(7, false), (8, true)] {
         let (peer, role) = (secret(2).public(), Role::Replica { replica: ReplicaId(0), status: None });
         let hello = codec::encode(&Hello { wire_min: 1, wire_max, ..Hello::new(fixture.domain.cluster, role) });

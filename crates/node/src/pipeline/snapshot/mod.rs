@@ -3,14 +3,22 @@
 mod on_disk;
 mod thread;
 
+pub use thread::StableState;
+
 use crate::error::RunError;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
 use crate::setup::home::random_secret;
-use crate::shared::Shared;
+use crate::shared::epoch_state::EpochState;
+use crate::shared::executor_state::ExecutorState;
+use crate::shared::journal_state::JournalState;
+use crate::shared::meters::Meters;
+use crate::shared::publisher::Publisher;
+use crate::shared::snapshot_state::SnapshotState;
+use crate::shared::watchdog::Watchdog;
 use crossbeam_channel::{Receiver, Sender, TrySendError, bounded};
 use on_disk::LastSaved;
 use pbft_crypto::Digest;
-use pbft_message::{SequenceNumber, StableCertificate};
+use pbft_message::SequenceNumber;
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Usage;
 use pbft_replica::{ReclaimPolicy, SnapshotPolicy};
@@ -20,8 +28,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use thread::{SnapshotThread, Ticks};
-
-type StableState = (FrozenState, StableCertificate);
 
 /// The executor's handle to the snapshot thread. It never blocks.
 pub struct SnapshotWriter {
@@ -37,44 +43,56 @@ pub struct SnapshotWriter {
     last_saved: LastSaved,
     /// The service's total of costly work, in bytes of journal.
     work: u64,
-    shared: Arc<Shared>,
+    journal: Arc<JournalState>,
+    executor: Arc<ExecutorState>,
+    state: Arc<SnapshotState>,
 }
 
-/// The snapshots that recovery has found.
-pub struct Found {
+/// The parts that the writer and its thread are made from.
+pub struct SnapshotParts {
+    /// The snapshots that recovery has found.
     pub snapshots: Snapshots<FileDisk>,
     /// The sequence number of the newest, unless one was damaged.
     pub newest: Option<u64>,
     /// The digests of the recovered state's chunks. It is empty for a successor's initial state, which should be saved soon.
     pub leaves: Arc<Vec<Digest>>,
+    pub policy: SnapshotPolicy,
+    pub reclaim: ReclaimPolicy,
+    pub core: Sender<ExecutorReport>,
+    pub executor: Sender<ExecutorMessage>,
+    pub state: Publisher<SnapshotState>,
+    pub epoch: Arc<EpochState>,
+    pub journal_state: Arc<JournalState>,
+    pub executor_state: Arc<ExecutorState>,
+    pub meters: Arc<Meters>,
+    pub watchdog: Arc<Watchdog>,
 }
 
 impl SnapshotWriter {
     /// Starts the thread, which exits when the writer is dropped. A write error or a panic in the service is passed to `failed`.
     /// On a full disk the thread retries, with a newer state if there is one.
-    pub fn start(
-        Found { snapshots, newest, leaves }: Found,
-        (policy, reclaim): (SnapshotPolicy, ReclaimPolicy),
-        shared: Arc<Shared>,
-        (core, executor): (Sender<ExecutorReport>, Sender<ExecutorMessage>),
-        failed: impl FnOnce(RunError) + Send + 'static,
-    ) -> std::io::Result<(Self, JoinHandle<()>)> {
+    pub fn start(parts: SnapshotParts, failed: impl FnOnce(RunError) + Send + 'static) -> std::io::Result<(Self, JoinHandle<()>)> {
         let (due, due_inbox) = bounded(0);
         let installed = bounded(1);
         let last_size = Arc::new(AtomicU64::new(0));
+        let state = parts.state.reader();
         let thread = SnapshotThread {
-            snapshots,
-            margin: reclaim.margin(),
+            snapshots: parts.snapshots,
+            margin: parts.reclaim.margin(),
             // A replica that restarts often must not always check the same files.
             scrubbed: Digest::from_bytes(random_secret()?),
             ticks: Ticks::start(),
-            saved: newest,
+            saved: parts.newest,
             due: due_inbox,
             installed: installed.1.clone(),
             last_size: last_size.clone(),
-            shared: shared.clone(),
-            core,
-            executor,
+            core: parts.core,
+            executor: parts.executor,
+            state: parts.state,
+            epoch: parts.epoch,
+            executor_state: parts.executor_state.clone(),
+            meters: parts.meters,
+            watchdog: parts.watchdog,
         };
         let run = move || match catch_unwind(AssertUnwindSafe(|| thread.run())) {
             Ok(Ok(())) => {}
@@ -82,8 +100,20 @@ impl SnapshotWriter {
             Err(_) => failed(RunError::Panicked("snapshots")),
         };
         let thread = std::thread::Builder::new().name("snapshots".to_owned()).spawn(run)?;
-        let last_saved = LastSaved { leaves, ..LastSaved::default() };
-        Ok((Self { due, installed, last_size, policy, reclaim, unsaved: None, last_saved, work: 0, shared }, thread))
+        let writer = Self {
+            due,
+            installed,
+            last_size,
+            policy: parts.policy,
+            reclaim: parts.reclaim,
+            unsaved: None,
+            last_saved: LastSaved { leaves: parts.leaves, ..LastSaved::default() },
+            work: 0,
+            journal: parts.journal_state,
+            executor: parts.executor_state,
+            state,
+        };
+        Ok((writer, thread))
     }
 
     /// Records the present size of the state.
@@ -103,10 +133,10 @@ impl SnapshotWriter {
     /// Saves the state if a snapshot is due. A fetched (`installed`) state is always saved, because journal replay cannot reach
     /// it.
     pub fn consider(&mut self, stable: StableState, installed: bool) {
-        self.reclaim.record_stable(stable.1.sequence);
+        self.reclaim.record_stable(stable.certificate.sequence);
         if installed {
             self.unsaved = None;
-            self.record_snapshot(&stable.0);
+            self.record_snapshot(&stable.state);
             return self.save_installed(stable);
         }
         self.unsaved = Some(stable);
@@ -119,45 +149,45 @@ impl SnapshotWriter {
     /// written just to shorten the journal.
     pub fn consider_when_idle(&mut self, executed: SequenceNumber) {
         // The batches after the state would only be copied within the journal. The primary is about to pad them to a checkpoint.
-        if self.unsaved.as_ref().is_none_or(|(_, certificate)| certificate.sequence < executed) {
+        if self.unsaved.as_ref().is_none_or(|stable| stable.certificate.sequence < executed) {
             return;
         }
         let has_changed = self.unsaved_on_disk().is_some_and(|state| self.last_saved.differs_from(&state.service_leaves));
-        if self.is_due() || has_changed || self.reclaim.is_excessive(self.shared.journal_bytes.load(Ordering::Relaxed)) {
+        if self.is_due() || has_changed || self.reclaim.is_excessive(self.journal.bytes()) {
             self.offer();
         }
     }
 
     fn is_due(&self) -> bool {
         let work = self.work.saturating_sub(self.last_saved.work);
-        let growth = self.shared.journal_bytes.load(Ordering::Relaxed).saturating_add(work);
+        let growth = self.journal.bytes().saturating_add(work);
         let last_size = self.last_size.load(Ordering::Relaxed);
         let has_grown = match self.unsaved_on_disk() {
             Some(state) => {
-                let growth = growth.max(self.last_saved.growth(&self.shared.chunk_counts()));
+                let growth = growth.max(self.last_saved.growth(&self.executor.chunk_counts()));
                 self.last_saved.is_outgrown(self.policy.for_state(state), growth, last_size)
             }
             None => self.policy.is_due(growth, last_size),
         };
-        let is_retry = self.shared.snapshots_full.load(Ordering::Relaxed);
+        let is_retry = self.state.is_full();
         is_retry || has_grown || self.reclaim.has_shrunk()
     }
 
     /// The newest stable state, if it is unsaved and kept on disk.
     fn unsaved_on_disk(&self) -> Option<&FrozenState> {
-        self.unsaved.as_ref().map(|(state, _)| state).filter(|state| state.service.has_stored_chunks())
+        self.unsaved.as_ref().map(|stable| &stable.state).filter(|state| state.service.has_stored_chunks())
     }
 
     fn record_snapshot(&mut self, state: &FrozenState) {
         self.reclaim.record_snapshot();
-        let (leaves, counts) = (state.service_leaves.clone(), *self.shared.chunk_counts());
+        let (leaves, counts) = (state.service_leaves.clone(), self.executor.chunk_counts());
         self.last_saved = LastSaved { leaves, counts, work: self.work, was_in_memory: !state.service.has_stored_chunks() };
     }
 
     /// Passes the newest stable state to the thread, unless the thread is busy.
     fn offer(&mut self) {
         let Some(stable) = self.unsaved.take() else { return };
-        let state = stable.0.clone();
+        let state = stable.state.clone();
         match self.due.try_send(stable) {
             Ok(()) => self.record_snapshot(&state),
             Err(refused) => self.unsaved = Some(refused.into_inner()),

@@ -1,15 +1,18 @@
 //! The snapshot thread: writes stable states to disk so that the journal can be compacted. While it has none to write, it
 //! checks the state's files for damage and removes unused ones.
 
-use super::StableState;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
-use crate::shared::Shared;
-use crate::shared::meters::Stage;
-use crate::shared::watchdog::Worker;
+use crate::shared::epoch_state::EpochState;
+use crate::shared::executor_state::ExecutorState;
+use crate::shared::meters::{Meters, Stage};
+use crate::shared::publisher::Publisher;
+use crate::shared::snapshot_state::SnapshotState;
+use crate::shared::watchdog::{Watchdog, Worker};
 use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::{Receiver, Sender, tick};
 use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;
+use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Snapshot;
 use pbft_replica::{ExecutorCommand, FromExecutor, save_snapshot};
@@ -30,6 +33,12 @@ const SNAPSHOT_SCRUB_INTERVAL: Duration = Duration::from_secs(15);
 /// The pause between two removals of unused chunk files while no snapshot is being saved.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(5);
 
+/// A state with the certificate that makes it stable.
+pub struct StableState {
+    pub state: FrozenState,
+    pub certificate: StableCertificate,
+}
+
 /// The state that the snapshot thread owns.
 pub struct SnapshotThread {
     pub snapshots: Snapshots<FileDisk>,
@@ -43,9 +52,13 @@ pub struct SnapshotThread {
     pub due: Receiver<StableState>,
     pub installed: Receiver<StableState>,
     pub last_size: Arc<AtomicU64>,
-    pub shared: Arc<Shared>,
     pub core: Sender<ExecutorReport>,
     pub executor: Sender<ExecutorMessage>,
+    pub state: Publisher<SnapshotState>,
+    pub epoch: Arc<EpochState>,
+    pub executor_state: Arc<ExecutorState>,
+    pub meters: Arc<Meters>,
+    pub watchdog: Arc<Watchdog>,
 }
 
 /// The times at which each kind of upkeep is due.
@@ -63,9 +76,9 @@ impl Ticks {
 
 impl SnapshotThread {
     pub fn run(mut self) -> Result<(), SnapshotError> {
-        let shared = self.shared.clone();
+        let watchdog = self.watchdog.clone();
         if let Some(files) = self.snapshots.chunk_files() {
-            files.on_progress(move || shared.watchdog.progress(Worker::Snapshot));
+            files.on_progress(move || watchdog.progress(Worker::Snapshot));
         }
         // A crash may have prevented or undone this removal.
         if let Some(saved) = self.saved {
@@ -101,7 +114,7 @@ impl SnapshotThread {
                 recv(self.installed) -> stable => stable.ok()?,
                 recv(self.due) -> stable => stable.ok()?,
             };
-            if newer.1.sequence > unsaved.1.sequence {
+            if newer.certificate.sequence > unsaved.certificate.sequence {
                 unsaved = newer;
             }
         }
@@ -124,7 +137,7 @@ impl SnapshotThread {
 
     /// Fails if the newest snapshot of a state on disk is damaged or missing. Other errors may pass, and the next check tries again.
     fn scrub_snapshot(&mut self) -> Result<(), SnapshotError> {
-        let Some(saved) = self.saved.filter(|_| self.shared.chunk_counts().files > 0) else { return Ok(()) };
+        let Some(saved) = self.saved.filter(|_| self.executor_state.chunk_counts().files > 0) else { return Ok(()) };
         match self.snapshots.scrub(saved) {
             Err(damaged @ SnapshotError::Damaged { .. }) => Err(damaged),
             _ => Ok(()),
@@ -142,35 +155,36 @@ impl SnapshotThread {
     }
 
     /// Writes a snapshot. Returns `false` if the disk is full.
-    fn save(&mut self, (state, certificate): &StableState) -> Result<bool, SnapshotError> {
+    fn save(&mut self, StableState { state, certificate }: &StableState) -> Result<bool, SnapshotError> {
         let sequence = certificate.sequence;
         // Sends to the core fail only during shutdown.
         let _ = self.core.send(ExecutorReport::Execution(FromExecutor::SnapshotStarted(sequence)));
         let (mut cpu, started) = (CpuClock::start(), Instant::now());
-        let service = Arc::new(WatchedChunks { chunks: state.service.clone(), shared: self.shared.clone() });
-        let watch = self.shared.watchdog.watch(Worker::Snapshot);
-        let (state, chain) = (FrozenState { service, ..state.clone() }, self.shared.roster().chain.after(sequence));
+        let service = Arc::new(WatchedChunks { chunks: state.service.clone(), watchdog: self.watchdog.clone() });
+        let watch = self.watchdog.watch(Worker::Snapshot);
+        let state = FrozenState { service, ..state.clone() };
+        let chain = self.epoch.roster().chain.after(sequence);
         let result = save_snapshot(&mut self.snapshots, &state, certificate, chain.hand_offs());
         let result = result.and_then(|bytes| self.snapshots.remove_larger(sequence.0, self.margin).map(|()| bytes));
         drop(watch);
-        self.shared.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
+        self.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
         match result {
             Ok(bytes) => {
                 tracing::info!(event = "snapshot", sequence = sequence.0, bytes, "saved a snapshot");
                 self.saved = Some(sequence.0);
-                self.shared.is_damaged.store(false, Ordering::Relaxed);
+                self.state.mark_intact();
                 self.last_size.store(bytes, Ordering::Relaxed);
-                self.shared.meters.snapshots.observe(started.elapsed().as_secs_f64());
-                self.shared.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);
+                self.meters.snapshots.observe(started.elapsed().as_secs_f64());
+                self.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);
             }
             Err(SnapshotError::Full(error)) => {
-                self.shared.snapshots_full.store(true, Ordering::Relaxed);
+                self.state.swap_full(true);
                 tracing::error!(event = "disk_full", %error, sequence = sequence.0, "no disk space for a snapshot; will retry");
                 return Ok(false);
             }
             Err(error) => return Err(error),
         }
-        if self.shared.snapshots_full.swap(false, Ordering::Relaxed) {
+        if self.state.swap_full(false) {
             tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
         }
         let _ = self.core.send(ExecutorReport::Execution(FromExecutor::Snapshot(sequence)));
@@ -183,7 +197,7 @@ impl SnapshotThread {
 /// Reports each chunk that is read as progress, because a whole snapshot may take minutes.
 struct WatchedChunks {
     chunks: Arc<dyn Snapshot>,
-    shared: Arc<Shared>,
+    watchdog: Arc<Watchdog>,
 }
 
 impl Snapshot for WatchedChunks {
@@ -192,7 +206,7 @@ impl Snapshot for WatchedChunks {
     }
 
     fn chunk(&self, index: u32) -> Vec<u8> {
-        self.shared.watchdog.progress(Worker::Snapshot);
+        self.watchdog.progress(Worker::Snapshot);
         self.chunks.chunk(index)
     }
 

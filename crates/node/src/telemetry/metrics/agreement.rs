@@ -1,6 +1,6 @@
 //! Metrics for readiness, views, sequence numbers, requests, timers and evidence.
 
-use crate::shared::{ReplicaStatus, StatusDetails};
+use crate::shared::core_status::{ReplicaStatus, StatusDetails};
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::metrics::writer::Writer;
 use crate::telemetry::readiness::{REASONS, Unready};
@@ -11,9 +11,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let status = inspector.shared.status().clone();
+    let status = inspector.readers.status.current().clone();
     readiness(inspector, writer, &status)?;
-    let details = inspector.shared.details().clone();
+    let details = inspector.readers.status.details().clone();
     if let Some(details) = details {
         view(inspector, writer, &details)?;
         sequence_numbers(writer, &details)?;
@@ -93,8 +93,8 @@ fn requests(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDeta
         "Time from receiving a request until it and all earlier ones are committed, at this replica.",
         &details.delays.committed,
     )?;
-    let ahead = Duration::from_micros(inspector.shared.meters.proposed_time_ahead.load(Ordering::Relaxed).unsigned_abs());
-    let behind = inspector.shared.meters.proposed_time_ahead.load(Ordering::Relaxed) < 0;
+    let ahead = Duration::from_micros(inspector.readers.meters.proposed_time_ahead.load(Ordering::Relaxed).unsigned_abs());
+    let behind = inspector.readers.meters.proposed_time_ahead.load(Ordering::Relaxed) < 0;
     let ahead = if behind { -ahead.as_secs_f64() } else { ahead.as_secs_f64() };
     writer.gauge("pbft_proposed_time_ahead_seconds", "Lead of the last batch's timestamp over the local clock.", ahead)?;
     let drift = inspector.clock_drift.as_secs_f64();
@@ -132,7 +132,7 @@ fn held(writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
 
 fn evidence(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let mut counts: BTreeMap<(String, &'static str), u64> = BTreeMap::new();
-    for (accused, kind, _) in inspector.shared.lies() {
+    for (accused, kind, _) in inspector.lies() {
         let count = counts.entry((accused.0.to_string(), kind.name())).or_default();
         *count = count.saturating_add(1);
     }

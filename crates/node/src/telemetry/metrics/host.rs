@@ -1,6 +1,6 @@
 //! Metrics for the process, CPU time by stage, queues, the store, the disk and the log.
 
-use crate::shared::MAX_JOURNAL_BACKLOG_BYTES;
+use crate::shared::journal_state::MAX_JOURNAL_BACKLOG_BYTES;
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::metrics::writer::Writer;
 use pbft_files::process;
@@ -49,7 +49,7 @@ fn process_metrics(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 }
 
 fn stages(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let spent = inspector.shared.meters.cpu_times();
+    let spent = inspector.readers.meters.cpu_times();
     let spent = spent.map(|(stage, time)| (vec![("stage", stage.name())], time.as_secs_f64()));
     writer.counters("pbft_stage_cpu_seconds", "CPU time by stage; the rest of the process's time is QUIC.", spent)?;
     writer.counter("pbft_hashed_bytes", "Bytes hashed with SHA-256.", pbft_crypto::hashed_bytes())?;
@@ -61,14 +61,14 @@ fn stages(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 }
 
 fn store(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let usage = inspector.shared.meters.usage.get().unwrap_or_default();
+    let usage = inspector.readers.meters.usage.get().unwrap_or_default();
     writer.gauge("pbft_store_bytes", "Bytes of the state that count towards the quota.", usage.bytes)?;
     writer.gauge("pbft_store_quota_bytes", "The quota on the state; 0 if the service has none.", usage.quota)?;
     writer.gauge("pbft_store_history_bytes", "Bytes of history, which has a budget of its own.", usage.history_bytes)
 }
 
 fn accounts(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let accounts = inspector.shared.accounts().clone();
+    let accounts = inspector.readers.executor.accounts();
     let percent = accounts.iter().map(|account| account.used_percent).max().unwrap_or(0);
     writer.gauge("pbft_fullest_account_percent", "Highest use of a writing account's quota or leases, in percent.", percent)?;
     let discarded = accounts.iter().map(|account| (vec![("account", account.name.as_str())], account.discarded_changes));
@@ -76,37 +76,37 @@ fn accounts(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
 }
 
 fn proposals(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let count = inspector.shared.pending_proposals(inspector.clock).len() as u64;
+    let count = inspector.readers.postings.pending_proposals().len() as u64;
     writer.gauge("pbft_pending_proposals", "Posted proposals that wait for the operators' approval.", count)
 }
 
 fn chunk_files(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let counts = *inspector.shared.chunk_counts();
+    let counts = inspector.readers.executor.chunk_counts();
     writer.gauge("pbft_chunk_files", "Files that hold the state on disk.", counts.files)?;
     writer.gauge("pbft_chunk_unwritten_bytes", "Bytes of new chunks that are only in memory.", counts.unwritten_bytes)?;
     writer.counter("pbft_chunk_cache_misses", "Reads of the state that went to a chunk file.", counts.cache_misses)?;
     writer.counter("pbft_chunks_scrubbed", "Chunk files that were checked in the background.", counts.scrubbed)?;
-    let unmigrated = inspector.shared.meters.unmigrated_entries.load(Ordering::Relaxed);
+    let unmigrated = inspector.readers.meters.unmigrated_entries.load(Ordering::Relaxed);
     writer.gauge("pbft_unmigrated_entries", "Entries that are still to move to disk after a change of version.", unmigrated)?;
-    let damaged = inspector.shared.damaged_chunks.load(Ordering::Relaxed);
+    let damaged = inspector.readers.snapshots.damaged_chunks();
     writer.counter("pbft_chunks_damaged", "Times that a chunk file was found damaged or missing.", damaged)
 }
 
 fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
-    let shared = &inspector.shared;
-    let bytes = shared.journal_bytes.load(Ordering::Relaxed);
+    let readers = &inspector.readers;
+    let bytes = readers.journal.bytes();
     writer.gauge("pbft_journal_bytes", "Bytes in the journal since the last compaction.", bytes)?;
-    let waiting = shared.details().as_ref().map_or(0, |details| details.journal_waiting);
+    let waiting = readers.status.details().as_ref().map_or(0, |details| details.journal_waiting);
     writer.gauge("pbft_journal_waiting_bytes", "Bytes of records waiting to become durable.", waiting)?;
     let max = MAX_JOURNAL_BACKLOG_BYTES;
     writer.gauge("pbft_journal_waiting_limit_bytes", "Maximum bytes of records waiting to become durable.", max)?;
-    let full = shared.journal_full.load(Ordering::Relaxed);
+    let full = readers.journal.is_full();
     writer.flag("pbft_journal_full", "Whether the journal, and so every vote, is waiting for free disk space.", full)?;
-    let full = shared.snapshots_full.load(Ordering::Relaxed);
+    let full = readers.snapshots.is_full();
     writer.flag("pbft_snapshots_full", "Whether the last snapshot failed for lack of disk space.", full)?;
-    let full = shared.transfer_full.load(Ordering::Relaxed);
+    let full = readers.executor.transfer_waits();
     writer.flag("pbft_state_transfer_full", "Whether state transfer is waiting for free disk space.", full)?;
-    let bytes = shared.meters.snapshot_bytes.load(Ordering::Relaxed);
+    let bytes = readers.meters.snapshot_bytes.load(Ordering::Relaxed);
     writer.gauge("pbft_snapshot_bytes", "Size of the last snapshot since startup; 0 if there is none.", bytes)?;
     if let Some(space) = inspector.disk.space() {
         writer.gauge("pbft_disk_free_bytes", "Free space on the journal's disk.", space.free_bytes)?;

@@ -19,7 +19,7 @@ use writer::Writer;
 pub fn page(inspector: &Arc<Inspector>) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Metrics(inspector.clone())));
-    inspector.shared.meters.register(&mut registry);
+    inspector.readers.meters.register(&mut registry);
     let mut text = String::new();
     // Writing to a string does not fail.
     let _ = prometheus_text::encode(&mut text, &registry);

@@ -18,7 +18,7 @@ struct Peer {
 
 pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     let mut progress: BTreeMap<ReplicaId, PeerProgress> = BTreeMap::new();
-    if let Some(details) = inspector.shared.details().clone() {
+    if let Some(details) = inspector.readers.status.details().clone() {
         progress.extend(details.peers.into_iter().map(|peer| (peer.replica, peer)));
     }
     let peers: Vec<Peer> = inspector
@@ -96,18 +96,18 @@ fn client_metrics(inspector: &Inspector, writer: &mut Writer<'_>, clients: &Usag
     writer.counter("pbft_client_received_bytes", "UDP payload received from clients.", clients.traffic.received_bytes)?;
     let queued = clients.queued_bytes.iter().fold(0, |sum: usize, (_, bytes)| sum.saturating_add(*bytes));
     writer.gauge("pbft_client_queued_bytes", "Bytes queued for clients.", queued)?;
-    let (waiting, limit) = inspector.shared.request_budget.waiting();
+    let (waiting, limit) = inspector.readers.request_budget.waiting();
     writer.gauge("pbft_client_waiting_bytes", "Bytes of requests queued for the core.", waiting)?;
     writer.gauge("pbft_client_waiting_limit_bytes", "Maximum bytes of requests queued for the core.", limit)
 }
 
 fn refused(inspector: &Inspector, writer: &mut Writer<'_>, peers: &[Peer]) -> Result {
     let network = inspector.connections_refused();
-    let by_kind = inspector.shared.refusals.by_kind().into_iter();
+    let by_kind = inspector.readers.refusals.by_kind().into_iter();
     let all = by_kind.chain(network.into_iter().map(|(reason, count)| (("connection", reason), count)));
     let all = all.map(|((from, reason), count)| (vec![("from", from), ("reason", reason)], count));
     writer.counters("pbft_refused", "Refused messages and failed connections, by kind of sender and reason.", all)?;
-    let by_replica = inspector.shared.refusals.by_replica();
+    let by_replica = inspector.readers.refusals.by_replica();
     let by_replica = peers.iter().map(|peer| (label(peer), by_replica.get(&peer.id).copied().unwrap_or(0)));
     writer.counters("pbft_peer_refused", "Messages from the replica that were refused as invalid.", by_replica)
 }

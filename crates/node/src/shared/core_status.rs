@@ -1,0 +1,92 @@
+//! The progress of agreement, as the core publishes it.
+
+use crate::shared::publisher::{Publisher, lock};
+use pbft_crypto::Digest;
+use pbft_message::{FastPathReport, SequenceNumber, Status, TimeoutReport, View};
+use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progress, ReadBarrier, RequestDelays, Timer};
+use std::ops::Deref;
+use std::sync::{Mutex, MutexGuard};
+use std::time::Duration;
+
+/// Each part has its own lock, so that a reader of one does not delay the core's update of another.
+#[derive(Debug, Default)]
+pub struct CoreStatus {
+    current: Mutex<ReplicaStatus>,
+    read_barrier: Mutex<Option<ReadBarrier>>,
+    details: Mutex<Option<StatusDetails>>,
+}
+
+impl CoreStatus {
+    pub fn current(&self) -> impl Deref<Target = ReplicaStatus> {
+        lock(&self.current)
+    }
+
+    /// The core's barrier for unordered reads (R21).
+    pub fn read_barrier(&self) -> Option<ReadBarrier> {
+        *lock(&self.read_barrier)
+    }
+
+    /// `None` until the core's first turn.
+    pub fn details(&self) -> impl Deref<Target = Option<StatusDetails>> {
+        lock(&self.details)
+    }
+}
+
+impl Publisher<CoreStatus> {
+    pub fn set_current(&self, status: ReplicaStatus) {
+        *lock(&self.current) = status;
+    }
+
+    pub fn set_read_barrier(&self, barrier: Option<ReadBarrier>) {
+        *lock(&self.read_barrier) = barrier;
+    }
+
+    pub fn details_mut(&self) -> MutexGuard<'_, Option<StatusDetails>> {
+        lock(&self.details)
+    }
+}
+
+/// The replica's status, published by the core after each iteration of its loop.
+#[derive(Clone, Debug, Default)]
+pub struct ReplicaStatus {
+    pub view: View,
+    pub active: bool,
+    pub non_voting: Option<NonVotingReason>,
+    /// The alarm that stopped the replica from voting.
+    pub halted: Option<Alarm>,
+    pub executed: SequenceNumber,
+    pub stable_checkpoint: SequenceNumber,
+    pub state_root: Option<Digest>,
+    pub view_changes: u64,
+}
+
+impl ReplicaStatus {
+    /// Describes the alarm that stopped the replica from voting, and whether a repair is under way.
+    pub fn alarm(&self) -> Option<String> {
+        let under_repair = if let Some(NonVotingReason::Repairing(_)) = self.non_voting { "under repair: " } else { "" };
+        self.halted.map(|alarm| format!("{under_repair}{alarm}"))
+    }
+}
+
+/// The parts of the status that are expensive to collect, and so are refreshed less often.
+#[derive(Clone, Debug)]
+pub struct StatusDetails {
+    /// Monotonic time of this refresh.
+    pub at: Duration,
+    /// Monotonic time at which execution last advanced.
+    pub executed_at: Duration,
+    /// The STATUS sent in the hello of a new connection.
+    pub status: Status,
+    pub progress: Progress,
+    pub held: Held,
+    pub bounds: Held,
+    /// The running timers and their deadlines.
+    pub timers: Vec<(Timer, Duration)>,
+    pub peers: Vec<PeerProgress>,
+    /// Bytes of records that are not yet durable.
+    pub journal_waiting: usize,
+    pub delays: RequestDelays,
+    pub recent_fast_path: FastPathReport,
+    pub total_fast_path: FastPathReport,
+    pub timeout: TimeoutReport,
+}

@@ -1,0 +1,56 @@
+//! The figures of the service's state, as the executor thread publishes them.
+
+use crate::shared::publisher::{Publisher, lock};
+use pbft_protocol::service::AccountMetrics;
+use pbft_storage::ChunkCounts;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+/// The executor's last report.
+#[derive(Debug, Default)]
+pub struct ExecutorState {
+    chunk_counts: Mutex<ChunkCounts>,
+    accounts: Mutex<Vec<AccountMetrics>>,
+    policy_revision: AtomicU64,
+    transfer_waits: AtomicBool,
+}
+
+impl ExecutorState {
+    /// A copy of the figures of the chunk files, whose own lock is held while the disk is read.
+    pub fn chunk_counts(&self) -> ChunkCounts {
+        *lock(&self.chunk_counts)
+    }
+
+    pub fn accounts(&self) -> Vec<AccountMetrics> {
+        lock(&self.accounts).clone()
+    }
+
+    pub fn policy_revision(&self) -> u64 {
+        self.policy_revision.load(Ordering::Relaxed)
+    }
+
+    /// Whether state transfer waits for free space.
+    pub fn transfer_waits(&self) -> bool {
+        self.transfer_waits.load(Ordering::Relaxed)
+    }
+}
+
+impl Publisher<ExecutorState> {
+    pub fn set_chunk_counts(&self, counts: ChunkCounts) {
+        *lock(&self.chunk_counts) = counts;
+    }
+
+    pub fn set_accounts(&self, accounts: Vec<AccountMetrics>) {
+        *lock(&self.accounts) = accounts;
+    }
+
+    /// Returns the previous value.
+    pub fn swap_policy_revision(&self, revision: u64) -> u64 {
+        self.policy_revision.swap(revision, Ordering::Relaxed)
+    }
+
+    /// Returns the previous value.
+    pub fn swap_transfer_waits(&self, waits: bool) -> bool {
+        self.transfer_waits.swap(waits, Ordering::Relaxed)
+    }
+}
