@@ -211,7 +211,7 @@ fn start_with_key(disk: &MemoryDisk, key: SecretKey) -> Result<Replica, Recovery
     Ok(recovered(disk, key, Salted(7))?.replica)
 }
 
-pub fn recovered(disk: &MemoryDisk, key: SecretKey, service: Salted) -> Result<Recovered<MemoryDisk, Salted>, RecoveryError> {
+pub fn recovered<S: Service>(disk: &MemoryDisk, key: SecretKey, service: S) -> Result<Recovered<MemoryDisk, S>, RecoveryError> {
     let authenticator = Authenticator::new(genesis());
     let signer = authenticator.signer(ReplicaId(0), key);
     let config = Config { authenticator, timing: Timing::default(), limits: Limits::default() };

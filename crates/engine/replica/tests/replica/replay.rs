@@ -1,15 +1,19 @@
 //! Tests that a replay outside a replica gives the state that the replicas signed, or fails (R9).
 
 use crate::recovery::{Salted, certified, executed, genesis, journal, key, recovered};
+use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, Authenticator, Checkpoint, Commit, CommitCertificate, NULL_DIGEST, ReplicaId, SequenceNumber, StableCertificate,
     View,
 };
 use pbft_protocol::agreement::{Alarm, Record};
-use pbft_replica::{Backup, BackupError, ReplayError, Salvage, replay_backup};
+use pbft_protocol::capabilities;
+use pbft_protocol::service::{Context, OnDisk, RestoreError, Service, Snapshot};
+use pbft_replica::{Backup, BackupError, RecoveryError, ReplayError, Salvage, replay_backup};
 use pbft_samples::hand_off;
-use pbft_storage::{MemoryDisk, SnapshotReader};
+use pbft_storage::{MemoryDisk, SnapshotError, SnapshotReader};
+use std::sync::Arc;
 
 const CHECKPOINT: SequenceNumber = SequenceNumber(4);
 /// The salt of the service that the replicas ran.
@@ -117,6 +121,47 @@ fn r22_a_recovery_reports_the_ended_epoch_whose_replay_differs_from_its_hand_off
     assert_eq!(diverged(journal(std::slice::from_ref(&end))), None, "a state transfer makes up for missing batches");
     let repair = [end, Record::Halted(Alarm::Diverged(CHECKPOINT)), Record::Repair];
     assert_eq!(diverged(journal_with(repair)), None, "a replica under repair replays nothing");
+}
+
+/// A service that could not read its state, which therefore differs from the certified one.
+struct Unreadable;
+
+impl Service for Unreadable {
+    capabilities!(OnDisk);
+
+    fn execute(&mut self, _: &Context, _: &[u8]) -> Vec<u8> {
+        Vec::new()
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        Salted(OTHER).snapshot()
+    }
+
+    fn restore(&mut self, _: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
+
+impl OnDisk for Unreadable {
+    fn attach_storage(&mut self, _: Arc<dyn ChunkStore>) {}
+
+    fn restore_stored(&mut self, _: Vec<Chunk>) -> Result<(), RestoreError> {
+        Ok(())
+    }
+
+    fn storage_failure(&self) -> Option<StorageError> {
+        Some(StorageError::Unreadable("a bad sector".to_owned()))
+    }
+}
+
+#[test]
+fn r22_a_recovery_reports_an_unreadable_state_as_a_storage_failure_and_not_as_diverged() {
+    let quorum = (1..4).map(|id: u8| (ReplicaId(id.into()), key(id)));
+    let end = hand_off(authenticator().chain().head(), Amendment::Quota { bytes: 1 << 20 }, CHECKPOINT, &key(210), quorum);
+    let disk = journal_with([Record::HandOff(Box::new(end))]);
+    let outcome = recovered(&disk, key(0), Unreadable).map(|recovered| recovered.diverged);
+    let Err(RecoveryError::Snapshot(SnapshotError::Disk(failure))) = outcome else { panic!("{outcome:?}") };
+    assert_eq!(failure.to_string(), "cannot use the state: cannot read the stored state: a bad sector");
 }
 
 #[test]
