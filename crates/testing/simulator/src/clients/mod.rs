@@ -24,6 +24,9 @@ use queries::{AwaitedReceipt, OpenRead};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+/// The number of times that each client of a hostile account sends commands.
+const HOSTILE_ROUNDS: u64 = 24;
+
 pub struct Client {
     pub id: u32,
     pub session: Session,
@@ -80,7 +83,7 @@ impl Client {
             lies,
             is_operator,
             remaining: if lies || is_operator { plan.requests.min(30) } else { plan.requests },
-            hostile_rounds: if plan.activities.has_accounts && !lies && !is_operator { hostile::ROUNDS } else { 0 },
+            hostile_rounds: if plan.activities.has_accounts && !lies && !is_operator { HOSTILE_ROUNDS } else { 0 },
             submit_scheduled: false,
             coalesces: plan.activities.coalesces,
             operations: Operations::new(id, plan, rng),

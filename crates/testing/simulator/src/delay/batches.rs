@@ -1,7 +1,7 @@
 //! Chooses the requests of the adversary's batches.
 
+use super::arena::{BYSTANDER, FIRST_HOSTILE_CLIENT, VICTIM};
 use super::schedule::Content;
-use super::trial::{BYSTANDER, FIRST_HOSTILE_CLIENT, VICTIM};
 use crate::genesis::client_key;
 use crate::world::World;
 use crate::world::costs::COSTLY_OPERATION;

@@ -1,8 +1,8 @@
 //! The specification's bounds on delay (R18), computed from the settings and never from a core.
 
 use super::adversary::Adversary;
+use super::arena::{Arena, QUEUED_REQUESTS};
 use super::measure::Delays;
-use super::trial::{Arena, QUEUED_REQUESTS};
 use crate::checks::Invariant;
 use crate::world::World;
 use crate::world::costs::COSTLY_TIME;

@@ -1,6 +1,6 @@
 //! Measures the harm that a schedule does, from the side of the clients.
 
-use super::trial::{BYSTANDER, SLOWNESS, VICTIM};
+use super::arena::{BYSTANDER, SLOWNESS, VICTIM};
 use crate::world::World;
 use crate::world::costs::CostMeter;
 use pbft_message::{SequenceNumber, Timestamp, View};

@@ -4,6 +4,7 @@
 //! core, and follows a schedule of elementary moves. The search starts from random schedules, and mutates those that have done most harm.
 
 mod adversary;
+mod arena;
 mod batches;
 mod bounds;
 mod measure;
@@ -17,12 +18,13 @@ mod trial;
 pub use measure::Delays;
 
 use crate::run::Outcome;
+use arena::{Arena, Goal};
 use bounds::Bounds;
 use pbft_random::Rng;
 use schedule::Schedule;
 use std::cmp::Reverse;
 use std::time::Duration;
-use trial::{Arena, Goal, Trial};
+use trial::Trial;
 
 /// The number of schedules that one search tries. The first quarter are random.
 const TRIALS: u32 = 160;

@@ -1,8 +1,8 @@
 //! Turns the moves of a schedule into messages.
 
 use super::adversary::{Adversary, deliver};
+use super::arena::FIRST_HOSTILE_CLIENT;
 use super::schedule::{Audience, Content, Move};
-use super::trial::FIRST_HOSTILE_CLIENT;
 use crate::world::World;
 use crate::world::event::Event;
 use crate::world::network::Endpoint;

@@ -1,7 +1,7 @@
 //! Draws schedules at random, and changes them in small steps.
 
+use super::arena::{Arena, Goal};
 use super::schedule::{Audience, Content, HOSTILE_CLIENTS, Machines, Move, Rule, Schedule, TICKS_PER_TIMEOUT, Trigger};
-use super::trial::{Arena, Goal};
 use pbft_random::Rng;
 
 const MAX_RULES: usize = 5;

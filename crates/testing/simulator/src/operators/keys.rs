@@ -1,10 +1,12 @@
 //! The operators' state, and the signatures that they collect for a change.
 
-use super::postings::Postings;
 use crate::genesis::{client_key, replica_key};
 use crate::plan::{APPROVERS, Plan};
-use pbft_crypto::{PublicKey, SecretKey};
-use pbft_message::{Amendment, Change, ClientId, ClusterAction, Configuration, Ready, SignatureList, SignedChange, Signer};
+use pbft_crypto::{Digest, PublicKey, SecretKey};
+use pbft_message::{
+    Amendment, Change, ClientId, ClusterAction, Configuration, Posting, Ready, SignatureList, SignedChange, Signer,
+};
+use std::collections::BTreeMap;
 
 /// The ID of the first key that is not in the genesis.
 const FIRST_NEW_KEY: u32 = 200;
@@ -19,6 +21,15 @@ pub struct Operators {
     /// The number of replicas in the genesis.
     founders: u32,
     next_key: u32,
+}
+
+/// The proposals that the operators have posted.
+#[derive(Default)]
+pub struct Postings {
+    /// Every posting so far, oldest first. A liar remembers them all.
+    pub(super) all: Vec<Posting>,
+    /// The time of each operator's newest posting of a change that a quorum has shown.
+    pub(super) acknowledged: BTreeMap<(ClientId, Digest), u64>,
 }
 
 impl Operators {

@@ -1,5 +1,6 @@
 //! Operators that collect approvals at the replicas, some of which lie about what is posted (R36).
 
+use super::keys::Postings;
 use crate::checks::{Invariant, Situation};
 use crate::clients::Purpose;
 use crate::world::World;
@@ -9,15 +10,6 @@ use pbft_message::{
 };
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-
-/// The proposals that the operators have posted.
-#[derive(Default)]
-pub struct Postings {
-    /// Every posting so far, oldest first. A liar remembers them all.
-    all: Vec<Posting>,
-    /// The time of each operator's newest posting of a change that a quorum has shown.
-    acknowledged: BTreeMap<(ClientId, Digest), u64>,
-}
 
 impl World {
     /// Lets an operator approve a posted change, withdraw its approval, or post `new`. It submits a change with enough approvals.

@@ -15,11 +15,10 @@ use clients::Clients;
 use clock::Reports;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Amendment, Batch, Blob, Change, ClientId, ClusterAction, ClusterOperation, Configuration, Domain, Epoch, MembershipError,
-    MembershipResult, Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
+    Amendment, Approval, Batch, Blob, Change, ClientId, ClusterAction, ClusterOperation, Configuration, Domain, Epoch,
+    MembershipError, MembershipResult, Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
 };
 use pbft_protocol::service::Context;
-use policy::sorted_signers;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -247,4 +246,9 @@ impl ReferenceModel {
             self.evicted.insert(id, sequence);
         }
     }
+}
+
+fn sorted_signers(approvals: &[Approval]) -> Vec<ClientId> {
+    let signers: BTreeSet<ClientId> = approvals.iter().map(|approval| approval.operator).collect();
+    signers.into_iter().collect()
 }

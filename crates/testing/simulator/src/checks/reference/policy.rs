@@ -1,14 +1,11 @@
 //! Decides which changes of the policy take effect, and which cached result an account must give up (R28).
 
-use super::ReferenceModel;
+use super::{ReferenceModel, sorted_signers};
 use crate::checks::situation::Situation;
 use crate::checks::store::access::Access;
-use pbft_message::{
-    Approval, Blob, ChangeError, ClientId, ClusterOperation, PolicyRefusal, Request, SequenceNumber, Timestamp, codec,
-};
+use pbft_message::{Blob, ChangeError, ClientId, ClusterOperation, PolicyRefusal, Request, SequenceNumber, Timestamp, codec};
 use pbft_protocol::service::Context;
 use pbft_services::kv::{Founders, PolicyEdit};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 impl ReferenceModel {
@@ -80,9 +77,4 @@ impl ReferenceModel {
         let largest = (0..access.accounts.len()).max_by_key(|account| of(*account).map(|(_, (_, bytes))| bytes).sum::<usize>())?;
         of(largest).next().map(|(position, _)| *position)
     }
-}
-
-pub(super) fn sorted_signers(approvals: &[Approval]) -> Vec<ClientId> {
-    let signers: BTreeSet<ClientId> = approvals.iter().map(|approval| approval.operator).collect();
-    signers.into_iter().collect()
 }

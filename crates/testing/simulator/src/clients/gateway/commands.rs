@@ -2,6 +2,17 @@
 
 use pbft_random::Rng;
 use pbft_services::kv::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, RangeEnd, Relation, Transaction};
+use std::time::Duration;
+
+/// A command in flight.
+#[derive(Clone, PartialEq, Eq)]
+pub struct SentCommand {
+    pub(super) at: Duration,
+    /// The lease of the contender that sent it, if one did.
+    pub(super) contender: Option<LeaseId>,
+    /// Whether it grants or renews that lease.
+    pub(super) is_renewal: bool,
+}
 
 /// The values near which a command's arguments are drawn.
 pub struct Latest {

@@ -2,7 +2,7 @@
 //!
 //! It renews at irregular intervals, sometimes too late, and may die at any step. It then starts again with a new lease.
 
-use super::state::SentCommand;
+use super::commands::SentCommand;
 use pbft_message::Blob;
 use pbft_random::Rng;
 use pbft_services::kv::{

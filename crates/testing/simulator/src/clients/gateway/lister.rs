@@ -2,44 +2,19 @@
 
 use super::commands::draw_range;
 use super::selective::{draw_selection, is_true_selection};
+use super::state::OpenFetch;
 use super::watch::FIRST_CHANGE;
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
-use pbft_message::{ClientMessage, Epoch, Fetch, FetchAnswer, ReplicaId, codec};
-use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally, Fetched};
+use pbft_message::{ClientMessage, Fetch, FetchAnswer, ReplicaId, codec};
+use pbft_protocol::session::{FetchPlan, FetchTally, Fetched};
 use pbft_services::kv::{
     Cursor, Event, EventsQuestion, FetchQuestion, KeyRange, Range, RangeEvents, RangeResult, RightsVersion, Wait, WatchQuestion,
 };
 use std::time::Duration;
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
-
-pub struct Lister {
-    sources: FetchSources,
-    open: Option<OpenFetch>,
-}
-
-struct OpenFetch {
-    query: u64,
-    epoch: Epoch,
-    question: FetchQuestion,
-    plan: FetchPlan,
-    tally: FetchTally,
-    began: Duration,
-    /// The time at which all replicas are asked.
-    due: Duration,
-}
-
-impl Lister {
-    pub fn new(id: u32) -> Self {
-        Self { sources: FetchSources::new(ReplicaId(id)), open: None }
-    }
-
-    pub const fn is_waiting(&self) -> bool {
-        self.open.is_some()
-    }
-}
 
 impl World {
     pub(super) fn tend_lister(&mut self, id: u32) {

@@ -8,8 +8,8 @@ pub(super) mod state;
 mod watch;
 
 pub(super) use commands::draw_range;
-pub use commands::{Latest, draw as draw_gateway_command};
-pub use state::{Gateways, SentCommand};
+pub use commands::{Latest, SentCommand, draw as draw_gateway_command};
+pub use state::Gateways;
 
 use super::Purpose;
 use crate::checks::{Invariant, Situation};

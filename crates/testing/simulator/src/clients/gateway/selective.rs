@@ -1,11 +1,12 @@
 //! A gateway's watch of selected keys, polled as `pbft-kv` polls it (R26), and the checks of all that it accepts.
 
 use super::commands::draw_range;
+use super::state::{Poll, SelectiveWatch};
 use super::watch::{FIRST_CHANGE, is_same};
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
-use pbft_message::{ClientMessage, Epoch, ReplicaId};
+use pbft_message::{ClientMessage, ReplicaId};
 use pbft_random::Rng;
 use pbft_services::kv::{
     Agreement, Event, Interval, PageAssembler, Revision, RightsVersion, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion,
@@ -14,31 +15,6 @@ use pbft_services::kv::{
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
-
-pub struct SelectiveWatch {
-    selection: Selection,
-    assembler: PageAssembler,
-    poll_at: Duration,
-    poll: Option<Poll>,
-}
-
-struct Poll {
-    id: u64,
-    epoch: Epoch,
-    answered: BTreeSet<ReplicaId>,
-    tally: WatchTally,
-}
-
-impl SelectiveWatch {
-    pub fn new(selection: Selection, start: u64, poll_at: Duration) -> Self {
-        Self { selection, assembler: PageAssembler::new(start), poll_at, poll: None }
-    }
-
-    /// The first revision that it has not passed.
-    pub const fn position(&self) -> u64 {
-        self.assembler.cursor().revision
-    }
-}
 
 pub fn draw_selection(rng: &mut Rng) -> Selection {
     let broad = rng.percent(40).then(|| (Interval::prefix(rng.pick(&["", "data/", "lock/"])), false));

@@ -1,13 +1,13 @@
 //! The state of the clients that act as gateways.
 
+use super::commands::SentCommand;
 use super::contender::Contender;
-use super::lister::Lister;
-use super::selective::SelectiveWatch;
 use super::watch::{FIRST_CHANGE, Watch};
 use crate::checks::store::LockHistory;
 use crate::plan::Activities;
-use pbft_message::Blob;
-use pbft_services::kv::{Interval, LeaseId, Selection};
+use pbft_message::{Blob, Epoch, ReplicaId};
+use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally};
+use pbft_services::kv::{FetchQuestion, Interval, LeaseId, PageAssembler, Selection, WatchTally};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -34,16 +34,6 @@ pub(super) struct Gateway {
     pub(super) contenders: Vec<Contender>,
     pub(super) selective: SelectiveWatch,
     pub(super) lister: Lister,
-}
-
-/// A command in flight.
-#[derive(Clone, PartialEq, Eq)]
-pub struct SentCommand {
-    pub(super) at: Duration,
-    /// The lease of the contender that sent it, if one did.
-    pub(super) contender: Option<LeaseId>,
-    /// Whether it grants or renews that lease.
-    pub(super) is_renewal: bool,
 }
 
 impl Gateways {
@@ -82,5 +72,56 @@ impl Gateways {
     /// Ends the watches.
     pub fn stop(&mut self) {
         self.gateways.clear();
+    }
+}
+
+pub struct SelectiveWatch {
+    pub(super) selection: Selection,
+    pub(super) assembler: PageAssembler,
+    pub(super) poll_at: Duration,
+    pub(super) poll: Option<Poll>,
+}
+
+pub(super) struct Poll {
+    pub(super) id: u64,
+    pub(super) epoch: Epoch,
+    pub(super) answered: BTreeSet<ReplicaId>,
+    pub(super) tally: WatchTally,
+}
+
+impl SelectiveWatch {
+    pub fn new(selection: Selection, start: u64, poll_at: Duration) -> Self {
+        Self { selection, assembler: PageAssembler::new(start), poll_at, poll: None }
+    }
+
+    /// The first revision that it has not passed.
+    pub const fn position(&self) -> u64 {
+        self.assembler.cursor().revision
+    }
+}
+
+pub struct Lister {
+    pub(super) sources: FetchSources,
+    pub(super) open: Option<OpenFetch>,
+}
+
+pub(super) struct OpenFetch {
+    pub(super) query: u64,
+    pub(super) epoch: Epoch,
+    pub(super) question: FetchQuestion,
+    pub(super) plan: FetchPlan,
+    pub(super) tally: FetchTally,
+    pub(super) began: Duration,
+    /// The time at which all replicas are asked.
+    pub(super) due: Duration,
+}
+
+impl Lister {
+    pub fn new(id: u32) -> Self {
+        Self { sources: FetchSources::new(ReplicaId(id)), open: None }
+    }
+
+    pub const fn is_waiting(&self) -> bool {
+        self.open.is_some()
     }
 }

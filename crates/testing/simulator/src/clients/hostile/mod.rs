@@ -10,8 +10,6 @@ use super::Purpose;
 use crate::world::World;
 use pbft_services::kv::Invocation;
 
-/// The number of times that each client sends commands.
-pub const ROUNDS: u64 = 24;
 const COMMANDS_PER_ROUND: usize = 8;
 
 impl World {

@@ -5,7 +5,7 @@
 
 use super::Model;
 use super::access::interval_bits;
-use pbft_message::Blob;
+use super::zone::Zone;
 use pbft_services::kv::{Event, Floor, Interval, KeyRange, Zones};
 
 /// The smallest budgets for records and for values, with the chunks of a simulation.
@@ -15,24 +15,6 @@ const MIN_VALUES_BYTES: usize = 2 << 10;
 const RECORD_OVERHEAD: usize = 240;
 /// The part of a value that counts as part of its record.
 const VALUE_BYTES_IN_RECORD: usize = 1 << 10;
-
-#[derive(Clone)]
-pub struct Zone {
-    keys: Interval,
-    floor: Floor,
-    /// The revision after which it got its present bounds. It shares the earlier changes with other zones.
-    since: u64,
-}
-
-impl Zone {
-    pub fn of_all_keys() -> Self {
-        Self { keys: Interval { start: Blob::default(), end: None }, floor: Floor::default(), since: 0 }
-    }
-
-    fn holds(&self, key: &Blob) -> bool {
-        self.keys.start <= *key && self.keys.end.as_ref().is_none_or(|end| key < end)
-    }
-}
 
 impl Model {
     /// The highest floor of any key in a range.

@@ -1,20 +1,12 @@
 //! The model of joint writes (R29).
 
-use super::Model;
 use super::access::{Keys, Sender, interval_bits};
-use super::register::Approvals;
+use super::registered::Approvals;
+use super::{Model, Proposal};
 use pbft_crypto::Digest;
 use pbft_message::ClientId;
-use pbft_services::kv::{ActionResult, Command, Guard, JointState, LeaseId, Login, ResponseBody, Transaction};
+use pbft_services::kv::{ActionResult, Command, Guard, JointState, LeaseId, Login, ResponseBody};
 use std::collections::BTreeMap;
-
-#[derive(Clone)]
-pub struct Proposal {
-    pub proposer: Sender,
-    pub digest: Digest,
-    transaction: Vec<Transaction>,
-    approvals: BTreeMap<usize, ClientId>,
-}
 
 /// The state of a joint write without its time to live, and its approvers.
 pub type Progress = (JointState, Vec<String>);

@@ -9,20 +9,22 @@ mod joint;
 mod operations;
 mod permissions;
 mod register;
+mod registered;
+mod zone;
 
-pub use register::Registered;
+pub use registered::Registered;
 
 use access::{Access, Sender, key_bit};
-use floors::Zone;
-use joint::Proposal;
-use pbft_message::{Blob, ServiceSettings};
+use pbft_crypto::Digest;
+use pbft_message::{Blob, ClientId, ServiceSettings};
 use pbft_services::kv::{
     Action, ActionResult, Author, Command, Condition, Denial, Entry, Event, Floor, KeyRange, LeaseId, LeaseInfo, Operand, Put,
     Range, RangeEnd, RangeResult, Relation, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
 };
-use register::Approvals;
+use registered::Approvals;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use zone::Zone;
 
 /// The bytes that the quota counts for a lease, and for an entry in addition to its value and twice its key.
 const OVERHEAD_BYTES: u64 = 128;
@@ -43,6 +45,14 @@ struct Version {
 struct Lease {
     ttl: u64,
     account: usize,
+}
+
+#[derive(Clone)]
+pub struct Proposal {
+    pub proposer: Sender,
+    pub digest: Digest,
+    transaction: Vec<Transaction>,
+    approvals: BTreeMap<usize, ClientId>,
 }
 
 pub struct Model {

@@ -1,10 +1,11 @@
 //! The model of the register: what it holds, what that counts towards the quotas, and who may see it (R37).
 
 use super::access::{Sender, key_bit};
+use super::registered::{Approvals, Effect, Joint, Registered};
 use super::{Model, Version};
 use pbft_crypto::Digest;
-use pbft_message::{Blob, Change, ClientId, PolicyChange, codec};
-use pbft_services::kv::{ApprovedAction, Author, ChangedKey, Entry, RecordedVersion, RegisterEntry, RegisterQuery, RegisterScope};
+use pbft_message::{Change, ClientId, PolicyChange, codec};
+use pbft_services::kv::{Entry, RegisterQuery, RegisterScope};
 use std::rc::Rc;
 
 /// The bytes that the quota counts for each kind of row, apart from the fields of variable length.
@@ -15,77 +16,6 @@ const DELETION_MARK_BYTES: usize = 65;
 const POLICY_BYTES: usize = 222;
 const CONFIGURATION_BYTES: usize = 150;
 const KEY_BYTES: usize = 32;
-
-/// An entry, in a form in which those of the store and the model can be compared.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Registered {
-    number: u64,
-    time: u64,
-    revision: u64,
-    /// The digest that was approved, and the keys that did so.
-    digest: Digest,
-    approvers: Vec<ClientId>,
-    /// The key that proposed a joint write or submitted a change.
-    sender: ClientId,
-    joint: Option<Joint>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Joint {
-    author: Author,
-    succeeded: bool,
-    keys: Vec<Effect>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Effect {
-    key: Blob,
-    /// The revision of each version, and the digest of its value.
-    replaced: Option<(u64, Digest)>,
-    written: Option<(u64, Digest)>,
-    replaced_author: Option<Author>,
-}
-
-/// The approvals under which a transaction runs.
-#[derive(Clone)]
-pub struct Approvals {
-    pub digest: Digest,
-    pub keys: Vec<ClientId>,
-}
-
-impl Registered {
-    pub fn of(entry: &RegisterEntry) -> Self {
-        let (digest, approvers, sender) = match &entry.action {
-            ApprovedAction::JointWrite(write) => (write.digest, &write.approving_keys, write.author.client),
-            ApprovedAction::Policy(policy) => (policy.digest, &policy.approvers, policy.submitter),
-            ApprovedAction::Configuration(change) => (change.change.digest(), &change.approvers, change.submitter),
-            other => unreachable!("the register has no {other:?}"),
-        };
-        let version = |version: Option<RecordedVersion>| version.map(|version| (version.mod_revision, version.sha256));
-        let effect = |changed: &ChangedKey| Effect {
-            key: changed.key.clone(),
-            replaced: version(changed.replaced),
-            written: version(changed.written),
-            replaced_author: changed.replaced_author.clone(),
-        };
-        let joint = match &entry.action {
-            ApprovedAction::JointWrite(write) => {
-                let keys = write.keys.iter().map(effect).collect();
-                Some(Joint { author: write.author.clone(), succeeded: write.succeeded, keys })
-            }
-            _ => None,
-        };
-        Self {
-            number: entry.number,
-            time: entry.time,
-            revision: entry.revision,
-            digest,
-            approvers: approvers.clone(),
-            sender,
-            joint,
-        }
-    }
-}
 
 impl Model {
     pub const fn register_len(&self) -> u64 {
