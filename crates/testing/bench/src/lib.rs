@@ -31,6 +31,7 @@ mod quic;
 mod report;
 mod run;
 mod schedule;
+mod service;
 mod show;
 pub mod strategies;
 mod submitter;

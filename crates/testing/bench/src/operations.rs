@@ -1,7 +1,7 @@
 //! Generates the operations that the benchmark's clients submit.
 
+use crate::service::Service;
 use pbft_services::kv::{ActionResult, Command, KeyRange, KvResult, Operation, Put, Range, Response, ResponseBody, StepResult};
-use pbft_testnet::network::Service;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The start of every value, by which a later run knows that it may overwrite the key.

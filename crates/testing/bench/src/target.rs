@@ -4,6 +4,7 @@ use super::folder::Durability;
 use super::impairment::Impairment;
 use super::operations::Format;
 use super::process::ResourceUsage;
+use super::service::Service;
 use clap::ValueEnum;
 use pbft_byzantine::Lie;
 use pbft_ceremony::profile::Profile;
@@ -15,7 +16,6 @@ use pbft_message::{Genesis, ReplicaId, ReplicaReport};
 use pbft_process::ExitCode;
 use pbft_testnet::cluster::{REQUEST_TIMEOUT, configured_client, free_ports, make_cluster, start_all};
 use pbft_testnet::link_options::start_links;
-use pbft_testnet::network::Service;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -79,7 +79,7 @@ impl Target {
         let addresses = free_ports(plan.replicas)?;
         let links = plan.link.map(|link| start_links(&addresses, &free_ports(plan.replicas)?, link)).transpose()?;
         let tuning = plan.profile.tuning().with_base_timeout(timeout);
-        let mut cluster = make_cluster(folder, addresses, links, plan.clients, plan.service, plan.protocol_version, tuning)?;
+        let mut cluster = make_cluster(folder, addresses, links, plan.clients, plan.service.name(), plan.protocol_version, tuning)?;
         let direct = start_all(&mut cluster, &plan.liars, START_TIMEOUT).await?;
         let clients =
             (0..plan.clients as usize).map(|number| configured_client(&cluster, number)).collect::<Result<Vec<_>, _>>()?;

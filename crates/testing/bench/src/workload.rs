@@ -1,9 +1,9 @@
 //! The parameters of the benchmark's load, and their validation against the cluster's limits.
 
+use crate::service::Service;
 use pbft_command::failure::Failure;
 use pbft_message::Genesis;
 use pbft_process::ExitCode;
-use pbft_testnet::network::Service;
 use std::num::NonZeroUsize;
 
 /// An upper bound on the encoding overhead of one operation, and on that of one request, in bytes.

@@ -12,7 +12,6 @@ use pbft_localnet::{Cluster, ClusterStatus, History, QUERY_TIMEOUT, wait_until};
 use pbft_message::{ReplicaId, SequenceNumber, View};
 use pbft_process::ExitCode;
 use pbft_testnet::cluster::{direct_client, free_ports, make_cluster, start_replica};
-use pbft_testnet::network::Service;
 use std::path::Path;
 use std::time::Duration;
 
@@ -39,7 +38,8 @@ impl Context {
     pub async fn set_up(home: &Path, narrator: Narrator) -> Result<Self, Failure> {
         narrator.print(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", escape_path(home)));
         narrator.step("starting the replicas");
-        let mut cluster = make_cluster(home, free_ports(REPLICAS)?, None, CLIENTS, Service::Kv, None, Tuning::default())?;
+        let mut cluster =
+            make_cluster(home, free_ports(REPLICAS)?, None, CLIENTS, pbft_services::kv::NAME, None, Tuning::default())?;
         for replica in cluster.replicas() {
             start_replica(&mut cluster, replica, None)?;
         }

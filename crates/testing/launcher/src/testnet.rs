@@ -1,12 +1,13 @@
 //! `pbft testnet`: turns the command line into a plan for [`pbft_testnet::network`], which writes the files.
 
+use clap::builder::{PossibleValue, PossibleValuesParser};
 use pbft_ceremony::profile::Profile;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text};
 use pbft_crypto::Digest;
 use pbft_options::{ServiceArguments, profile_parser};
 use pbft_process::ExitCode;
-use pbft_testnet::network::{self, Network, Plan, Service};
+use pbft_testnet::network::{self, Network, Plan};
 use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -42,8 +43,8 @@ pub struct Testnet {
     #[arg(long, value_name = "PATTERN", requires = "client_base_port")]
     client_host: Option<String>,
     /// The service to replicate.
-    #[arg(long, value_enum, default_value_t)]
-    service: Service,
+    #[arg(long, value_parser = built_in_services(), default_value = pbft_services::kv::NAME)]
+    service: String,
     #[command(flatten)]
     service_options: ServiceArguments,
     /// The network between the replicas, which sets the timers and the minimum bandwidth.
@@ -88,13 +89,17 @@ impl Testnet {
             listen_clients: for_clients.as_deref().map(listen),
             reach: reach(&for_replicas),
             reach_clients: reach(for_clients.as_deref().unwrap_or(&for_replicas)),
-            service: self.service,
+            service: self.service.clone(),
             service_options: self.service_options.into(),
             tuning: self.profile.tuning(),
         };
         let Network { genesis, replicas, clients } = network::make(&self.output, &plan)?;
         Ok(Output { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })
     }
+}
+
+fn built_in_services() -> PossibleValuesParser {
+    pbft_built_in::SERVICES.map(|service| PossibleValue::new(service.name).help(service.summary)).into()
 }
 
 fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Failure> {

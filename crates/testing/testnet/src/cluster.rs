@@ -1,6 +1,6 @@
 //! Creates and starts the local [`Cluster`] of `pbft demo`, `pbft devnet` and `pbft bench`.
 
-use crate::network::{self, Plan, Service};
+use crate::network::{self, Plan};
 use pbft_ceremony::profile::Tuning;
 use pbft_ceremony::service_options::ServiceOptions;
 use pbft_client::Client;
@@ -54,7 +54,7 @@ pub fn make_cluster(
     addresses: Vec<SocketAddr>,
     links: Option<Links>,
     clients: u32,
-    service: Service,
+    service: &str,
     protocol_version: Option<u16>,
     tuning: Tuning,
 ) -> Result<Cluster, Failure> {
@@ -66,7 +66,7 @@ pub fn make_cluster(
         listen_clients: None,
         reach: reach.clone(),
         reach_clients: reach,
-        service,
+        service: service.to_owned(),
         service_options: ServiceOptions::with_protocol(protocol_version),
         tuning,
     };

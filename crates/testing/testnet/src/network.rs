@@ -1,6 +1,5 @@
 //! Creates the files of a test network: a genesis, and a home for each replica, each client and one operator.
 
-use clap::ValueEnum;
 use pbft_ceremony::home::{Keys, write_home, write_replica_home, write_toml};
 use pbft_ceremony::profile::Tuning;
 use pbft_ceremony::service_options::ServiceOptions;
@@ -27,32 +26,12 @@ pub struct Plan {
     pub reach: Vec<String>,
     /// The `host:port` at which clients connect to each replica.
     pub reach_clients: Vec<String>,
-    /// The replicated service.
-    pub service: Service,
+    /// The name of the replicated service.
+    pub service: String,
     /// The quota and the protocol version.
     pub service_options: ServiceOptions,
     /// The timers and the minimum bandwidth.
     pub tuning: Tuning,
-}
-
-/// A built-in service that a network can replicate.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Service {
-    /// The key-value store.
-    #[default]
-    Kv,
-    /// A service that does nothing, for benchmarks.
-    Null,
-}
-
-impl Service {
-    /// The service's name in the genesis.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Kv => "kv",
-            Self::Null => "null",
-        }
-    }
 }
 
 /// A network whose files have been created.
@@ -91,7 +70,7 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
         name: "testnet".to_owned(),
         test_network: true,
         parameters: Parameters::default(),
-        service: ServiceParameters { name: plan.service.name().to_owned(), ..ServiceParameters::default() },
+        service: ServiceParameters { name: plan.service.clone(), ..ServiceParameters::default() },
         replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
         operators: vec![operator_keys.client_entry()],
         clients: client_keys.iter().map(Keys::client_entry).collect(),
@@ -149,7 +128,7 @@ mod tests {
         let listen: Vec<SocketAddr> = (7100..7104).map(|port| ([127, 0, 0, 1], port).into()).collect();
         let reach: Vec<String> = listen.iter().map(SocketAddr::to_string).collect();
         let (reach_clients, tuning) = (reach.clone(), profile.tuning());
-        let (service, service_options) = (Service::Kv, ServiceOptions::default());
+        let (service, service_options) = (pbft_services::kv::NAME.to_owned(), ServiceOptions::default());
         make(folder, &Plan { clients: 1, listen, listen_clients: None, reach, reach_clients, service, service_options, tuning })
             .unwrap()
     }

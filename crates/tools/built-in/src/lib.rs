@@ -10,9 +10,20 @@ use pbft_services::null::{self, NullService};
 /// Creates a service in its initial state.
 pub type Constructor = fn(&ServiceParameters) -> Box<dyn Service>;
 
-/// Each service, by its name in a genesis.
-const SERVICES: [(&str, Constructor); 2] =
-    [(kv::NAME, |parameters| Box::new(KeyValueStore::new(parameters))), (null::NAME, |_| Box::new(NullService))];
+/// A built-in service.
+pub struct BuiltIn {
+    /// Its name in a genesis.
+    pub name: &'static str,
+    /// Its description in the help of a command.
+    pub summary: &'static str,
+    constructor: Constructor,
+}
+
+/// The table.
+pub const SERVICES: [BuiltIn; 2] = [
+    BuiltIn { name: kv::NAME, summary: "The key-value store", constructor: |parameters| Box::new(KeyValueStore::new(parameters)) },
+    BuiltIn { name: null::NAME, summary: "A service that does nothing, for benchmarks", constructor: |_| Box::new(NullService) },
+];
 
 /// A genesis names a service that is not built in.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,18 +32,18 @@ pub struct UnknownService(pub String);
 
 /// The constructor of the service with this name.
 pub fn constructor(name: &str) -> Result<Constructor, UnknownService> {
-    let row = SERVICES.into_iter().find(|(known, _)| *known == name);
-    row.map(|(_, constructor)| constructor).ok_or_else(|| UnknownService(name.to_owned()))
+    let row = SERVICES.into_iter().find(|row| row.name == name);
+    row.map(|row| row.constructor).ok_or_else(|| UnknownService(name.to_owned()))
 }
 
 /// The names of the built-in services.
 pub fn names() -> impl Iterator<Item = &'static str> {
-    SERVICES.into_iter().map(|(name, _)| name)
+    SERVICES.into_iter().map(|row| row.name)
 }
 
 /// The names as part of a sentence, such as "kv and null".
 pub fn listed_names() -> String {
-    let [others @ .., last] = SERVICES.map(|(name, _)| name);
+    let [others @ .., last] = SERVICES.map(|row| row.name);
     format!("{} and {last}", others.join(", "))
 }
 

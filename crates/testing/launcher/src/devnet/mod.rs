@@ -26,7 +26,6 @@ use pbft_localnet::{Cluster, ClusterStatus, Link, QUERY_TIMEOUT};
 use pbft_message::{Chain, ReplicaId};
 use pbft_process::{ExitCode, escape};
 use pbft_testnet::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
-use pbft_testnet::network::Service;
 use ports::consecutive_ports;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -67,7 +66,7 @@ impl Devnet {
         let proxies = addresses.split_off(replicas as usize);
         let links = link.map(|link| self.start_links(&addresses, &proxies, link)).transpose()?;
         let tuning = self.profile.unwrap_or_default().tuning();
-        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), Service::Kv, None, tuning)
+        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), pbft_services::kv::NAME, None, tuning)
     }
 
     fn run_in(&self, home: &Path) -> Result<ExitCode, Failure> {
