@@ -3,6 +3,7 @@
 mod commands;
 mod help;
 mod json;
+mod keyring;
 mod outcome;
 mod propose;
 mod public_keys;

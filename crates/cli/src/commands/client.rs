@@ -4,6 +4,7 @@ use super::key;
 use crate::public_keys::KeysFile;
 use crate::session::with_session;
 use clap::{Subcommand, ValueEnum};
+use pbft_ceremony::rotation::is_next_key;
 use pbft_ceremony::{Names, with_name};
 use pbft_changes::{ClientSelector, ListedClient, MIN_KEY_DIGITS, membership_error_name, parse_client_name, role_name};
 use pbft_command::client_home::ClientOptions;
@@ -204,7 +205,7 @@ impl Rotate {
         let already_done = rotated.or_else(|failure| {
             // An operator that rotates its own key is disconnected and may miss the reply. If the new key connects, it worked.
             let is_in_effect = (failure.exit == ExitCode::Unknown || failure.code == "ConnectionRefused")
-                && key::is_next_key(&self.client.home, entry.transport_key)
+                && is_next_key(&self.client.home, entry.transport_key)
                 && key::check_next_key(&self.client).is_ok();
             if is_in_effect { Ok(failure.exit != ExitCode::Unknown) } else { Err(failure) }
         })?;

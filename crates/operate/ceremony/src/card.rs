@@ -3,7 +3,8 @@
 //! Every signing key on a card signs the whole card. Nobody can therefore change a role or an address on the way, or put another
 //! organisation's signing key on their own card.
 
-use crate::document::{CONFIGURATION, FormatError, InvalidFile, has_format};
+use crate::codes::CONFIGURATION;
+use crate::document::{FormatError, InvalidFile, has_format};
 use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
 use pbft_files::paths::{PathError, write_file};
 use pbft_files::{Kind, Limit, ReadError, address_mistake, parse_toml, read_text};

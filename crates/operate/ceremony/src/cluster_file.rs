@@ -1,7 +1,8 @@
 //! The cluster file: the genesis, the cards and all else that a home needs besides its keys.
 
 use crate::card::{Card, CardError, PublicKeys, Role};
-use crate::document::{CONFIGURATION, FormatError, InvalidFile, has_format};
+use crate::codes::CONFIGURATION;
+use crate::document::{FormatError, InvalidFile, has_format};
 use crate::profile::Profile;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -1,12 +1,10 @@
 //! Recognises the ceremony's TOML documents, and names the file that has a mistake.
 
-use pbft_files::{ReadError, parse_toml};
+use crate::codes::CONFIGURATION;
+use pbft_files::{Limit, ReadError, parse_toml, read_toml};
 use pbft_process::{CodedError, ExitCode};
 use std::path::{Path, PathBuf};
 use toml::Table;
-
-/// The codes of most mistakes in files.
-pub(crate) const CONFIGURATION: (ExitCode, &str) = (ExitCode::Configuration, "Configuration");
 
 /// A file that is unreadable or has a mistake.
 #[derive(Debug, thiserror::Error)]
@@ -40,6 +38,12 @@ pub enum FormatError {
     /// The document has this unknown format number.
     #[error("it has format {0}: use the pbft that wrote it")]
     Unknown(i64),
+}
+
+/// Reads the `config.toml` in a directory, with any settings that it has.
+pub(crate) fn read_config(directory: &Path) -> Result<Table, InvalidFile<ReadError>> {
+    let path = directory.join("config.toml");
+    read_toml(&path, Limit::CONFIG).map_err(|error| InvalidFile::new(&path, error))
 }
 
 /// Whether a document has the setting that marks its kind. Fails if that names another format than `expected`.

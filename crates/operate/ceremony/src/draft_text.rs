@@ -1,7 +1,6 @@
 //! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
 
-use pbft_ceremony::PublicKeys;
-use pbft_command::failure::Failure;
+use crate::card::PublicKeys;
 use pbft_message::{Genesis, Parameters, ServiceParameters};
 use std::path::Path;
 use toml::de::DeTable;
@@ -12,7 +11,7 @@ const DRAFT_HEADER: &str = "# Draft genesis: add members with pbft genesis add, 
 const FINAL_HEADER: &str = "# Finalised genesis: changing any value makes it the genesis of another cluster.";
 
 /// The text of a draft without members.
-pub fn empty() -> Result<String, Failure> {
+pub fn empty() -> Result<String, toml::ser::Error> {
     let genesis = Genesis {
         name: "cluster".to_owned(),
         test_network: false,
@@ -26,12 +25,12 @@ pub fn empty() -> Result<String, Failure> {
 }
 
 /// The text of a finalised genesis.
-pub fn finalised(genesis: &Genesis) -> Result<String, Failure> {
+pub fn finalised(genesis: &Genesis) -> Result<String, toml::ser::Error> {
     with_header(FINAL_HEADER, genesis)
 }
 
-fn with_header(header: &str, genesis: &Genesis) -> Result<String, Failure> {
-    Ok(format!("{header}\n{}", toml::to_string_pretty(genesis).map_err(Failure::configuration)?))
+fn with_header(header: &str, genesis: &Genesis) -> Result<String, toml::ser::Error> {
+    Ok(format!("{header}\n{}", toml::to_string_pretty(genesis)?))
 }
 
 /// Whether a cluster may depend on this file. Test networks and earlier releases write no header, so any valid genesis counts,

@@ -1,18 +1,21 @@
-//! `pbft keygen --join`: gives a new home the genesis, the hand-offs and the settings of an existing one.
+//! Gives a new home the genesis, the hand-offs and the settings of an existing one.
 //!
 //! In a cluster with separate client ports, `replicas` in a client's home and in a replica's list different addresses. A new
 //! replica that starts from a client's home therefore asks the running replicas for theirs.
 
-use pbft_ceremony::{Addresses, ClusterFile};
-use pbft_command::client_home::{ClientOptions, local_chain, read_toml};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_stderr, print_warning};
+use crate::cluster_file::{Addresses, ClusterFile, ClusterFileError};
+use crate::codes::{CONFIGURATION, USAGE};
+use crate::document::{InvalidFile, read_config};
+use crate::profile::Profile;
+use crate::settings::port;
+use pbft_client::Client;
 use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, address_mistake, read_bytes};
+use pbft_files::{Kind, Limit, ReadError, address_mistake, read_bytes};
 use pbft_message::{Chain, PeerAddresses};
-use pbft_process::ExitCode;
+use pbft_network::NetworkConfig;
+use pbft_process::{CodedError, ExitCode};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 use toml::{Table, Value};
 
@@ -20,20 +23,94 @@ const FILE: Kind = Kind { name: "a home's file", private: false, replaces: None 
 /// A route may hold a proxy's password.
 const CONFIG: Kind = Kind { private: true, ..FILE };
 /// Time allowed for connecting to the replicas, and again for their answers.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+pub const ASK_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The reason why a new home cannot get a running cluster's files.
+#[derive(Debug, thiserror::Error)]
+pub enum JoinError {
+    /// This replica's home does not list the addresses that a client needs.
+    #[error(
+        "{} is the home of a replica with a separate client port, and does not list the addresses for clients: give a client's or an \
+         operator's home",
+        .0.display()
+    )]
+    NoClientAddresses(PathBuf),
+    /// This client's home has no address that a new replica could take over.
+    #[error("{} is a client's home, so give --listen, the address that the new replica listens on", .0.display())]
+    NoListenAddress(PathBuf),
+    /// The replicas' addresses are unknown.
+    #[error("too few replicas confirmed their addresses: run pbft doctor, and try again")]
+    Unconfirmed,
+    /// The existing home's genesis is unreadable.
+    #[error(transparent)]
+    Genesis(ReadError),
+    /// A file is unreadable or malformed.
+    #[error(transparent)]
+    Read(#[from] InvalidFile<ReadError>),
+    /// The home's cluster file is invalid.
+    #[error(transparent)]
+    Adopted(#[from] InvalidFile<ClusterFileError>),
+    /// The cluster file is invalid, or cannot be written.
+    #[error(transparent)]
+    ClusterFile(#[from] ClusterFileError),
+    /// A value cannot be expressed in TOML.
+    #[error(transparent)]
+    Encode(#[from] toml::ser::Error),
+    /// An operation on a file has failed.
+    #[error(transparent)]
+    Path(#[from] PathError),
+}
+
+impl CodedError for JoinError {
+    fn codes(&self) -> (ExitCode, &'static str) {
+        match self {
+            Self::NoClientAddresses(_) | Self::NoListenAddress(_) => USAGE,
+            Self::Unconfirmed => (ExitCode::Unknown, "NoQuorum"),
+            Self::ClusterFile(error) => error.codes(),
+            Self::Path(error) => error.codes(),
+            _ => CONFIGURATION,
+        }
+    }
+}
 
 /// The addresses on which a new replica listens, as far as they are given.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Listen {
+    /// The address for the other replicas.
     pub replicas: Option<SocketAddr>,
+    /// The separate address for clients.
     pub clients: Option<SocketAddr>,
+}
+
+/// A fact about derived settings that the new home's owner should check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Notice {
+    /// Too few replicas confirmed the addresses that they use among themselves, so the settings have those for clients.
+    UnconfirmedAddresses,
+    /// The cluster has separate client ports, so the replica listens for clients at this address.
+    ClientAddress(SocketAddr),
+    /// The settings have the other home's routes, with any proxy's password.
+    Routes,
+}
+
+/// The news that a cluster's running replicas give.
+#[derive(Debug)]
+pub struct Answer {
+    /// The newest hand-offs.
+    pub chain: Chain,
+    /// The replicas' addresses, or `None` if too few of them agree.
+    pub addresses: Option<Addresses>,
 }
 
 /// The files that make a folder with keys a home of the cluster.
 pub struct HomeFiles {
+    /// The contents of `genesis.toml`.
     pub genesis: Vec<u8>,
+    /// The settings in `config.toml`.
     pub config: Table,
+    /// The hand-offs.
     pub chain: Chain,
+    /// The text of the cluster file, if there is one.
     pub cluster_file: Option<String>,
 }
 
@@ -45,63 +122,62 @@ struct Ports {
 }
 
 impl HomeFiles {
-    /// Derives a client's files from the home `like`.
-    pub fn for_client(like: &Path) -> Result<Self, Failure> {
-        let mut files = Self::read(like)?;
+    /// Derives a client's files from the home `like`, whose files prove `chain`.
+    pub fn for_client(like: &Path, chain: Chain, mut notify: impl FnMut(Notice)) -> Result<Self, JoinError> {
+        let mut files = Self::read(like, chain)?;
         if files.config.contains_key("listen_clients") {
-            let message = format!(
-                "{} is the home of a replica with a separate client port, and does not list the addresses for clients: give a \
-                 client's or an operator's home",
-                like.display()
-            );
-            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+            return Err(JoinError::NoClientAddresses(like.to_owned()));
         }
         files.config.retain(|name, _| matches!(name, "replicas" | "network" | "routes"));
-        files.warn_of_routes();
+        if files.config.contains_key("routes") {
+            notify(Notice::Routes);
+        }
         Ok(files)
     }
 
-    /// Derives a replica's files from the home `like`. It needs an address, unless it takes over that of another replica.
-    pub fn for_replica(like: &Path, listen: Listen) -> Result<Self, Failure> {
-        let mut files = Self::read(like)?;
+    /// Derives a replica's files from the home `like`, whose files prove `chain`. The replica needs an address, unless it takes over
+    /// that of another replica. If `like` is a client's home, `ask` is called to [`ask_replicas`] as that client.
+    pub fn for_replica(
+        like: &Path,
+        chain: Chain,
+        listen: Listen,
+        ask: impl FnOnce() -> Option<Answer>,
+        mut notify: impl FnMut(Notice),
+    ) -> Result<Self, JoinError> {
+        let mut files = Self::read(like, chain)?;
         let is_replica_home = files.config.contains_key("listen");
         if let Some(address) = listen.replicas {
-            let examples = if is_replica_home { files.own_ports().into_iter().collect() } else { files.ask_for_addresses(like) };
+            let examples = if is_replica_home {
+                Vec::from_iter(files.own_ports())
+            } else if let Some(ports) = ask().and_then(|answer| files.take_over(answer)) {
+                ports
+            } else {
+                notify(Notice::UnconfirmedAddresses);
+                Vec::new()
+            };
             files.config.retain(|name, _| !matches!(name, "listen_clients" | "http" | "tcp" | "state_directory"));
             files.config.entry("replica").or_insert(Value::Integer(0));
             files.set("listen", address);
             if let Some(clients) = client_address(address, &examples).filter(|_| listen.clients.is_none()) {
-                print_stderr(&format!(
-                    "This cluster has separate client ports, so listen_clients is {clients}; see --listen-clients."
-                ));
+                notify(Notice::ClientAddress(clients));
                 files.set("listen_clients", clients);
             }
         } else if !is_replica_home {
-            let message =
-                format!("{} is a client's home, so give --listen, the address that the new replica listens on", like.display());
-            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+            return Err(JoinError::NoListenAddress(like.to_owned()));
         }
         if let Some(clients) = listen.clients {
             files.set("listen_clients", clients);
         }
-        files.warn_of_routes();
+        if files.config.contains_key("routes") {
+            notify(Notice::Routes);
+        }
         Ok(files)
     }
 
-    fn read(like: &Path) -> Result<Self, Failure> {
-        let chain = local_chain(like)?;
-        let genesis = read_bytes(&like.join("genesis.toml"), Limit::GENESIS).map_err(Failure::configuration)?;
+    fn read(like: &Path, chain: Chain) -> Result<Self, JoinError> {
+        let genesis = read_bytes(&like.join("genesis.toml"), Limit::GENESIS).map_err(JoinError::Genesis)?;
         let cluster_file = ClusterFile::of_home(like)?.map(|file| file.text()).transpose()?;
-        Ok(Self { genesis, cluster_file, config: read_toml(&like.join("config.toml"), Limit::CONFIG)?, chain })
-    }
-
-    fn warn_of_routes(&self) {
-        if self.config.contains_key("routes") {
-            print_warning(
-                "config.toml has the [[routes]] of the other home, with any proxy's password: check that they suit this one, because \
-                 sites differ, and so may the ports for clients and for replicas",
-            );
-        }
+        Ok(Self { genesis, cluster_file, config: read_config(like)?, chain })
     }
 
     fn set(&mut self, name: &str, address: SocketAddr) {
@@ -115,30 +191,22 @@ impl HomeFiles {
     }
 
     /// Replaces a client's addresses with those that the replicas use among themselves. Returns the ports of those replicas.
-    fn ask_for_addresses(&mut self, client_home: &Path) -> Vec<Ports> {
-        let agreed = ask_replicas(client_home).ok().and_then(|(chain, addresses)| {
-            self.chain = chain;
-            addresses
-        });
-        let Some(Addresses { for_replicas, for_clients }) = agreed else {
-            print_warning(
-                "too few replicas confirmed the addresses that they use among themselves, so config.toml has the client's. If the \
-                 cluster has separate client ports, correct replicas and listen_clients in it, or use --join with a replica's home",
-            );
-            return Vec::new();
-        };
+    fn take_over(&mut self, answer: Answer) -> Option<Vec<Ports>> {
+        self.chain = answer.chain;
+        let Addresses { for_replicas, for_clients } = answer.addresses?;
         let ports = |(replicas, clients): (&String, &String)| Some(Ports { replicas: port(replicas)?, clients: port(clients)? });
         let examples = for_replicas.iter().zip(&for_clients).filter_map(ports).collect();
         self.config.insert("replicas".to_owned(), for_replicas.into());
-        examples
+        Some(examples)
     }
 
-    pub fn write(&self, home: &Path) -> Result<(), Failure> {
-        let config = toml::to_string_pretty(&self.config).map_err(Failure::configuration)?;
+    /// Writes the files into a home that has none of them.
+    pub fn write(&self, home: &Path) -> Result<(), JoinError> {
+        let config = toml::to_string_pretty(&self.config)?;
         write_file(CONFIG, &home.join("config.toml"), config)?;
         let names = self.cluster_file.as_ref().map(|text| (ClusterFile::FILE, text.as_bytes()));
         for (name, bytes) in [("genesis.toml", &*self.genesis)].into_iter().chain(names) {
-            FILE.write(&home.join(name), bytes).map_err(|error| PathError::write(&home.join(name), error))?;
+            write_file(FILE, &home.join(name), bytes)?;
         }
         let file = home.join(Chain::FILE);
         if self.chain.hand_offs().is_empty() {
@@ -149,17 +217,29 @@ impl HomeFiles {
     }
 }
 
-/// Asks the running replicas for the newest hand-offs and their addresses. The addresses are `None` if too few replicas agree.
-pub fn ask_replicas(client_home: &Path) -> Result<(Chain, Option<Addresses>), Failure> {
-    let options = ClientOptions { home: client_home.to_owned(), timeout: ASK_TIMEOUT, format: Format::Table };
-    options.run(|cluster| async move {
-        // The answers of f + 1 replicas suffice.
-        let _ = cluster.current_chain().await;
-        let answers: Vec<PeerAddresses> = cluster.client.peer_addresses(ASK_TIMEOUT).await.into_values().collect();
-        let (chain, for_clients) = (cluster.client.chain(), cluster.addresses);
-        let for_replicas = agreed_addresses(&for_clients, &answers, chain.head().amended().weak_quorum());
-        Ok((chain, for_replicas.map(|for_replicas| Addresses { for_replicas, for_clients })))
-    })
+/// Asks the running replicas for the newest hand-offs and their addresses. `for_clients` are the addresses that `client` uses.
+pub async fn ask_replicas(client: &Client, for_clients: Vec<String>) -> Answer {
+    // Without a quorum, the answers of f + 1 replicas still suffice.
+    if client.wait_for_quorum(ASK_TIMEOUT).await.is_ok() {
+        client.refresh_chain(ASK_TIMEOUT).await;
+    }
+    let answers: Vec<PeerAddresses> = client.peer_addresses(ASK_TIMEOUT).await.into_values().collect();
+    let chain = client.chain();
+    let for_replicas = agreed_addresses(&for_clients, &answers, chain.head().amended().weak_quorum());
+    Answer { chain, addresses: for_replicas.map(|for_replicas| Addresses { for_replicas, for_clients }) }
+}
+
+impl Answer {
+    /// The cluster file of the home that has asked, with the newest hand-offs. A cluster that was founded without cards gets one, with
+    /// the profile that the home's `network` settings resemble.
+    pub fn cluster_file(self, home: &Path, network: NetworkConfig) -> Result<ClusterFile, JoinError> {
+        let Self { chain, addresses } = self;
+        if let Some(adopted) = ClusterFile::of_home(home)? {
+            return Ok(ClusterFile { chain, ..adopted });
+        }
+        let addresses = addresses.ok_or(JoinError::Unconfirmed)?;
+        Ok(ClusterFile { chain, profile: Profile::like(network), addresses, cards: Vec::new() })
+    }
 }
 
 /// The addresses for a new replica. Each needs `needed` replicas that name it, so that faulty ones cannot choose it.
@@ -182,10 +262,6 @@ fn client_address(listen: SocketAddr, examples: &[Ports]) -> Option<SocketAddr> 
     let example = examples.iter().find(|ports| ports.replicas == listen.port()).or(examples.first())?;
     let distance = i32::from(example.clients).checked_sub(example.replicas.into()).filter(|distance| *distance != 0)?;
     Some(SocketAddr::new(listen.ip(), i32::from(listen.port()).checked_add(distance)?.try_into().ok()?))
-}
-
-pub fn port(address: &str) -> Option<u16> {
-    address.rsplit_once(':')?.1.parse().ok()
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The options that set a new cluster's versions and quota.
 
+use crate::codes::USAGE;
 use pbft_files::size;
 use pbft_message::{Genesis, NEWEST_PROTOCOL, ServiceSettings};
 use pbft_process::{CodedError, ExitCode};
@@ -27,7 +28,7 @@ pub struct QuotaWithoutStore {
 
 impl CodedError for QuotaWithoutStore {
     fn codes(&self) -> (ExitCode, &'static str) {
-        (ExitCode::Usage, "Usage")
+        USAGE
     }
 }
 

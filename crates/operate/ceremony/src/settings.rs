@@ -1,8 +1,7 @@
 //! The settings in `config.toml` that follow from a cluster file.
 
-use crate::commands::join::port;
-use pbft_ceremony::ClusterFile;
-use pbft_ceremony::profile::{Profile, Tuning};
+use crate::cluster_file::ClusterFile;
+use crate::profile::{Profile, Tuning};
 use pbft_crypto::PublicKey;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use toml::{Table, Value};
@@ -35,7 +34,7 @@ pub fn listen_settings(addresses: [&String; 2]) -> Table {
 }
 
 /// Makes the changes to `config` that lead from `before` to `after`.
-pub fn apply_changes(config: &mut Table, before: &Table, after: Table) {
+pub(crate) fn apply_changes(config: &mut Table, before: &Table, after: Table) {
     // Without a card for the replica's present keys, a file says nothing about where it listens.
     let is_unknown = |name: &str| name.starts_with("listen") && !after.contains_key("listen");
     config.retain(|name, value| after.contains_key(name) || before.get(name) != Some(value) || is_unknown(name));
@@ -46,7 +45,11 @@ pub fn apply_changes(config: &mut Table, before: &Table, after: Table) {
             (Some(Value::Array(own)), Some(Value::Array(old)), Value::Array(new))
                 if own.len() == new.len() && old.len() == new.len() =>
             {
-                own.iter_mut().zip(old).zip(new).filter(|((_, old), new)| *old != new).for_each(|((own, _), new)| *own = new);
+                for ((own, old), new) in own.iter_mut().zip(old).zip(new) {
+                    if *old != new {
+                        *own = new;
+                    }
+                }
             }
             // The owner's own timers take precedence over a new profile.
             (Some(Value::Table(_)), ..) => {}
@@ -64,6 +67,10 @@ fn listen_address(public: &str) -> Option<SocketAddr> {
         _ => Ipv4Addr::UNSPECIFIED.into(),
     };
     Some(SocketAddr::new(ip, port(public)?))
+}
+
+pub(crate) fn port(address: &str) -> Option<u16> {
+    address.rsplit_once(':')?.1.parse().ok()
 }
 
 #[cfg(test)]

@@ -1,46 +1,55 @@
 //! Says in plain words what a cluster file holds, so that its author need not be trusted.
 
-use crate::commands::genesis::warnings;
-use pbft_ceremony::profile::Profile;
-use pbft_ceremony::service_options::{describe_settings, enforced_quota};
-use pbft_ceremony::{Card, ClusterFile, Names, PublicKeys, Role};
-use pbft_changes::{first_policy, size_text};
-use pbft_command::output::{print_table, print_text, print_warning};
+use crate::card::{Card, PublicKeys, Role};
+use crate::cluster_file::ClusterFile;
+use crate::genesis_checks::warnings;
+use crate::names::Names;
+use crate::profile::Profile;
+use crate::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Parameters, ReplicaId, ServiceParameters};
-use pbft_process::escape;
-use pbft_services::kv::Account;
+use pbft_message::{Configuration, Genesis, Parameters, ReplicaId, ServiceParameters};
+use pbft_services::kv::{Account, Policy};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-const WORDS_PER_LINE: usize = 6;
-
-#[derive(Serialize)]
+/// The facts that an organisation checks before it adopts a cluster file. The texts are not escaped for a terminal.
+#[derive(Debug, Serialize)]
 pub struct Summary {
-    ok: bool,
-    cluster_id: Digest,
-    description: Vec<String>,
-    members: Vec<Member>,
+    /// The cluster's id.
+    pub cluster_id: Digest,
+    /// Sentences about the cluster's size, rights and settings.
+    pub description: Vec<String>,
+    /// The current members, and then the keys on cards that are not admitted yet.
+    pub members: Vec<Member>,
+    /// The reasons to think twice.
     pub warnings: Vec<String>,
+    /// The file's fingerprint, as words with spaces between them.
     pub words: String,
 }
 
-#[derive(Serialize)]
-struct Member {
+/// A pair of keys in a cluster file.
+#[derive(Debug, Serialize)]
+pub struct Member {
     /// `None` if the key is on no card, and nobody has vouched for it.
-    organisation: Option<String>,
-    role: Role,
-    replica: Option<ReplicaId>,
+    pub organisation: Option<String>,
+    /// The purpose of the keys.
+    pub role: Role,
+    /// The id of a current replica.
+    pub replica: Option<ReplicaId>,
     /// Whether the genesis or a hand-off lists the key. Neither lists the clients that were added later.
-    listed: bool,
-    address: Option<String>,
-    client_address: Option<String>,
+    pub listed: bool,
+    /// The address at which the others reach a replica.
+    pub address: Option<String>,
+    /// The address at which clients reach it, if that differs.
+    pub client_address: Option<String>,
+    /// The keys.
     #[serde(flatten)]
-    keys: PublicKeys,
+    pub keys: PublicKeys,
 }
 
 impl Summary {
-    pub fn of(file: &ClusterFile) -> Self {
+    /// Summarises a file. `built_in_services` names the services that `pbftd` runs.
+    pub fn of(file: &ClusterFile, built_in_services: &[&str]) -> Self {
         let current = file.chain.head();
         let mut seen: BTreeSet<PublicKey> = BTreeSet::new();
         // A successor keeps the lost cluster's cards for their operators and clients. Their replicas precede its founders.
@@ -52,7 +61,7 @@ impl Summary {
         let distinct = file.members().chain(unlisted).filter(|(_, keys)| seen.insert(keys.signing_key));
         let names = Names::of_file(file);
         let members: Vec<Member> = distinct.map(|(role, keys)| Member::of(file, &names, role, keys)).collect();
-        let mut warnings = warnings(current.amended());
+        let mut warnings = warnings(current.amended(), built_in_services);
         warnings.extend(members.iter().filter_map(|member| member.warning(file)));
         let mut named = BTreeSet::new();
         for Member { organisation, role, keys, .. } in &members {
@@ -63,23 +72,14 @@ impl Summary {
                 ));
             }
         }
-        Self {
-            ok: true,
-            cluster_id: file.chain.cluster_id(),
-            description: describe(file),
-            members,
-            warnings,
-            words: file.words().join(" "),
-        }
+        Self { cluster_id: file.chain.cluster_id(), description: describe(file), members, warnings, words: file.words().join(" ") }
     }
 
-    pub fn print(&self) {
-        self.description.iter().for_each(|line| print_text(&escape(line)));
-        print_table(&["organisation", "role", "address", "key"], self.members.iter().map(Member::row));
-        self.warnings.iter().for_each(|warning| print_warning(warning));
-        let lines: Vec<String> =
-            self.words.split(' ').collect::<Vec<_>>().chunks(WORDS_PER_LINE).map(|line| line.join(" ")).collect();
-        print_text(&format!("Every organisation must see the same words:\n\n    {}\n", lines.join("\n    ")));
+    /// Whether `given` has the file's words, in any case and with any separators.
+    pub fn has_words(&self, given: &str) -> bool {
+        let given = given.to_lowercase();
+        let words = given.split(|char: char| !char.is_alphabetic()).filter(|word| !word.is_empty());
+        words.eq(self.words.split(' '))
     }
 }
 
@@ -108,18 +108,6 @@ impl Member {
         let has_addresses = file.addresses_of(keys.signing_key) == card.addresses();
         let differs = card.member(*role) != Some(*keys) || (*role == Role::Replica && !has_addresses);
         differs.then(|| format!("the {role} of {} has another address or transport key than its card says", card.name))
-    }
-
-    fn row(&self) -> [String; 4] {
-        let role = match (self.replica, self.role) {
-            (Some(id), _) => format!("replica {id}"),
-            (None, role) if self.listed => role.to_string(),
-            (None, Role::Client) => "client, if admitted".to_owned(),
-            (None, role) => format!("{role}, not admitted"),
-        };
-        let for_clients = self.client_address.as_ref().map(|address| format!(", clients {address}")).unwrap_or_default();
-        let address = escape(&(self.address.clone().unwrap_or_default() + &for_clients));
-        [self.organisation.clone().unwrap_or_else(|| "NO CARD".to_owned()), role, address, self.keys.signing_key.short()]
     }
 }
 
@@ -155,6 +143,16 @@ fn describe(file: &ClusterFile) -> Vec<String> {
         lines.push(format!("Its service is not the default: {}", differences(&genesis.service)));
     }
     lines
+}
+
+/// The number of replicas in words, with the faults that they tolerate and their quorum.
+pub fn size_text(members: &Genesis) -> String {
+    format!("{} replicas (f = {}, a quorum is {})", members.replica_count(), members.max_faulty(), members.quorum())
+}
+
+/// The policy with which a cluster starts.
+pub fn first_policy(configuration: &Configuration) -> Policy {
+    Policy::first(configuration.genesis()).unwrap_or_else(|_| Policy::closed())
 }
 
 fn describe_account(account: &Account) -> String {

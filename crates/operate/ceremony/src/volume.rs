@@ -1,29 +1,26 @@
-//! `pbft volume`: makes a home of an empty volume and a mounted secret, without ever giving a key a second journal (R16).
+//! Makes a home of an empty volume and a mounted secret, without ever giving a key a second journal (R16).
 //!
 //! A secret outlives its volume, so it must not be enough to create a journal. A new volume therefore draws a random id, and the
 //! home in which the key was created gives up its unused journal for that one id. Each of the two steps is a single rename.
 
-use super::data::open_to_read;
-use super::keygen::create_journal;
+use crate::caller_error::CallerError;
+use crate::cluster_file::ClusterFile;
+use crate::codes::{CONFIGURATION, IO};
+use crate::document::{InvalidFile, read_config};
+use crate::keyring::{HomeKey, Keyring};
+use crate::keys::{KeyError, create_journal, random_key, read_key};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use pbft_ceremony::ClusterFile;
-use pbft_command::client_home::{known_chain, read_genesis, read_toml};
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_text};
-use pbft_command::signing_key::SigningKey;
-use pbft_command::signing_key::random_key;
-use pbft_crypto::{Digest, PublicKey, key_path, read_secret_key};
+use pbft_crypto::{Digest, PublicKey, key_path};
 use pbft_files::paths::{PathError, copy_file, rename, temporary_directory, write_file};
-use pbft_files::{Kind, Limit, read_text};
-use pbft_message::Chain;
-use pbft_node::check_pairing;
-use pbft_process::ExitCode;
-use pbft_storage::{FileDisk, Identity, Journal};
-use serde_json::json;
+use pbft_files::{Kind, Limit, ReadError, read_text, read_toml};
+use pbft_message::{Chain, Genesis};
+use pbft_node::{HomeError, check_pairing};
+use pbft_process::{CodedError, ExitCode};
+use pbft_storage::{FileDisk, Identity, Journal, LockError, OpenError};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
-use toml::Table;
+use std::str::FromStr;
 
 const FILE: Kind = Kind { name: "a home's file", private: true, replaces: Some(|_| true) };
 const GRANT_FILE: &str = "keys/volume.grant";
@@ -41,50 +38,100 @@ pub fn is_unused_journal(name: &OsStr) -> bool {
     name.starts_with(WAITING_PREFIX) || name.starts_with(MOVED_PREFIX)
 }
 
-/// Set up a home on a container's volume. The Helm chart uses these commands.
-#[derive(clap::Args)]
-pub struct VolumeCommand {
-    #[command(subcommand)]
-    command: VolumeSubcommand,
-}
-
-#[derive(clap::Subcommand)]
-enum VolumeSubcommand {
-    /// Copy a home's files out of keys/, where a secret is mounted, and check that a replica has its journal.
-    ///
-    /// On a replica's new volume, this prints the volume's id and exits with 3 until keys/ holds the grant for that id.
-    #[command(after_help = "Example:\n  pbft volume prepare --home /home")]
-    Prepare(Options),
-    /// Give up a new replica's unused journal in favour of one volume, and write keys/volume.grant.
-    ///
-    /// A key gets only one grant. If the volume is lost, the replica must be replaced.
-    #[command(after_help = "Example:\n  pbft volume grant VOLUME-ID --home alpha/replica")]
-    Grant {
-        /// The id that `pbft volume prepare` printed.
-        #[arg(value_parser = parse_id)]
+/// The reason why a volume is not ready, or gets no grant.
+#[derive(Debug, thiserror::Error)]
+pub enum VolumeError {
+    /// The volume's journal belongs to another key.
+    #[error("this volume holds the data of a replica with other keys: save what you need of it, and use a new volume")]
+    Foreign,
+    /// The secret holds no grant yet.
+    #[error(
+        "this volume has no journal, so the replica must not vote: run pbft volume grant {volume} in the home of key {}, and add \
+         {GRANT_FILE} to the secret",
+        key.short()
+    )]
+    NotGranted {
+        /// The id for which to ask for a grant.
         volume: String,
-        #[command(flatten)]
-        options: Options,
+        /// The replica's signing key.
+        key: PublicKey,
     },
+    /// The secret holds the grant for another volume.
+    #[error(
+        "this volume has no journal, so the replica must not vote: its key's journal is on another volume. Mount that one; if it is \
+         lost, replace the replica with pbft member restore"
+    )]
+    GrantedElsewhere,
+    /// This home has given its journal away, or lost it.
+    #[error(
+        "{} has no journal to give, and a key never gets a second one: replace the replica with pbft member restore",
+        .0.display()
+    )]
+    NoJournal(PathBuf),
+    /// The journal in this home has been used.
+    #[error(
+        "{} has no unused journal, so its replica may have voted: make a new one for the volume with pbft member restore",
+        .0.display()
+    )]
+    UsedJournal(PathBuf),
+    /// A replica holds the lock of this data directory.
+    #[error("{} is in use: stop the replica, or give a copy of the directory", .0.display())]
+    Locked(PathBuf),
+    /// The data directory cannot be opened.
+    #[error(transparent)]
+    Data(LockError),
+    /// The journal cannot be read.
+    #[error(transparent)]
+    Journal(OpenError),
+    /// The journal belongs to another transport key.
+    #[error(transparent)]
+    Pairing(HomeError),
+    /// A file is unreadable or malformed.
+    #[error(transparent)]
+    Read(#[from] InvalidFile<ReadError>),
+    /// A key or a journal cannot be read or created.
+    #[error(transparent)]
+    Key(#[from] KeyError),
+    /// An operation on a file has failed.
+    #[error(transparent)]
+    Path(#[from] PathError),
+    /// The caller's code has failed.
+    #[error(transparent)]
+    Caller(#[from] CallerError),
 }
 
-#[derive(clap::Args)]
-struct Options {
-    /// The home.
-    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
-    home: PathBuf,
-    #[command(flatten)]
-    output: FormatOption,
+impl CodedError for VolumeError {
+    fn codes(&self) -> (ExitCode, &'static str) {
+        match self {
+            Self::Foreign => (ExitCode::Configuration, "Foreign"),
+            Self::NotGranted { .. } | Self::GrantedElsewhere | Self::NoJournal(_) | Self::UsedJournal(_) => {
+                (ExitCode::Configuration, "NoJournal")
+            }
+            Self::Locked(_) => (ExitCode::Io, "Locked"),
+            Self::Data(_) => IO,
+            Self::Journal(_) | Self::Pairing(_) | Self::Read(_) => CONFIGURATION,
+            Self::Key(error) => error.codes(),
+            Self::Path(error) => error.codes(),
+            Self::Caller(error) => error.codes(),
+        }
+    }
 }
 
-impl VolumeCommand {
-    pub fn run(self) -> ExitCode {
-        let (done, options) = match &self.command {
-            VolumeSubcommand::Prepare(options) => (prepare(&options.home).map(|()| options.home.clone()), options),
-            VolumeSubcommand::Grant { volume, options } => (grant(&options.home, volume), options),
-        };
-        let line = done.as_ref().map(|path| format!("{} is ready.", escape_path(path))).unwrap_or_default();
-        options.output.format.end(done.map(|_| (json!({ "ok": true }), ExitCode::Yes)), |_| print_text(&line))
+/// The id of a volume, with a correct checksum.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeId(String);
+
+/// A text is not the id of a volume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("copy the 40 digits that pbft volume prepare printed")]
+pub struct VolumeIdError;
+
+impl FromStr for VolumeId {
+    type Err = VolumeIdError;
+
+    fn from_str(text: &str) -> Result<Self, VolumeIdError> {
+        let id = text.get(..ID_DIGITS).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit())).map(with_checksum);
+        id.filter(|id| id == text).map(Self).ok_or(VolumeIdError)
     }
 }
 
@@ -93,52 +140,53 @@ fn with_checksum(digits: &str) -> String {
     format!("{digits}{}", Digest::of("pbft volume id", &[digits.as_bytes()]).short())
 }
 
-fn parse_id(text: &str) -> Result<String, &'static str> {
-    let id = text.get(..ID_DIGITS).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_hexdigit())).map(with_checksum);
-    id.filter(|id| id == text).ok_or("copy the 40 digits that pbft volume prepare printed")
-}
-
 /// The contents of the grant file. It is a signature, so that nobody is tempted to write one by hand.
-fn grant_text(home: &Path, key: &SigningKey, volume: &str) -> Result<String, Failure> {
-    let digest = match key {
-        SigningKey::Plain(_) => Digest::of("pbft volume grant", &[volume.as_bytes()]),
+fn grant_text(keyring: &dyn Keyring, home: &Path, key: HomeKey, volume: &str) -> Result<String, VolumeError> {
+    let digest = if key.is_open_ssh {
         // Anyone can make a second home for a key in an HSM. Its grant must not work beside the first one's transport key.
-        SigningKey::OpenSsh(_) => Digest::of("pbft paired volume grant", &[volume.as_bytes(), transport_key(home)?.as_bytes()]),
+        Digest::of("pbft paired volume grant", &[volume.as_bytes(), transport_key(home)?.as_bytes()])
+    } else {
+        Digest::of("pbft volume grant", &[volume.as_bytes()])
     };
-    Ok(STANDARD.encode(key.sign(&digest)?.as_bytes()))
+    Ok(STANDARD.encode(keyring.sign(home, &digest)?.as_bytes()))
 }
 
-fn transport_key(home: &Path) -> Result<PublicKey, Failure> {
-    read_secret_key(&key_path(home, "transport.key")).map(|key| key.public()).map_err(Failure::configuration)
+fn transport_key(home: &Path) -> Result<PublicKey, KeyError> {
+    read_key(&key_path(home, "transport.key")).map(|key| key.public())
 }
 
-fn prepare(home: &Path) -> Result<(), Failure> {
+/// Copies a home's files out of `keys/`, where a secret is mounted, and checks that a replica has its journal.
+///
+/// `known_chain` reads the genesis and the hand-offs in the secret's directory. A replica's new volume gives
+/// [`VolumeError::NotGranted`] until the secret holds the file that [`grant`] writes.
+pub fn prepare(
+    keyring: &dyn Keyring,
+    home: &Path,
+    known_chain: impl FnOnce(&Path) -> Result<Chain, CallerError>,
+) -> Result<(), VolumeError> {
     let secret = home.join("keys");
-    let is_replica = read_toml::<Table>(&secret.join("config.toml"), Limit::CONFIG)?.contains_key("listen");
-    if is_replica && home.join("data").exists() {
-        return check_owner(home).and_then(|()| copy_files(&secret, home));
+    let is_replica = read_config(&secret)?.contains_key("listen");
+    let has_journal = home.join("data").exists();
+    if is_replica && has_journal {
+        check_owner(keyring, home)?;
     }
-    copy_files(&secret, home)?;
-    if is_replica { claim_journal(home) } else { Ok(()) }
+    copy_files(&secret, home, known_chain(&secret)?)?;
+    if is_replica && !has_journal { claim_journal(keyring, home) } else { Ok(()) }
 }
 
 /// Refuses the volume of another replica before any of its files is replaced. A damaged journal is left for `pbftd` to report.
-fn check_owner(home: &Path) -> Result<(), Failure> {
-    let Ok(journal) = Journal::read(FileDisk::open_unlocked_to_read(&home.join("data")).map_err(Failure::io)?, |_, _| {}) else {
-        return Ok(());
-    };
-    if journal.identity.owner == SigningKey::of_home(home)?.public() {
-        return Ok(());
-    }
-    let message = "this volume holds the data of a replica with other keys: save what you need of it, and use a new volume";
-    Err(Failure::new(ExitCode::Configuration, "Foreign", message))
+fn check_owner(keyring: &dyn Keyring, home: &Path) -> Result<(), VolumeError> {
+    let disk = FileDisk::open_unlocked_to_read(&home.join("data")).map_err(VolumeError::Data)?;
+    let Ok(journal) = Journal::read(disk, |_, _| {}) else { return Ok(()) };
+    if journal.identity.owner == keyring.key(home)?.public { Ok(()) } else { Err(VolumeError::Foreign) }
 }
 
-fn copy_files(secret: &Path, home: &Path) -> Result<(), Failure> {
-    let (mut chain, file) = (known_chain(None, Some(secret))?, home.join(Chain::FILE));
+fn copy_files(secret: &Path, home: &Path, mut chain: Chain) -> Result<(), VolumeError> {
+    let file = home.join(Chain::FILE);
     // The volume's hand-offs may be newer than the secret's, unless they are those of a predecessor.
-    if read_genesis(&home.join("genesis.toml")).is_ok_and(|genesis| genesis.cluster_id() == chain.cluster_id()) {
-        chain = chain.extend_from_file(&file).map_err(|error| Failure::configuration(format!("{}: {error}", file.display())))?;
+    let earlier = read_toml::<Genesis>(&home.join("genesis.toml"), Limit::GENESIS);
+    if earlier.is_ok_and(|genesis| genesis.check().is_ok() && genesis.cluster_id() == chain.cluster_id()) {
+        chain = chain.extend_from_file(&file).map_err(|error| InvalidFile::new(&file, error))?;
     }
     chain.write_file(&file).map_err(|error| PathError::new("write", &file, error))?;
     // A gateway adds the seals that it sees to the volume's file, and must not forget them.
@@ -150,29 +198,20 @@ fn copy_files(secret: &Path, home: &Path) -> Result<(), Failure> {
     Ok(names.try_for_each(|name| copy_file(FILE, &secret.join(name), &home.join(name)))?)
 }
 
-fn claim_journal(home: &Path) -> Result<(), Failure> {
-    let key = SigningKey::of_home(home)?;
-    let (volume, journal) = waiting_journal(home, key.public())?;
-    let action = match read_text(&home.join(GRANT_FILE), Limit::KEY) {
-        Ok(grant) if grant.trim() == grant_text(home, &key, &volume)? => return Ok(rename(&journal, &home.join("data"))?),
-        Ok(_) => {
-            "its key's journal is on another volume. Mount that one; if it is lost, replace the replica with pbft member restore"
-                .to_owned()
-        }
-        Err(_) => format!(
-            "run pbft volume grant {volume} in the home of key {}, and add {GRANT_FILE} to the secret",
-            key.public().short()
-        ),
+fn claim_journal(keyring: &dyn Keyring, home: &Path) -> Result<(), VolumeError> {
+    let key = keyring.key(home)?;
+    let (volume, journal) = waiting_journal(home, key.public)?;
+    let Ok(grant) = read_text(&home.join(GRANT_FILE), Limit::KEY) else {
+        return Err(VolumeError::NotGranted { volume, key: key.public });
     };
-    Err(Failure::new(
-        ExitCode::Configuration,
-        "NoJournal",
-        format!("this volume has no journal, so the replica must not vote: {action}"),
-    ))
+    if grant.trim() != grant_text(keyring, home, key, &volume)? {
+        return Err(VolumeError::GrantedElsewhere);
+    }
+    Ok(rename(&journal, &home.join("data"))?)
 }
 
 /// The volume's id and the path of its unused journal, which are created at the first call for a key.
-fn waiting_journal(home: &Path, owner: PublicKey) -> Result<(String, PathBuf), Failure> {
+fn waiting_journal(home: &Path, owner: PublicKey) -> Result<(String, PathBuf), VolumeError> {
     let prefix = format!("{WAITING_PREFIX}{}-", owner.short());
     let mut entries = home.read_dir().map_err(|error| PathError::new("list", home, error))?.flatten();
     if let Some(found) =
@@ -186,27 +225,33 @@ fn waiting_journal(home: &Path, owner: PublicKey) -> Result<(String, PathBuf), F
     Ok(rename(&unfinished.path().join("data"), &journal).map(|()| (volume, journal))?)
 }
 
-fn grant(home: &Path, volume: &str) -> Result<PathBuf, Failure> {
-    let (key, data, moved) = (SigningKey::of_home(home)?, home.join("data"), home.join(format!("{MOVED_PREFIX}{volume}")));
-    let refused = |reason| Err(Failure::new(ExitCode::Configuration, "NoJournal", format!("{} {reason}", home.display())));
+/// Gives up a new replica's unused journal in favour of one volume, and returns the file of the grant.
+pub fn grant(keyring: &dyn Keyring, home: &Path, VolumeId(volume): &VolumeId) -> Result<PathBuf, VolumeError> {
+    let key = keyring.key(home)?;
+    let moved = home.join(format!("{MOVED_PREFIX}{volume}"));
     if !moved.exists() {
-        if !data.exists() {
-            return refused(
-                "has no journal to give, and a key never gets a second one: replace the replica with pbft member restore",
-            );
-        }
-        if matches!(key, SigningKey::OpenSsh(_)) {
-            check_pairing(home, transport_key(home)?).map_err(Failure::configuration)?;
-        }
-        let locked = open_to_read(&data)?;
-        let journal = Journal::read(locked.share(), |_, _| {}).map_err(Failure::configuration)?;
-        if journal.records > 0 || journal.identity != (Identity { cluster: Digest::ZERO, owner: key.public() }) {
-            return refused(
-                "has no unused journal, so its replica may have voted: make a new one for the volume with pbft member restore",
-            );
-        }
-        rename(&data, &moved)?;
+        give_up_journal(home, key, &moved)?;
     }
     let file = home.join(GRANT_FILE);
-    Ok(write_file(FILE, &file, grant_text(home, &key, volume)? + "\n").map(|()| file)?)
+    write_file(FILE, &file, grant_text(keyring, home, key, volume)? + "\n")?;
+    Ok(file)
+}
+
+fn give_up_journal(home: &Path, key: HomeKey, moved: &Path) -> Result<(), VolumeError> {
+    let data = home.join("data");
+    if !data.exists() {
+        return Err(VolumeError::NoJournal(home.to_owned()));
+    }
+    if key.is_open_ssh {
+        check_pairing(home, transport_key(home)?).map_err(VolumeError::Pairing)?;
+    }
+    let locked = FileDisk::open_to_read(&data).map_err(|error| match error {
+        LockError::Locked { directory } => VolumeError::Locked(directory),
+        error => VolumeError::Data(error),
+    })?;
+    let journal = Journal::read(locked.share(), |_, _| {}).map_err(VolumeError::Journal)?;
+    if journal.records > 0 || journal.identity != (Identity { cluster: Digest::ZERO, owner: key.public }) {
+        return Err(VolumeError::UsedJournal(home.to_owned()));
+    }
+    Ok(rename(&data, moved)?)
 }

@@ -1,16 +1,21 @@
 //! `pbft ceremony adopt`: has an organisation confirm a cluster file, and applies it to the organisation's homes.
 
-use super::home::Adoption;
-use super::summary::Summary;
-use pbft_ceremony::{Card, ClusterFile, Role};
+use super::summary;
+use crate::keyring::caller_error;
+use pbft_ceremony::ClusterFile;
+use pbft_ceremony::adoption::{Adopter, Adoption, ApprovedSuccessor, homes_in, owner_warnings};
+use pbft_ceremony::summary::Summary;
+use pbft_changes::Proposal;
+use pbft_command::client_home::local_chain;
 use pbft_command::failure::Failure;
-use pbft_command::output::{Format, FormatOption, escape_path, print_text};
+use pbft_command::output::{Format, FormatOption, escape_path, print_text, print_warning};
+use pbft_command::signing_key::SigningKey;
 use pbft_files::parent_directory;
+use pbft_message::Chain;
 use pbft_process::ExitCode;
 use serde::Serialize;
-use std::collections::BTreeSet;
 use std::io::{IsTerminal, stdin};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Check a cluster file, and complete an organisation's homes from it.
 ///
@@ -37,7 +42,7 @@ pub struct Adopt {
 #[derive(Serialize)]
 struct Output {
     #[serde(flatten)]
-    summary: Summary,
+    shown: summary::Output,
     homes: Vec<PathBuf>,
 }
 
@@ -49,38 +54,30 @@ impl Adopt {
     }
 
     fn adopt(&self) -> Result<Output, Failure> {
-        let (file, homes) = (ClusterFile::read(&self.file)?, self.homes()?);
-        let adoptions = homes.iter().map(|home| Adoption::check(home, &file, parent_directory(&self.file)));
-        let adoptions = adoptions.collect::<Result<Vec<_>, _>>()?;
-        let mut summary = Summary::of(&file);
-        summary.warnings.extend(namesakes(&file, &adoptions));
-        summary.warnings.extend(adoptions.iter().flat_map(Adoption::moves).collect::<BTreeSet<_>>());
-        summary.warnings.extend(adoptions.iter().flat_map(Adoption::renames).collect::<BTreeSet<_>>());
+        let file = ClusterFile::read(&self.file)?;
+        let homes = homes_in(&self.directory)?;
+        let adoptions = homes.iter().map(|home| self.check(home, &file)).collect::<Result<Vec<_>, _>>()?;
+        let mut shown = summary::Output::of(&file);
+        shown.summary.warnings.extend(owner_warnings(&file, &adoptions));
         if self.output.format == Format::Table {
-            summary.print();
+            shown.print();
         }
-        self.confirm(&summary.words)?;
+        self.confirm(&shown.summary)?;
         adoptions.iter().try_for_each(Adoption::write)?;
-        Ok(Output { summary, homes })
+        Ok(Output { shown, homes })
     }
 
-    fn homes(&self) -> Result<Vec<PathBuf>, Failure> {
-        let inner = Role::ALL.iter().map(|role| self.directory.join(role.to_string()));
-        let homes: Vec<PathBuf> = inner.chain([self.directory.clone()]).filter(|home| home.join("keys").is_dir()).collect();
-        if homes.is_empty() {
-            let directory = self.directory.display();
-            return Err(Failure::configuration(format!(
-                "{directory} holds no keys: give the directory that pbft ceremony card created"
-            )));
-        }
-        Ok(homes)
+    fn check<'a>(&self, home: &'a Path, file: &'a ClusterFile) -> Result<Adoption<'a>, Failure> {
+        let key = SigningKey::of_home(home)?.public();
+        let chain = home.join("genesis.toml").exists().then(|| local_chain(home)).transpose()?;
+        let source = parent_directory(&self.file);
+        let successor = |lost: &Chain| approved_successor(lost, source).map_err(caller_error);
+        Ok(Adoption::check(Adopter { home, key, chain }, file, source, successor)?)
     }
 
-    fn confirm(&self, words: &str) -> Result<(), Failure> {
+    fn confirm(&self, summary: &Summary) -> Result<(), Failure> {
         let is_confirmed = match &self.words {
-            Some(given) => {
-                given.to_lowercase().split(|char: char| !char.is_alphabetic()).filter(|word| !word.is_empty()).eq(words.split(' '))
-            }
+            Some(given) => summary.has_words(given),
             None if stdin().is_terminal() && self.output.format == Format::Table => {
                 print_text("Is all of this as agreed, and has every other organisation confirmed these words? Type yes or no:");
                 stdin()
@@ -96,13 +93,10 @@ impl Adopt {
     }
 }
 
-/// Warnings for the new cards that use this organisation's name with none of its keys. Only their supposed owner can expose them.
-fn namesakes(file: &ClusterFile, adoptions: &[Adoption<'_>]) -> Vec<String> {
-    let is_known = |card: &Card| adoptions.iter().any(|adoption| adoption.knows(card));
-    let has_own_name = |card: &Card| adoptions.iter().any(|adoption| adoption.name() == Some(&card.name));
-    let keys = file.cards.iter().filter(|card| has_own_name(card) && !is_known(card)).flat_map(|card| &card.keys);
-    keys.map(|(role, keys)| {
-        format!("another card with your name has the {role} {}: stop unless it is or was yours", keys.signing_key)
-    })
-    .collect()
+/// Reads the successor that the operators of the `lost` cluster have signed for, from the files of a recovery in `source`.
+fn approved_successor(lost: &Chain, source: &Path) -> Result<ApprovedSuccessor, Failure> {
+    let path = source.join(Proposal::SUCCESSOR_FILE);
+    let proposal = Proposal::read(&path)?;
+    let genesis = proposal.approved_successor(proposal.chain(lost, &print_warning)?.head())?.clone();
+    Ok(ApprovedSuccessor { proposal: path, genesis })
 }

@@ -1,23 +1,17 @@
 //! `pbft ceremony combine`: writes the cluster file of a new cluster, or adds cards to that of a running one.
 
-use super::summary::Summary;
-use crate::commands::genesis::check_accounts;
-use crate::commands::join::ask_replicas;
+use super::summary;
+use crate::commands::join::current_cluster_file;
+use pbft_ceremony::combine::{Access, Cards, Founding};
 use pbft_ceremony::profile::Profile;
-use pbft_ceremony::service_options::ServiceOptions;
-use pbft_ceremony::{Addresses, Card, CardError, ClusterFile, Role, parse_name};
-use pbft_command::client_home::read_client_home;
+use pbft_ceremony::{Card, CardError, ClusterFile, parse_name};
 use pbft_command::failure::Failure;
 use pbft_command::input::{input_name, read_input};
 use pbft_command::output::{FormatOption, escape_path, print_text};
 use pbft_files::decode_text;
-use pbft_message::{Chain, Genesis, Parameters, ServiceParameters};
 use pbft_options::{ServiceArguments, profile_parser};
 use pbft_process::ExitCode;
-use pbft_services::kv::Founders;
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 /// Combine the organisations' cards into a cluster file, which each of them then adopts.
 ///
@@ -64,56 +58,43 @@ pub struct Combine {
 
 impl Combine {
     pub fn run(self) -> ExitCode {
-        self.format.format.end(self.combine().map(|file| (Summary::of(&file), ExitCode::Yes)), |summary| {
-            summary.print();
+        self.format.format.end(self.combine().map(|file| (summary::Output::of(&file), ExitCode::Yes)), |output| {
+            output.print();
             print_text(&format!("Send {} to every organisation, for pbft ceremony adopt.", escape_path(&self.output)));
         })
     }
 
     fn combine(&self) -> Result<ClusterFile, Failure> {
         let cards = self.cards.iter().map(|path| read_card(path)).collect::<Result<Vec<_>, _>>()?;
-        let (mut seen, mut roles) =
-            (BTreeSet::new(), cards.iter().flat_map(|card| card.keys.keys().map(|role| (&card.name, *role))));
-        if let Some((name, role)) = roles.find(|named| !seen.insert(*named)) {
-            return Err(Failure::configuration(format!("two cards give {name} a {role}: leave one out, or ask for another name")));
-        }
+        let cards = Cards::new(cards)?;
         let file = match &self.join {
-            Some(home) => self.extend(home, cards)?,
-            None => self.found(cards)?,
+            Some(home) => {
+                let mut file = current_cluster_file(home)?;
+                file.profile = self.profile.unwrap_or(file.profile);
+                cards.add_to(&mut file);
+                file
+            }
+            None => cards.found(self.founding())?,
         };
         file.write(&self.output)?;
         Ok(file)
     }
 
-    fn found(&self, cards: Vec<Card>) -> Result<ClusterFile, Failure> {
-        let keys = |role| cards.iter().filter_map(move |card| card.member(role));
-        let mut genesis = Genesis {
-            name: self.name.clone(),
-            test_network: self.test_network,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: keys(Role::Replica).map(Into::into).collect(),
-            operators: keys(Role::Operator).map(Into::into).collect(),
-            clients: keys(Role::Client).map(Into::into).collect(),
+    fn founding(&self) -> Founding {
+        let access = if self.open {
+            Access::Open
+        } else if self.accounts && !self.founder_accounts {
+            Access::Accounts
+        } else {
+            Access::FounderAccounts
         };
-        ServiceOptions::from(self.service_options).apply(&mut genesis)?;
-        if self.accounts {
-            genesis.require_accounts();
+        Founding {
+            name: self.name.clone(),
+            profile: self.profile.unwrap_or(Profile::Wan),
+            access,
+            test_network: self.test_network,
+            service_options: self.service_options.into(),
         }
-        if self.founder_accounts || !(self.accounts || self.open) {
-            Founders::add_to(&mut genesis, &founders(&cards));
-        }
-        genesis.check().map_err(Failure::configuration)?;
-        check_accounts(&genesis).map_err(Failure::configuration)?;
-        let (profile, addresses) = (self.profile.unwrap_or(Profile::Wan), Addresses::of_cards(&cards));
-        Ok(ClusterFile { chain: Chain::new(Arc::new(genesis)), profile, addresses, cards })
-    }
-
-    fn extend(&self, home: &Path, new_cards: Vec<Card>) -> Result<ClusterFile, Failure> {
-        let mut file = current_cluster_file(home)?;
-        file.profile = self.profile.unwrap_or(file.profile);
-        new_cards.into_iter().for_each(|card| file.add(card));
-        Ok(file)
     }
 }
 
@@ -122,26 +103,4 @@ fn read_card(path: &Path) -> Result<Card, Failure> {
     let text = read_input(path, Card::LIMIT).and_then(|bytes| decode_text(&bytes));
     let card = text.map_err(CardError::Read).and_then(|text| Card::parse(&text));
     card.map_err(|error| Failure::configuration(format!("{}: {error}", input_name(path))))
-}
-
-/// The organisations' names: first those with a client, in the order of the genesis's clients.
-fn founders(cards: &[Card]) -> Vec<&str> {
-    let with_client = cards.iter().filter(|card| card.member(Role::Client).is_some());
-    let mut seen = BTreeSet::new();
-    with_client.chain(cards).map(|card| card.name.as_str()).filter(|name| seen.insert(*name)).collect()
-}
-
-/// The cluster file of a client's or operator's home, with the newest hand-offs. A cluster that was founded without cards gets one.
-pub fn current_cluster_file(home: &Path) -> Result<ClusterFile, Failure> {
-    let (chain, confirmed) = ask_replicas(home)?;
-    match (ClusterFile::of_home(home)?, confirmed) {
-        (Some(adopted), _) => Ok(ClusterFile { chain, ..adopted }),
-        (None, Some(addresses)) => {
-            Ok(ClusterFile { chain, profile: Profile::like(read_client_home(home)?.network), addresses, cards: Vec::new() })
-        }
-        (None, None) => {
-            let message = "too few replicas confirmed their addresses: run pbft doctor, and try again";
-            Err(Failure::new(ExitCode::Unknown, "NoQuorum", message))
-        }
-    }
 }

@@ -3,19 +3,12 @@
 mod adopt;
 mod card;
 mod combine;
-mod home;
-mod settings;
 mod summary;
-
-pub use card::{check_stopped, set_replica_aside};
-pub use combine::current_cluster_file;
-pub use settings::{listen_settings, settings};
 
 use pbft_ceremony::ClusterFile;
 use pbft_command::output::FormatOption;
 use pbft_process::ExitCode;
 use std::path::PathBuf;
-use summary::Summary;
 
 /// Found or join a cluster together with other organisations.
 ///
@@ -49,7 +42,7 @@ impl CeremonyCommand {
             CeremonySubcommand::Combine(command) => command.run(),
             CeremonySubcommand::Show { file, output } => {
                 let file = ClusterFile::read(&file).map_err(Into::into);
-                output.format.end(file.map(|file| (Summary::of(&file), ExitCode::Yes)), Summary::print)
+                output.format.end(file.map(|file| (summary::Output::of(&file), ExitCode::Yes)), summary::Output::print)
             }
             CeremonySubcommand::Adopt(command) => command.run(),
         }

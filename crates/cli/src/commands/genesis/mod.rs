@@ -1,11 +1,7 @@
 //! `pbft genesis`: creates and inspects genesis files.
 
 mod build;
-mod draft;
 mod output;
-
-pub use build::{check_accounts, warnings, write_finalised};
-pub use draft::finalised;
 
 use output::{Output, print};
 use pbft_command::client_home::find_genesis;

@@ -1,7 +1,6 @@
 //! Replaces the contents of a home that cannot be renamed, because it or its `data/` is on a disk of its own.
 
-use crate::commands::ceremony::check_stopped;
-use crate::commands::keygen::create_journal_for;
+use pbft_ceremony::keys::{check_stopped, create_journal_for};
 use pbft_command::failure::Failure;
 use pbft_command::output::{escape_path, print_stderr};
 use pbft_crypto::SecretKey;

@@ -2,13 +2,13 @@
 
 use super::mounted::{self, ADMISSION_FILE};
 use crate::commands::backup::STAGING_DIRECTORY;
-use crate::commands::ceremony::{listen_settings, set_replica_aside, settings};
-use crate::commands::genesis::finalised;
-use crate::commands::join::HomeFiles;
-use crate::commands::keygen::{create_journal_for, write_keys};
-use crate::commands::volume::is_unused_journal;
-use crate::replica_key::used_before;
+use crate::commands::join::print_set_aside;
 use pbft_ceremony::ClusterFile;
+use pbft_ceremony::draft::finalised;
+use pbft_ceremony::join::HomeFiles;
+use pbft_ceremony::keys::{KeyError, create_journal_for, set_replica_aside, write_keys};
+use pbft_ceremony::settings::{listen_settings, settings};
+use pbft_ceremony::volume::is_unused_journal;
 use pbft_changes::{Error, Proposal, Subject};
 use pbft_command::client_home::{known_chain, read_toml};
 use pbft_command::failure::Failure;
@@ -66,7 +66,7 @@ impl NewHome<'_> {
         self.check_remains(old_settings.as_ref())?;
         let files = self.files(old_settings)?;
         if files.chain.head().has_listed(signing.public()) {
-            return Err(used_before(&signing));
+            return Err(KeyError::UsedBefore(signing.public()).into());
         }
         let transport = random_key()?;
         let keys = ReplicaEntry { signing_key: signing.public(), transport_key: transport.public() };
@@ -85,7 +85,9 @@ impl NewHome<'_> {
             return Ok(amendment);
         }
         create_journal_for(unfinished.path(), [&signing, &transport])?;
-        set_replica_aside(self.path)?;
+        if let Some(old) = set_replica_aside(self.path)? {
+            print_set_aside(&old);
+        }
         rename(unfinished.path(), self.path)?;
         Ok(amendment)
     }
@@ -124,7 +126,7 @@ impl NewHome<'_> {
             config.extend(listen_settings([replicas, clients]));
         }
         Ok(HomeFiles {
-            genesis: finalised(file.genesis())?.into(),
+            genesis: finalised(file.genesis()).map_err(Failure::configuration)?.into(),
             config,
             chain: file.chain.clone(),
             cluster_file: Some(file.text()?),

@@ -2,7 +2,7 @@
 
 use super::arguments::{Place, parse_replica};
 use super::new_home::{NewHome, earlier_proposal};
-use crate::commands::ceremony::current_cluster_file;
+use crate::commands::join::current_cluster_file;
 use crate::propose::ProposeOptions;
 use crate::replica_key::NextReplicaKey;
 use pbft_ceremony::{ClusterFile, Names};
@@ -118,7 +118,7 @@ impl Restore {
                 return Ok(Intent::of(Amendment::ReplaceReplica { replica, keys, address }, chain));
             }
         }
-        self.signing_key.check_protection(home)?;
+        self.signing_key.choice().check_protection(home)?;
         new_home.create(given_key.map_or_else(random_key, Ok)?).map(Intent::Make)
     }
 }

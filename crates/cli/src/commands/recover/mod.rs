@@ -6,11 +6,11 @@ mod revision;
 mod sources;
 mod work_files;
 
-use super::genesis::write_finalised;
 use super::snapshot;
 use crate::public_keys::KeysFile;
 use loss::Source;
 use pbft_backup::FetchOptions;
+use pbft_ceremony::draft::write_finalised;
 use pbft_ceremony::{ClusterFile, Role};
 use pbft_changes::{Proposal, Subject, reset_settings, restored_access};
 use pbft_command::client_home::known_chain;

@@ -7,6 +7,7 @@ use crate::error::Error;
 use crate::proposal::format::Subject;
 use pbft_ceremony::Names;
 use pbft_ceremony::service_options::{describe_settings, enforced_quota};
+use pbft_ceremony::summary::size_text;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
@@ -259,9 +260,4 @@ fn changed_parameters(before: &Parameters, after: &Parameters) -> Vec<String> {
 fn key_lines(owner: &str, keys: &ReplicaEntry) -> Vec<String> {
     let line = |(kind, key): (&str, PublicKey)| format!("  {owner} {kind} {key}");
     [("signing key:  ", keys.signing_key), ("transport key:", keys.transport_key)].map(line).into()
-}
-
-/// The number of replicas, with the faults that they tolerate and their quorum.
-pub fn size_text(members: &Genesis) -> String {
-    format!("{} replicas (f = {}, a quorum is {})", members.replica_count(), members.max_faulty(), members.quorum())
 }

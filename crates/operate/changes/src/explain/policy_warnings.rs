@@ -2,6 +2,7 @@
 
 use super::policy_effects::effects_between;
 use super::signers::Signers;
+use pbft_ceremony::summary::first_policy;
 use pbft_message::Configuration;
 use pbft_services::kv::{
     Account, AccountEdit, DEFAULT_ACCOUNT, Guard, Interval, Policy, PolicyEdit, REGISTER_STORE_VERSION, Right,
@@ -18,11 +19,6 @@ const UNKNOWN_POLICY: &str = "without the current policy, it is unknown whose ke
 /// Whether logins, guards and leases follow a change of the policy.
 pub fn is_strict(configuration: &Configuration) -> bool {
     configuration.service_version() >= STRICT_POLICY_STORE_VERSION
-}
-
-/// The policy with which a cluster starts.
-pub fn first_policy(configuration: &Configuration) -> Policy {
-    Policy::first(configuration.genesis()).unwrap_or_else(|_| Policy::closed())
 }
 
 /// The warnings that a signer's own program can work out without a network. It knows only the first policy.
