@@ -1,5 +1,6 @@
 //! Fuzzes the consensus core with arbitrary event sequences, in which all peers may be Byzantine. The replica must never
-//! contradict its own votes (R15); the `driver` module checks the invariants.
+//! contradict its own votes (R15), and no event may trip an assertion of the rules; the `driver` module checks the invariants.
+//! The peers also sign with the replica's own key, and its journal may be rolled back.
 //!
 //! Each event is four bytes, so mutating one does not shift the others. Messages pass through the codec and the
 //! authenticator, as they do in a real node.
@@ -36,8 +37,8 @@ struct EventParams {
 impl EventParams {
     fn of(driver: &Driver, input: &mut Input<'_>) -> Self {
         let (slot_byte, sender_byte) = (input.byte(), input.byte());
-        let ahead = [0, 0, 0, 0, 0, 1, 2, 5][usize::from(sender_byte >> 5)];
-        let view = View(driver.replica.view().0 + ahead);
+        let ahead = [0, 0, 0, 0, -1, 1, 2, 5][usize::from(sender_byte >> 5)];
+        let view = View(driver.replica.view().0.saturating_add_signed(ahead));
         let sequence = driver.replica.low_watermark().plus(u64::from(slot_byte % 20));
         let choice = usize::from(slot_byte / 20) % 3;
         Self { view, sequence, from: ReplicaId(u32::from(sender_byte % 4)), choice, digest: cluster().digest(choice) }
@@ -85,6 +86,7 @@ fn apply_event(driver: &mut Driver, input: &mut Input<'_>) {
         29 => driver.execute(usize::MAX),
         30 => driver.snapshot_or_install(),
         _ if choice == 0 => driver.restart(),
+        _ if choice == 1 => driver.roll_back(input.below(16)),
         _ => driver.peer_up(from),
     }
 }

@@ -57,6 +57,26 @@ fn a_replica_never_contradicts_its_votes() {
     smoke("replica", 200);
 }
 
+/// Mutations of bytes seldom leave a run's path, so this puts a random event before half of its events.
+#[test]
+fn no_signed_message_or_rolled_back_journal_trips_an_assertion_of_the_rules() {
+    let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let corpus = corpus("replica");
+    for seed in 0..scaled(400) {
+        let mut rng = Rng::new(seed);
+        let (id, events) = corpus[rng.index(corpus.len())].split_at(1);
+        let mut input = id.to_vec();
+        for event in events.chunks(4).cycle().take(64) {
+            if rng.index(2) == 0 {
+                input.extend(random_bytes(&mut rng, 4));
+            }
+            input.extend(event);
+        }
+        let _guard = PrintOnPanic(&input);
+        targets::replica::run(&input);
+    }
+}
+
 #[test]
 fn single_and_batch_verification_agree() {
     smoke("signatures", 1500);
@@ -117,13 +137,16 @@ fn smoke(name: &str, iterations: u64) {
     let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let (_, run) = targets::TARGETS.into_iter().find(|(target, _)| *target == name).unwrap();
     let corpus = corpus(name);
-    let iterations = if std::env::var_os("PBFT_TEST_FULL").is_some() { iterations } else { iterations / 10 };
-    let inputs = corpus.iter().cloned().chain((0..iterations).map(|seed| mutated(&corpus, seed)));
+    let inputs = corpus.iter().cloned().chain((0..scaled(iterations)).map(|seed| mutated(&corpus, seed)));
     for input in inputs {
         let guard = PrintOnPanic(&input);
         run(&input);
         drop(guard);
     }
+}
+
+fn scaled(iterations: u64) -> u64 {
+    if std::env::var_os("PBFT_TEST_FULL").is_some() { iterations } else { iterations / 10 }
 }
 
 /// Prints the input if the target panics, so that it can be added to the corpus.

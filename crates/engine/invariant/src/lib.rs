@@ -2,13 +2,32 @@
 //!
 //! Shipped programs must never panic, so their arithmetic saturates. That would also hide a wrong count from the tests. A counter
 //! therefore goes down with [`deduct`], and a structure with redundant fields has a `check_invariants` method for the simulator.
-//! Neither is a way to check input, which must be refused with an error.
+//! A step of the protocol states what it relies on with [`invariant!`]. None of these is a way to check input, which must be
+//! refused with an error.
 
 use std::fmt::Debug;
 use std::ops::Sub;
 
 /// The start of the panic message of [`deduct`], which the process tests look for in the replicas' logs.
 pub const UNDERFLOW: &str = "a counter underflows";
+
+/// The start of the panic message of [`invariant!`], which the process tests also look for.
+pub const BROKEN: &str = "an invariant is broken";
+
+/// Whether [`invariant!`] is checked. This crate's setting decides, so a profile can enable the checks and no other debug assertion.
+pub const IS_CHECKED: bool = cfg!(debug_assertions);
+
+/// Asserts a condition that only a bug in our own code can break. The text states the condition in words.
+///
+/// Unless [`IS_CHECKED`] is set, the condition is not evaluated, so it must have no side effects.
+#[macro_export]
+macro_rules! invariant {
+    ($holds:expr, $words:literal $(,)?) => {
+        if $crate::IS_CHECKED {
+            assert!($holds, "{}: expected that {}", $crate::BROKEN, $words);
+        }
+    };
+}
 
 /// The outcome of checking invariants. An error describes the first that is broken.
 pub type Checked = Result<(), String>;
@@ -44,5 +63,14 @@ mod tests {
         deduct(&mut counter, 3);
         deduct(&mut counter, 3);
         assert_eq!(counter, 0);
+    }
+
+    #[test]
+    #[cfg_attr(debug_assertions, should_panic(expected = "an invariant is broken: expected that a vote is left"))]
+    fn an_invariant_is_evaluated_only_with_debug_assertions() {
+        let mut votes = vec![1];
+        invariant!(votes.pop().is_some(), "there is a vote");
+        invariant!(votes.pop().is_some(), "a vote is left");
+        assert_eq!(votes, [1]);
     }
 }

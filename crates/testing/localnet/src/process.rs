@@ -1,7 +1,7 @@
 //! Starts and stops replica processes.
 
 use crate::wait_until;
-use pbft_invariant::UNDERFLOW;
+use pbft_invariant::{BROKEN, UNDERFLOW};
 use rustix::process::{Pid, kill_process};
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -109,6 +109,7 @@ impl Drop for Process {
         } else {
             // The cluster tolerates the loss of a replica, so a test would otherwise pass.
             debug_assert!(!self.log().contains(UNDERFLOW), "{UNDERFLOW} in this process:\n{}", self.log());
+            debug_assert!(!self.log().contains(BROKEN), "{BROKEN} in this process:\n{}", self.log());
         }
     }
 }

@@ -24,6 +24,8 @@ pub struct Driver {
     now: Duration,
     journal: Vec<Record>,
     compaction_point: Option<usize>,
+    /// The number of records written since the last compaction point.
+    appended: usize,
     unpersisted: VecDeque<Unpersisted>,
     executor: Executor,
     /// Every promise that the replica has sent, with the digest of its content.
@@ -56,6 +58,7 @@ struct Disk<'a> {
     journal: &'a mut Vec<Record>,
     /// The journal index of a compaction point that has been started but not adopted.
     compaction_point: &'a mut Option<usize>,
+    appended: &'a mut usize,
     durable: &'a mut BTreeSet<(Promise, Digest)>,
     id: ReplicaId,
 }
@@ -70,12 +73,15 @@ impl Persist for Disk<'_> {
             assert_eq!(&read, record, "replica {:?}", self.id);
             self.journal.push(read);
         }
+        *self.appended += records.len();
         Ok(records.len())
     }
 
     fn begin_base(&mut self, records: &[Record]) -> Result<(), Infallible> {
         *self.compaction_point = Some(self.journal.len());
-        self.append(records).map(|_| ())
+        self.append(records)?;
+        *self.appended = 0;
+        Ok(())
     }
 
     fn adopt_base(&mut self) -> Result<(), Infallible> {
@@ -169,6 +175,7 @@ impl Driver {
             now: Duration::ZERO,
             journal: Vec::new(),
             compaction_point: None,
+            appended: 0,
             unpersisted: VecDeque::new(),
             executor: Executor::new(),
             promised: BTreeMap::new(),
@@ -193,15 +200,13 @@ impl Driver {
     /// Delivers a message. As in a real node, it is dropped if it fails verification.
     pub fn deliver(&mut self, from: ReplicaId, message: Message) {
         let message: Message = codec::decode(&codec::encode(&message)).expect("an encoded message decodes");
-        if let Some(vote) = UnverifiedVote::of(&message).filter(|_| from != self.id) {
+        if let Some(vote) = UnverifiedVote::of(&message) {
             let _ = self.replica.handle_vote(self.clock(), from, vote);
             return self.settle();
         }
         let Ok(verified) = cluster().authenticator.verify_message(from, message) else { return };
-        if from != self.id {
-            let _ = self.replica.handle_message(self.clock(), from, verified);
-            self.settle();
-        }
+        let _ = self.replica.handle_message(self.clock(), from, verified);
+        self.settle();
     }
 
     pub fn accuse(&mut self, evidence: Evidence) {
@@ -242,6 +247,7 @@ impl Driver {
             let mut disk = Disk {
                 journal: &mut self.journal,
                 compaction_point: &mut self.compaction_point,
+                appended: &mut self.appended,
                 durable: &mut self.durable,
                 id: self.id,
             };
@@ -293,6 +299,16 @@ impl Driver {
         self.settle();
         self.executor.stable.insert(sequence);
         self.snapshot_or_install();
+    }
+
+    /// Restarts the replica without the journal's last records. A compaction point is written at once, so it stays whole.
+    pub fn roll_back(&mut self, records: usize) {
+        let lost = records.min(self.appended);
+        self.appended -= lost;
+        self.journal.truncate(self.journal.len() - lost);
+        // No peer reports the lost votes, so the replica may contradict them (R16).
+        self.promised.clear();
+        self.restart();
     }
 
     /// Crashes and restarts the replica. Only durable state survives.

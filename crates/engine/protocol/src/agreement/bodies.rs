@@ -38,6 +38,11 @@ impl Bodies {
         *digest == NULL_DIGEST || self.held.contains_key(digest)
     }
 
+    /// Whether the body is in memory, and its record is in the journal or on its way there. Always true for the null request.
+    pub fn is_journaled(&self, digest: &Digest) -> bool {
+        *digest == NULL_DIGEST || self.held.get(digest).is_some_and(|held| held.journaled)
+    }
+
     pub fn get(&self, digest: &Digest) -> Option<&Verified<Batch>> {
         self.held.get(digest).map(|held| &held.batch)
     }

@@ -6,6 +6,7 @@ mod cluster;
 
 mod accountability;
 mod amnesia;
+mod assertions;
 mod batching;
 mod bounds;
 mod catch_up;

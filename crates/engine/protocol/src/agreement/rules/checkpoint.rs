@@ -6,12 +6,14 @@ use crate::agreement::effects::{Action, Deferred, Event};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use pbft_crypto::Digest;
+use pbft_invariant::invariant;
 use pbft_message::{Checkpoint, Message, ReplicaId, SequenceNumber, Signed, StableCertificate, Verified};
 use std::collections::BTreeMap;
 
 impl Rules<'_> {
     /// Records the digest of this replica's state at a checkpoint. Halts if it differs from one that is certified or signed.
     pub fn record_state(&mut self, sequence: SequenceNumber, digest: Digest) {
+        invariant!(sequence <= self.ordering.executed, "a state is recorded only once it is executed (R9)");
         if let Some(stable) = self.checkpoints.stable.as_ref().filter(|stable| stable.sequence == sequence) {
             if stable.digest != digest {
                 self.voting.halt(Alarm::Diverged(sequence), self.output);
@@ -33,6 +35,7 @@ impl Rules<'_> {
             return;
         }
         let Some(digest) = self.checkpoints.computed.get(&sequence).copied() else { return };
+        invariant!(sequence >= self.log.low().next(), "a stable checkpoint has dropped the states that it covers (R9)");
         let checkpoint = self.voter.signer.sign(Checkpoint { sequence, digest, replica: self.voter.id() });
         self.checkpoints.own.insert(sequence, checkpoint.clone());
 
@@ -45,6 +48,10 @@ impl Rules<'_> {
     /// Counts this replica's own CHECKPOINT, now that it is durable, and returns it.
     pub fn checkpoint_durable(&mut self, sequence: SequenceNumber) -> Option<Checkpoint> {
         let own = self.checkpoints.own.get(&sequence)?;
+        invariant!(
+            self.checkpoints.votes_at(sequence).all(|vote| vote.replica != own.replica),
+            "a CHECKPOINT has not counted before it is durable (R15)"
+        );
         self.checkpoints.votes.entry(sequence).or_default().insert(own.replica, own.clone());
         Some(***own)
     }
@@ -52,6 +59,7 @@ impl Rules<'_> {
     /// Logs another replica's CHECKPOINT.
     pub fn record_checkpoint(&mut self, checkpoint: Verified<Signed<Checkpoint>>) -> Result<(), Rejection> {
         let Checkpoint { sequence, digest, replica } = **checkpoint;
+        invariant!(replica != self.voter.id(), "a replica's own CHECKPOINT counts only through its journal (R15)");
         if sequence <= self.log.low() {
             return Err(Rejection::Stale);
         }
@@ -87,6 +95,7 @@ impl Rules<'_> {
         if sequence <= self.log.low() {
             return;
         }
+        invariant!(self.is_low_watermark_certified(), "h has moved only with a stable certificate (R9)");
         self.halt_if_diverged(&certificate);
         self.output.record(Record::Stable((*certificate).clone()));
 
@@ -109,6 +118,10 @@ impl Rules<'_> {
         if signed.into_iter().chain(computed).any(|digest| digest != certificate.digest) {
             self.voting.halt(Alarm::Diverged(sequence), self.output);
         }
+    }
+
+    pub(super) fn is_low_watermark_certified(&self) -> bool {
+        self.log.low() == self.checkpoints.stable().map_or(SequenceNumber::GENESIS, |stable| stable.sequence)
     }
 }
 

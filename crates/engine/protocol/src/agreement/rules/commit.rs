@@ -7,6 +7,7 @@ use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
+use pbft_invariant::invariant;
 use pbft_message::{Commit, CommitCertificate, Message, SequenceNumber, Signed, Statement, Verified, View};
 
 impl Rules<'_> {
@@ -23,6 +24,10 @@ impl Rules<'_> {
 
         let Some(slot) = self.log.slot_mut(sequence) else { return false };
         let view = self.voter.view;
+        invariant!(
+            slot.prepared.as_ref().is_none_or(|known| known.view <= view),
+            "a prepared certificate never replaces a later view's (R11)"
+        );
         let commit = self.voter.signer.sign(Commit { view, sequence, digest: certificate.digest, replica: self.voter.id() });
         slot.prepared = Some(certificate.clone());
         slot.own_commit = Some(commit.clone());
@@ -36,8 +41,10 @@ impl Rules<'_> {
 
     /// Counts this replica's own COMMIT, now that it is durable, and returns it.
     pub fn commit_durable(&mut self, view: View, sequence: SequenceNumber) -> Option<Commit> {
+        invariant!(view <= self.voter.view, "the view has not decreased since the COMMIT was signed");
         let slot = self.log.slot_mut(sequence)?;
         let commit = slot.own_commit.clone().filter(|commit| commit.view == view)?;
+        invariant!(slot.backs_own_commit(), "a COMMIT counts only while its prepared certificate is held (R6)");
         let vote = **commit;
         slot.commits.insert(vote.replica, commit);
         Some(vote)
@@ -45,6 +52,7 @@ impl Rules<'_> {
 
     /// Logs another replica's COMMIT, of any view. Returns the sender's commit of an earlier view, if this one replaces it.
     pub fn record_commit(&mut self, commit: Verified<Signed<Commit>>) -> Result<Option<Statement>, Rejection> {
+        invariant!(commit.replica != self.voter.id(), "a replica's own COMMIT counts only through its journal (R15)");
         let slot = self.log.slot_mut(commit.sequence).ok_or(Rejection::OutsideWatermarks)?;
         if let Some(known) = slot.commits.get(&commit.replica) {
             if known.view == commit.view && known.digest != commit.digest {
@@ -85,6 +93,14 @@ impl Rules<'_> {
         if sequence <= self.ordering.frontier {
             return false;
         }
+        invariant!(
+            sequence > self.ordering.dispatched(),
+            "no batch is committed in place of one that has gone to the executor (R7)"
+        );
+        invariant!(
+            sequence <= self.log.high().max(self.ordering.frontier.plus(self.members.parameters.log_window)),
+            "a commit certificate is at most a window above h or the frontier (R19)"
+        );
         self.mark_journal();
         self.bodies.journal(&certificate.digest, self.output);
         self.output.record(Record::Committed((*certificate).clone()));

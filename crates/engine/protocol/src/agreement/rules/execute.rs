@@ -4,6 +4,7 @@ use super::Rules;
 use crate::agreement::effects::Action;
 use crate::execution::Ordered;
 use pbft_crypto::Digest;
+use pbft_invariant::invariant;
 use pbft_message::{CommitCertificate, PrePrepare, SequenceNumber, Verified};
 use std::collections::BTreeMap;
 
@@ -20,6 +21,8 @@ impl Rules<'_> {
         if !self.bodies.holds(&digest) {
             return false;
         }
+        invariant!(sequence <= self.ordering.frontier, "execution does not pass the frontier (R7)");
+        invariant!(sequence > self.ordering.executed, "no batch is executed twice (R7)");
         let body = self.bodies.get(&digest).cloned();
         self.ordering.dispatched = sequence;
         self.output.at_once(Action::Execute(Ordered { view: self.voter.view, sequence, body }));

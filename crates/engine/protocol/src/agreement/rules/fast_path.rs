@@ -7,6 +7,7 @@ use super::Rules;
 use crate::agreement::members::Members;
 use crate::agreement::record::Record;
 use pbft_crypto::Digest;
+use pbft_invariant::invariant;
 use pbft_message::{CommitCertificate, NewView, NewViewPlan, PreparedCertificate, SequenceNumber, Verified, View, ViewChange};
 use std::collections::BTreeSet;
 
@@ -21,6 +22,10 @@ impl Rules<'_> {
         if !self.members.has_fast_path() || matching().count() < self.members.replica_count() {
             return false;
         }
+        invariant!(
+            slot.has_voted_in(header.view),
+            "a replica whose PREPARE completes a fast certificate still holds that vote (R32)"
+        );
         let Some(certificate) = Verified::<CommitCertificate>::assemble_fast(header, matching(), self.members) else {
             return false;
         };
@@ -39,6 +44,10 @@ impl Rules<'_> {
     /// Drops this replica's votes, except those for the batches that a new view proposes again. Such a batch may have committed on
     /// the fast path, and the view may end before this replica votes for it again.
     pub(super) fn drop_omitted_votes(&mut self, new_view: &NewView) {
+        invariant!(
+            self.voter.is_active && self.voter.view == new_view.view,
+            "votes are dropped only on entering the view that omits them (R32)"
+        );
         let mut kept: BTreeSet<(SequenceNumber, Digest)> = BTreeSet::new();
         if self.members.has_fast_path() {
             kept.extend(new_view.pre_prepares.iter().map(|header| (header.sequence, header.digest)));

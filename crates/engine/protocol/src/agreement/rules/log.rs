@@ -1,8 +1,12 @@
 //! The message log: the proposal and the verified votes for each sequence number between the watermarks.
 
 use pbft_crypto::{Digest, Signature};
+use pbft_invariant::invariant;
 use pbft_message::{Commit, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, Verified, View};
 use std::collections::BTreeMap;
+
+/// The counter of proposals saturates here, so this number can be used twice. Only a certificate that a quorum has forged leads to it.
+pub(super) const LAST_SEQUENCE: SequenceNumber = SequenceNumber(u64::MAX);
 
 /// The slots for the sequence numbers in (h, H] (R4).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,6 +85,7 @@ impl Log {
 
     /// Moves h to `stable` and drops the slots at or below it.
     pub(super) fn advance(&mut self, stable: SequenceNumber) {
+        invariant!(stable > self.low, "h only grows (R9)");
         self.low = stable;
         self.slots = self.slots.split_off(&stable.next());
     }
@@ -105,6 +110,18 @@ impl Slot {
     /// Whether this replica has signed a prepare in `view`.
     pub fn has_voted_in(&self, view: View) -> bool {
         self.own_prepare.as_ref().is_some_and(|prepare| prepare.view == view)
+    }
+
+    /// Whether this replica's last prepare is of a later view than `header`, or of the same view and for another batch.
+    pub(super) fn has_vote_against(&self, header: &PrePrepare) -> bool {
+        let Some(vote) = &self.own_prepare else { return false };
+        vote.view > header.view || (vote.view == header.view && vote.digest != header.digest)
+    }
+
+    /// Whether the prepared certificate behind this replica's commit is held, if there is such a commit.
+    pub(super) fn backs_own_commit(&self) -> bool {
+        let Some(commit) = &self.own_commit else { return true };
+        self.prepared.as_ref().is_some_and(|certificate| certificate.view == commit.view && certificate.digest == commit.digest)
     }
 
     pub fn prepares_for(&self, view: View, digest: Digest) -> impl Iterator<Item = &Verified<Signed<Prepare>>> {

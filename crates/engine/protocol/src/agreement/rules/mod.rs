@@ -34,6 +34,13 @@
 //!
 //! - **One batch per view.** All prepared certificates of one view and sequence number name the same batch.
 //! - **Commits survive.** Once a batch is committed, every later view proposes it at the same sequence number.
+//!
+//! # Assertions
+//!
+//! With `invariant!`, a step asserts what its caller or an earlier step has established. Tests and the simulator check this, and a
+//! release build does not. No input may break an assertion, even if all peers lie, a twin holds this replica's key, or the journal
+//! is an old copy. The assertions therefore concern only this replica's own conduct, and never *one batch per view* or *commits
+//! survive*, whose violation raises an alarm. They also allow for a forged certificate that makes sequence numbers saturate.
 
 pub(super) mod checkpoint;
 mod commit;

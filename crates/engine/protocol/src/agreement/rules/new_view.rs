@@ -10,6 +10,7 @@ use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
+use pbft_invariant::invariant;
 use pbft_message::{
     Message, NewView, NewViewPlan, PrePrepare, ReplicaId, SequenceNumber, Signed, TooManyFaults, Verified, View, ViewChange,
 };
@@ -41,6 +42,8 @@ impl Rules<'_> {
         if !self.owes_new_view() || chosen.len() != self.members.quorum() {
             return Ok(());
         }
+        invariant!(chosen.iter().any(|change| change.replica == self.voter.id()), "V includes the primary's own VIEW-CHANGE (R12)");
+        invariant!(!self.voter.has_opened_view(), "a primary signs one NEW-VIEW for its view (R12)");
         let plan = match NewViewPlan::of(chosen.iter().map(|change| &***change)) {
             Ok(plan) => plan,
             Err(TooManyFaults { sequence }) => {
@@ -48,6 +51,7 @@ impl Rules<'_> {
                 return Ok(());
             }
         };
+        invariant!(plan.max.above(plan.min) <= self.members.parameters.log_window, "O is no longer than the window (R12)");
         // A batch at or below h needs no votes, and may be gone.
         if plan.proposals().any(|(sequence, digest)| sequence > self.log.low() && !self.bodies.holds(&digest)) {
             return Err(MissingBody);
@@ -70,8 +74,9 @@ impl Rules<'_> {
     /// Lets the primary enter its view, now that its NEW-VIEW is durable. Returns `None` if it has moved on.
     pub fn new_view_durable(&mut self, view: View) -> Option<Dropped> {
         let new_view = self.view_changes.built.take_if(|built| built.view == view)?;
+        invariant!(view == self.voter.view, "leaving a view has dropped the NEW-VIEW that was built for it (R11)");
         self.voter.opened = Some(view);
-        Some(self.enter_view(&new_view))
+        Some(self.enter_later_view(&new_view))
     }
 
     /// Enters the view of another replica's NEW-VIEW, if O follows from V. `Verified` says that V is a valid quorum.
@@ -95,7 +100,26 @@ impl Rules<'_> {
             return Err(Rejection::Stale);
         }
         self.output.record(Record::NewView((**new_view).clone()));
-        Ok(self.enter_view(new_view))
+        Ok(self.enter_later_view(new_view))
+    }
+
+    /// Enters a view for the first time. These assertions do not hold in replay, because a compaction point repeats earlier records.
+    fn enter_later_view(&mut self, new_view: &Verified<Signed<NewView>>) -> Dropped {
+        invariant!(
+            new_view.view > self.voter.view || (new_view.view == self.voter.view && !self.voter.is_active),
+            "views are entered once, and in order (R13)"
+        );
+        let dropped = self.enter_view(new_view);
+        invariant!(self.view_changes.reproposed_through <= self.log.high(), "the log has room for all of O (R13)");
+        invariant!(
+            self.log.slots().all(|(_, slot)| slot.accepted().is_none() && slot.own_commit.is_none()),
+            "a view begins with no accepted proposal and no COMMIT (R13)"
+        );
+        invariant!(
+            self.log.slots().all(|(_, slot)| !slot.has_voted_in(new_view.view)),
+            "a replica has not voted in a view before entering it (R13)"
+        );
+        dropped
     }
 
     /// Replaces the proposals in the log with O. They are parked, and then pass through the three phases like any others.

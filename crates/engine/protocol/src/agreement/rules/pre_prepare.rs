@@ -1,11 +1,12 @@
 //! The first phase: the primary gives a batch a sequence number, and a backup accepts at most one batch for it (R4).
 
 use super::Rules;
-use super::log::Header;
+use super::log::{Header, LAST_SEQUENCE};
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred, Event};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
+use pbft_invariant::invariant;
 use pbft_message::{Batch, Message, NULL_DIGEST, PrePrepare, SequenceNumber, Signed, Verified, View};
 
 impl Rules<'_> {
@@ -14,12 +15,19 @@ impl Rules<'_> {
     /// A pre-prepare leaves before it is durable, to save a disk write. After a restart, this record tells the primary that it may
     /// have forgotten one, and must leave the view (R15).
     pub fn open_view(&mut self) {
+        invariant!(
+            self.voter.is_active && self.is_primary() && self.is_voting(),
+            "only the voting primary of an entered view opens it"
+        );
+        invariant!(!self.voter.has_opened_view(), "a primary that may have proposed does not open its view again (R15)");
         self.output.record(Record::Opened(self.voter.view));
         self.output.await_durable(Deferred::Opened(self.voter.view));
     }
 
     /// Lets the primary propose, now that the record of `open_view` is durable.
     pub fn opening_durable(&mut self, view: View) {
+        invariant!(self.members.primary(view) == self.voter.id(), "a replica opens only its own views");
+        invariant!(view <= self.voter.view, "the view has not decreased since it was opened");
         self.voter.opened = Some(view);
     }
 
@@ -42,6 +50,11 @@ impl Rules<'_> {
             return;
         }
         let sequence = self.voter.next_sequence;
+        invariant!(sequence > self.view_changes.reproposed_through || sequence == LAST_SEQUENCE, "new proposals are above O (R12)");
+        invariant!(
+            self.log.slot(sequence).is_none_or(|slot| slot.header.is_none()) || sequence == LAST_SEQUENCE,
+            "the primary proposes once at each sequence number (R4)"
+        );
         self.voter.next_sequence = sequence.next();
 
         let digest = batch.as_ref().map_or(NULL_DIGEST, |batch| batch.digest());
@@ -80,6 +93,7 @@ impl Rules<'_> {
     /// Keeps *one proposal*: within a view, the first pre-prepare is never replaced.
     pub fn record_pre_prepare(&mut self, header: Verified<Signed<PrePrepare>>) -> Result<(), Rejection> {
         self.check_pre_prepare(&header)?;
+        invariant!(header.replica != self.voter.id(), "a primary takes no proposal in its own name from the network (R4)");
         if let Some(slot) = self.log.slot_mut(header.sequence) {
             slot.header.get_or_insert(Header { signed: header, accepted: false });
         }
@@ -107,12 +121,15 @@ impl Rules<'_> {
     /// Relies on `enter_view`, which drops the pre-prepares of earlier views.
     pub fn accept_pre_prepare(&mut self, sequence: SequenceNumber) {
         let Some(header) = self.acceptable_pre_prepare(sequence) else { return };
+        invariant!(header.view == self.voter.view, "entering a view has dropped the proposals of other views (R13)");
         if self.bodies.holds(&header.digest) {
             self.log_as_accepted(header);
         }
     }
 
     fn log_as_accepted(&mut self, header: Verified<Signed<PrePrepare>>) {
+        invariant!(header.sequence <= self.log.high(), "no proposal above H is accepted (R4)");
+        invariant!(self.bodies.holds(&header.digest), "the body of an accepted proposal is held (R4)");
         let Some(slot) = self.log.slot_mut(header.sequence) else { return };
         self.bodies.journal(&header.digest, self.output);
         self.output.record(Record::PrePrepare((*header).clone()));

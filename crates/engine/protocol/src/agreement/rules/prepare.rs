@@ -3,10 +3,12 @@
 //! A batch is *prepared* once a quorum backs it. No other batch can then be prepared at that sequence number in the same view.
 
 use super::Rules;
+use super::log::LAST_SEQUENCE;
 use crate::agreement::effects::{Action, Deferred};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use pbft_crypto::Signature;
+use pbft_invariant::invariant;
 use pbft_message::{Message, PrePrepare, Prepare, PreparedCertificate, SequenceNumber, Signed, Statement, Verified, View};
 
 impl Rules<'_> {
@@ -18,6 +20,10 @@ impl Rules<'_> {
             return;
         }
         let Some(header) = self.proposal_to_vote_for(sequence) else { return };
+        invariant!(
+            self.log.slot(sequence).is_some_and(|slot| !slot.has_vote_against(header)) || sequence == LAST_SEQUENCE,
+            "a PREPARE contradicts no earlier one (R5)"
+        );
         let PrePrepare { view, digest, .. } = ***header;
         let pre_prepare = header.signature();
 
@@ -40,11 +46,18 @@ impl Rules<'_> {
         if header.view != self.voter.view || !self.is_voting() || self.ordering.other_committed(header).is_some() {
             return None;
         }
+        invariant!(self.voter.is_active, "a replica votes only in a view that it has entered (R13)");
+        invariant!(self.bodies.is_journaled(&header.digest), "the body is held and journaled before a vote for it (R15)");
         Some(header)
     }
 
     /// Counts this replica's own PREPARE, now that it is durable.
     pub fn prepare_durable(&mut self, view: View, sequence: SequenceNumber) {
+        invariant!(view <= self.voter.view, "the view has not decreased since the PREPARE was signed");
+        self.count_own_prepare(view, sequence);
+    }
+
+    pub(super) fn count_own_prepare(&mut self, view: View, sequence: SequenceNumber) {
         let Some(slot) = self.log.slot_mut(sequence) else { return };
         let (Some(prepare), Some(header)) = (&slot.own_prepare, slot.accepted()) else { return };
         if prepare.view == view && header.view == view {
@@ -58,12 +71,18 @@ impl Rules<'_> {
         prepare: Verified<Signed<Prepare>>,
         pre_prepare: Signature,
     ) -> Result<Option<Statement>, Rejection> {
+        invariant!(prepare.replica != self.voter.id(), "a replica's own PREPARE counts only through its journal (R15)");
+        invariant!(prepare.view <= self.voter.view, "no PREPARE of a later view is logged (R5)");
         let slot = self.log.slot_mut(prepare.sequence).ok_or(Rejection::OutsideWatermarks)?;
         if let Some((known, _)) = slot.prepares.get(&prepare.replica)
             && known.view == prepare.view
         {
             return Err(if known.digest == prepare.digest { Rejection::Duplicate } else { Rejection::ConflictingVote });
         }
+        invariant!(
+            slot.prepares.get(&prepare.replica).is_none_or(|(known, _)| known.view < prepare.view),
+            "a PREPARE replaces only one of an earlier view (R5)"
+        );
         let replaced = slot.prepares.insert(prepare.replica, (prepare, pre_prepare));
         Ok(replaced.map(|(prepare, _)| Statement::Prepare(prepare.into_inner())))
     }

@@ -4,13 +4,16 @@ use super::Rules;
 use super::log::Header;
 use super::new_view::Dropped;
 use crate::agreement::record::Checked;
+use pbft_invariant::invariant;
 use pbft_message::{NewView, Signed, Verified, View};
 
 impl Rules<'_> {
     /// Repeats the change that a step made when it wrote this record. Nothing is signed.
     ///
-    /// Relies on *durable first*: no vote has left that the journal lacks. R16 covers a disk that loses records.
+    /// Relies on *durable first*: no vote has left that the journal lacks. R16 covers a disk that loses records. The
+    /// records are input, so nothing about them is asserted.
     pub fn replay(&mut self, record: Checked) {
+        invariant!(self.voting.recovery.is_none(), "replay ends before the replica asks its peers for its votes (R16)");
         match record {
             Checked::Opened(view) => self.replay_opening(view),
             Checked::PrePrepare(signed) => {
@@ -23,7 +26,7 @@ impl Rules<'_> {
                 let (view, sequence) = (prepare.view, prepare.sequence);
                 let Some(slot) = self.log.slot_mut(sequence) else { return };
                 slot.own_prepare = Some(prepare);
-                self.prepare_durable(view, sequence);
+                self.count_own_prepare(view, sequence);
             }
             Checked::Prepared(certificate) => {
                 let Some(slot) = self.log.slot_mut(certificate.sequence) else { return };
@@ -48,6 +51,7 @@ impl Rules<'_> {
 
     /// Enters the view of a journaled new-view again.
     pub fn replay_new_view(&mut self, new_view: &Verified<Signed<NewView>>) -> Dropped {
+        invariant!(self.voting.recovery.is_none(), "replay ends before the replica asks its peers for its votes (R16)");
         if new_view.replica == self.voter.id() {
             self.replay_opening(new_view.view);
         }
