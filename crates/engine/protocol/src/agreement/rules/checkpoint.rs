@@ -1,5 +1,9 @@
 //! Checkpoints: a quorum certifies the state at a sequence number, so that the log up to it can be dropped (R9).
 
+pub(super) mod state;
+
+pub(crate) use state::Checkpoints;
+
 use super::Rules;
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred, Event};
@@ -7,8 +11,7 @@ use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use pbft_crypto::Digest;
 use pbft_invariant::invariant;
-use pbft_message::{Checkpoint, Message, ReplicaId, SequenceNumber, Signed, StableCertificate, Verified};
-use std::collections::BTreeMap;
+use pbft_message::{Checkpoint, Message, SequenceNumber, Signed, StableCertificate, Verified};
 
 impl Rules<'_> {
     /// Records the digest of this replica's state at a checkpoint. Halts if it differs from one that is certified or signed.
@@ -122,45 +125,5 @@ impl Rules<'_> {
 
     pub(super) fn is_low_watermark_certified(&self) -> bool {
         self.log.low() == self.checkpoints.stable().map_or(SequenceNumber::GENESIS, |stable| stable.sequence)
-    }
-}
-
-/// The stable checkpoint, and the votes for later ones.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Checkpoints {
-    stable: Option<Verified<StableCertificate>>,
-    /// Checkpoint messages in (h, H], by sequence number and sender.
-    votes: BTreeMap<SequenceNumber, BTreeMap<ReplicaId, Verified<Signed<Checkpoint>>>>,
-    computed: BTreeMap<SequenceNumber, Digest>,
-    pub(super) own: BTreeMap<SequenceNumber, Verified<Signed<Checkpoint>>>,
-}
-
-impl Checkpoints {
-    /// The state at the start of an epoch.
-    pub fn starting_at(stable: Option<Verified<StableCertificate>>) -> Self {
-        Self { stable, ..Self::default() }
-    }
-
-    /// The certificate of h, or `None` at genesis.
-    pub const fn stable(&self) -> Option<&Verified<StableCertificate>> {
-        self.stable.as_ref()
-    }
-
-    /// The digests of the executor's states above h.
-    pub const fn computed(&self) -> &BTreeMap<SequenceNumber, Digest> {
-        &self.computed
-    }
-
-    /// This replica's checkpoints above h. Each is among the votes only once it is durable.
-    pub const fn own(&self) -> &BTreeMap<SequenceNumber, Verified<Signed<Checkpoint>>> {
-        &self.own
-    }
-
-    pub fn votes(&self) -> impl Iterator<Item = &Verified<Signed<Checkpoint>>> {
-        self.votes.values().flat_map(BTreeMap::values)
-    }
-
-    pub fn votes_at(&self, sequence: SequenceNumber) -> impl Iterator<Item = &Verified<Signed<Checkpoint>>> {
-        self.votes.get(&sequence).into_iter().flat_map(BTreeMap::values)
     }
 }

@@ -12,7 +12,8 @@
 //! | `fast_path` | The votes of all replicas commit a batch without the third phase. | R31, R32 |
 //! | `restart` | A restarted replica takes up its earlier promises. | R15 |
 //!
-//! `voter` and `log` hold the state that several of them share. `docs/internals/how-it-works.md` explains the steps with examples.
+//! `voter` and `log` hold the state that several of them share, and a step's own state is in its module `state`.
+//! `docs/internals/how-it-works.md` explains the steps with examples.
 //!
 //! Each function is one step. It checks its own conditions, and does nothing if they do not hold. The rest of the core decides
 //! *when* to try a step: timers, batching, memory limits and retransmission. That code can delay a step, but cannot make an unsafe
@@ -58,10 +59,10 @@ use super::bodies::Bodies;
 use super::effects::Output;
 use super::members::Members;
 use super::voting::VotingState;
-use checkpoint::Checkpoints;
-use execute::Ordering;
+use checkpoint::state::Checkpoints;
+use execute::state::Ordering;
 use log::Log;
-use view_change::ViewChanges;
+use view_change::state::ViewChanges;
 use voter::Voter;
 
 /// The state on which the steps run. It has no clock and no settings.

@@ -2,16 +2,17 @@
 //!
 //! Leaving is always safe. The timers only decide when it is useful (R10).
 
+pub(super) mod state;
+
+pub(crate) use state::ViewChanges;
+
 use super::Rules;
 use super::fast_path::ReportedVote;
 use crate::agreement::effects::{Action, Deferred};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
 use pbft_invariant::invariant;
-use pbft_message::{
-    Message, NewView, PreparedCertificate, ReplicaId, SequenceNumber, Signed, Statement, Verified, View, ViewChange,
-};
-use std::collections::BTreeMap;
+use pbft_message::{Message, PreparedCertificate, Signed, Statement, Verified, View, ViewChange};
 
 impl Rules<'_> {
     /// Stops voting in all views below `target`, and sends VIEW-CHANGE for it. Returns whether it did.
@@ -76,42 +77,5 @@ impl Rules<'_> {
         }
         let replaced = self.view_changes.received.insert(change.replica, change);
         Ok(replaced.map(|change| Statement::ViewChange(Box::new(change.into_inner()))))
-    }
-}
-
-/// The view-changes and new-views that a replica holds.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct ViewChanges {
-    pub(super) received: BTreeMap<ReplicaId, Verified<Signed<ViewChange>>>,
-    pub(super) own: Option<Verified<Signed<ViewChange>>>,
-    pub(super) built: Option<Verified<Signed<NewView>>>,
-    pub(super) current: Option<Verified<Signed<NewView>>>,
-    pub(super) reproposed_through: SequenceNumber,
-}
-
-impl ViewChanges {
-    /// Each sender's view-change for the highest view. This replica's is added once it is durable.
-    pub const fn received(&self) -> &BTreeMap<ReplicaId, Verified<Signed<ViewChange>>> {
-        &self.received
-    }
-
-    /// This replica's view-change for the view that it is trying to enter.
-    pub const fn own(&self) -> Option<&Verified<Signed<ViewChange>>> {
-        self.own.as_ref()
-    }
-
-    /// The new-view that this replica built as primary, until it is durable.
-    pub const fn built(&self) -> Option<&Verified<Signed<NewView>>> {
-        self.built.as_ref()
-    }
-
-    /// The new-view of the view that was last entered.
-    pub const fn current(&self) -> Option<&Verified<Signed<NewView>>> {
-        self.current.as_ref()
-    }
-
-    /// The last sequence number that it proposed again.
-    pub const fn reproposed_through(&self) -> SequenceNumber {
-        self.reproposed_through
     }
 }
