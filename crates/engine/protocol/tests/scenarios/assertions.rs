@@ -2,6 +2,8 @@
 
 use crate::cluster::{Cluster, signed::*};
 use pbft_message::*;
+use pbft_protocol::Now;
+use pbft_protocol::agreement::Action;
 
 /// Passes replica 1 its own message as if replica 2 had sent it. A real driver cannot, because verification compares the two.
 #[cfg(debug_assertions)]
@@ -52,14 +54,21 @@ fn r09_a_forged_checkpoint_before_the_last_sequence_number_trips_no_assertion() 
     let certificate = StableCertificate { sequence, digest, checkpoints: (1..4).map(sign).collect() };
     let verified = cluster.config.authenticator.verify_message(ReplicaId(1), Message::Stable(certificate)).unwrap();
     let requests = [cluster.request(0, "one"), cluster.request(1, "another")];
-    let now = pbft_protocol::Now::default();
+    let now = Now::default();
     cluster.run(10);
 
     let mut primary = cluster.replica(0).clone();
     primary.handle_message(now, ReplicaId(1), verified).unwrap();
     assert_eq!(primary.low_watermark(), sequence);
+    let mut proposed = Vec::new();
     for request in requests {
         primary.handle_request(now, request).unwrap();
-        drop(primary.poll_effects());
+        let (actions, _) = primary.poll_effects().split();
+        for action in actions {
+            if let Action::Broadcast(Message::PrePrepare { header, .. }) = action {
+                proposed.push(header.sequence.0);
+            }
+        }
     }
+    assert_eq!(proposed, [u64::MAX; 2], "the counter of proposals saturates");
 }
