@@ -2,6 +2,7 @@
 
 mod commands;
 mod help;
+mod interrupt;
 mod json;
 mod keyring;
 mod outcome;
@@ -87,6 +88,7 @@ enum Command {
 }
 
 fn main() -> std::process::ExitCode {
+    pbft_files::before_first_temporary(interrupt::watch);
     let parsed = pbft_process::parse_command_line::<Arguments>();
     // The commands that keep a log name them there.
     if !matches!(parsed, Ok(Arguments { command: Command::Gateway(_) | Command::Replica(_) | Command::Byzantine(_) })) {

@@ -28,6 +28,8 @@ mod rate_limit;
 mod receipts;
 mod repository;
 mod s3;
+#[cfg(target_os = "linux")]
+mod signals;
 mod sim;
 mod store;
 mod variables;

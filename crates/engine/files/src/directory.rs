@@ -1,5 +1,6 @@
 //! Creates and syncs directories, so that new entries survive a power failure.
 
+use crate::temporary::unless_removed;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -12,7 +13,8 @@ pub fn parent_directory(path: &Path) -> &Path {
 /// Durably creates a directory and its missing parents.
 pub fn create_directory(path: &Path) -> io::Result<()> {
     let missing: Vec<&Path> = path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect();
-    fs::create_dir_all(path)?;
+    // A temporary directory that was removed must not return as a parent.
+    unless_removed(|| fs::create_dir_all(path))?;
     missing.into_iter().try_for_each(|created| sync_directory(parent_directory(created)))
 }
 

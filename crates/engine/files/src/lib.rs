@@ -20,6 +20,7 @@ pub mod paths;
 pub mod process;
 mod read_error;
 pub mod size;
+mod temporary;
 mod text;
 
 pub use address::{address_mistake, is_host_and_port};
@@ -28,6 +29,7 @@ pub use document::{parse_toml, read_toml};
 pub use environment::Overrides;
 pub use input::{read_bytes, read_stream, read_text};
 pub use mistake::{located_mistake, without_credentials};
-pub use output::{Kind, Output, TEMPORARY_PREFIX, is_stream};
+pub use output::{Kind, Output, is_stream};
 pub use read_error::{Limit, ReadError};
+pub use temporary::{TEMPORARY_PREFIX, TemporaryDirectory, before_first_temporary, remove_temporaries};
 pub use text::decode_text;

@@ -1,15 +1,14 @@
 //! Writes files atomically and durably, without replacing a file of another kind.
 
 use crate::{parent_directory, sync_directory};
-use std::fs::{self, File, Metadata, Permissions};
+use crate::temporary::{self, Listing};
+use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use tempfile::{Builder, TempPath};
+use tempfile::TempPath;
 
-/// Starts the name of every temporary file or directory, so that one that a killed process has left can be recognised.
-pub const TEMPORARY_PREFIX: &str = "pbft-temporary-";
 /// Number of leading bytes by which a file's kind is recognised.
 const PREFIX_BYTES: u64 = 512;
 
@@ -69,13 +68,13 @@ impl Kind {
         let mode = if self.private { 0o600 } else { 0o666 };
         // Report a missing directory without the temporary name.
         fs::metadata(directory)?;
-        let temporary = Builder::new().prefix(TEMPORARY_PREFIX).permissions(Permissions::from_mode(mode)).tempfile_in(directory)?;
+        let (temporary, _listing) = temporary::create(mode, |builder| builder.tempfile_in(directory))?;
         let (file, name) = temporary.into_parts();
         if let Some(replaced) = replaced.as_ref().filter(|_| !self.private) {
             // Some file systems have no permissions.
             let _ = file.set_permissions(replaced.permissions());
         }
-        Ok(Output { file, staging: Some(Staging { path, name, replace: replaced.is_some() }) })
+        Ok(Output { file, staging: Some(Staging { path, name, _listing, replace: replaced.is_some() }) })
     }
 }
 
@@ -110,6 +109,7 @@ struct Staging {
     path: PathBuf,
     /// The temporary name.
     name: TempPath,
+    _listing: Listing,
     replace: bool,
 }
 
@@ -127,7 +127,7 @@ impl Output {
     /// Syncs the file, gives it its name and syncs its directory.
     pub fn commit(self) -> io::Result<()> {
         self.sync()?;
-        let Some(Staging { path, name, replace }) = self.staging else { return Ok(()) };
+        let Some(Staging { path, name, _listing, replace }) = self.staging else { return Ok(()) };
         if replace {
             name.persist(&path)?;
         } else {
@@ -140,7 +140,8 @@ impl Output {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::os::unix::fs::symlink;
+    use std::fs::Permissions;
+    use std::os::unix::fs::{PermissionsExt, symlink};
 
     const REPORT: Kind = Kind { name: "a report", private: false, replaces: Some(|start| start.starts_with(b"report")) };
     const SECRET: Kind = Kind { name: "a secret", private: true, replaces: None };

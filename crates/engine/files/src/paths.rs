@@ -1,12 +1,11 @@
 //! Operations on files and directories whose errors name the path.
 
 use crate::directory::{create_directory, parent_directory, sync_directory};
-use crate::output::{Kind, TEMPORARY_PREFIX};
-use std::fs::{self, File, Permissions};
+use crate::output::Kind;
+use crate::temporary::{TemporaryDirectory, unless_removed};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use tempfile::{Builder, TempDir};
 
 /// A failed operation on a file or a directory.
 #[derive(Debug, thiserror::Error)]
@@ -67,7 +66,9 @@ pub fn copy_file(kind: Kind, from: &Path, to: &Path) -> Result<(), PathError> {
 
 /// Renames a file or a directory durably.
 pub fn rename(from: &Path, to: &Path) -> Result<(), PathError> {
-    let renamed = fs::rename(from, to).and_then(|()| [to, from].map(parent_directory).into_iter().try_for_each(sync_directory));
+    // A temporary directory that is partly removed must not get its final name.
+    let renamed = unless_removed(|| fs::rename(from, to));
+    let renamed = renamed.and_then(|()| [to, from].map(parent_directory).into_iter().try_for_each(sync_directory));
     renamed.map_err(|error| PathError::Move { from: from.to_owned(), to: to.to_owned(), error })
 }
 
@@ -77,7 +78,6 @@ pub fn make_folder(path: &Path) -> Result<(), PathError> {
 }
 
 /// Creates a private directory in `parent`, which is removed when it is dropped.
-pub fn temporary_directory(parent: &Path) -> Result<TempDir, PathError> {
-    let created = Builder::new().prefix(TEMPORARY_PREFIX).permissions(Permissions::from_mode(0o700)).tempdir_in(parent);
-    created.map_err(|error| PathError::new("create a directory in", parent, error))
+pub fn temporary_directory(parent: &Path) -> Result<TemporaryDirectory, PathError> {
+    TemporaryDirectory::create(parent).map_err(|error| PathError::new("create a directory in", parent, error))
 }

@@ -19,5 +19,5 @@ pub use exit::ExitCode;
 pub use log::output::{NonBlockingLog, print_error};
 pub use log::rate_limit::{line_counts, report_dropped, report_dropped_periodically};
 pub use log::{LogFormat, start_logging};
-pub use signals::stop_on_signals;
+pub use signals::{has_listener, listen_for, stop_on_signals};
 pub use variables::unknown_variables;

@@ -2,8 +2,28 @@
 
 use rustix::process::Signal;
 use std::io;
-use tokio::signal::unix::{SignalKind, signal};
+use std::sync::{Mutex, PoisonError};
+use tokio::signal::unix::{self, SignalKind};
 use tokio_util::sync::CancellationToken;
+
+static LISTENED_FOR: Mutex<Vec<SignalKind>> = Mutex::new(Vec::new());
+
+/// Takes over a signal for the rest of the process's life. Must be called within a tokio runtime.
+///
+/// Use this instead of tokio's functions, because `pbft` ends a command on a signal unless it [has a listener](has_listener).
+pub fn listen_for(kind: SignalKind) -> io::Result<unix::Signal> {
+    let mut kinds = LISTENED_FOR.lock().unwrap_or_else(PoisonError::into_inner);
+    let signal = unix::signal(kind)?;
+    if !kinds.contains(&kind) {
+        kinds.push(kind);
+    }
+    Ok(signal)
+}
+
+/// Whether [`listen_for`] has taken over a signal.
+pub fn has_listener(kind: SignalKind) -> bool {
+    LISTENED_FOR.lock().unwrap_or_else(PoisonError::into_inner).contains(&kind)
+}
 
 /// Returns a token that SIGTERM or SIGINT (Ctrl-C) cancels. Must be called within a tokio runtime.
 ///
@@ -12,7 +32,7 @@ pub fn stop_on_signals() -> io::Result<CancellationToken> {
     let routine =
         [("SIGHUP", SignalKind::hangup()), ("SIGUSR1", SignalKind::user_defined1()), ("SIGUSR2", SignalKind::user_defined2())];
     for (name, kind) in routine {
-        let mut received = signal(kind)?;
+        let mut received = listen_for(kind)?;
         tokio::spawn(async move {
             while received.recv().await.is_some() {
                 tracing::info!(event = "signal_ignored", signal = name, "nothing to reload: restart to apply a new configuration");
@@ -20,9 +40,9 @@ pub fn stop_on_signals() -> io::Result<CancellationToken> {
         });
     }
     // A handler outlives its stream. With it, a write beyond the file size limit fails instead of killing the process.
-    drop(signal(SignalKind::from_raw(Signal::XFSZ.as_raw()))?);
+    drop(listen_for(SignalKind::from_raw(Signal::XFSZ.as_raw()))?);
 
-    let (mut terminate, mut interrupt) = (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let (mut terminate, mut interrupt) = (listen_for(SignalKind::terminate())?, listen_for(SignalKind::interrupt())?);
     let stop = CancellationToken::new();
     let stopper = stop.clone();
     tokio::spawn(async move {

@@ -20,7 +20,7 @@ use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
-use tempfile::TempDir;
+use pbft_files::TemporaryDirectory;
 
 const FILE: Kind = Kind { name: "a file of a backup", private: true, replaces: None };
 
@@ -40,7 +40,7 @@ pub struct FetchOptions {
 /// A source on this machine. A fetched copy is removed when this is dropped.
 pub enum Local<'a> {
     Given(&'a Path),
-    Fetched(TempDir),
+    Fetched(TemporaryDirectory),
 }
 
 impl Local<'_> {

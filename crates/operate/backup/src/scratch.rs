@@ -8,13 +8,13 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::{fs, process, thread};
-use tempfile::TempDir;
+use pbft_files::TemporaryDirectory;
 use tokio::runtime::Builder;
 
 static DIRECTORIES: Mutex<Vec<PathBuf>> = Mutex::new(Vec::new());
 
 /// Creates a private directory in `parent`. From then on, Ctrl-C, SIGTERM and SIGHUP remove it and end the process.
-pub fn scratch_directory(parent: &Path) -> Result<TempDir, Failure> {
+pub fn scratch_directory(parent: &Path) -> Result<TemporaryDirectory, Failure> {
     let mut directories = DIRECTORIES.lock().unwrap_or_else(PoisonError::into_inner);
     if directories.is_empty() {
         let runtime = Builder::new_current_thread().enable_all().build().map_err(Failure::io)?;

@@ -7,13 +7,14 @@ use pbft_client::{Client, ClientError, ClientHome, HomeError};
 use pbft_crypto::{key_path, read_secret_key};
 use pbft_files::{Limit, address_mistake, duration};
 use pbft_message::{Chain, Genesis, Timestamp};
-use pbft_process::ExitCode;
+use pbft_process::{ExitCode, listen_for};
 use pbft_replica::read_hand_offs;
 use pbft_storage::FileDisk;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::signal::unix::SignalKind;
 use tokio::time::timeout;
 
 /// Time allowed for closing the connections cleanly when a command finishes.
@@ -96,7 +97,7 @@ pub fn run_until_interrupted<T>(work: impl Future<Output = Result<T, Failure>>) 
     let result = runtime.block_on(async {
         tokio::select! {
             result = work => result,
-            _ = tokio::signal::ctrl_c() => Err(interrupted()),
+            _ = async { listen_for(SignalKind::interrupt()).ok()?.recv().await } => Err(interrupted()),
         }
     });
     runtime.shutdown_background(); // do not wait for pending DNS lookups

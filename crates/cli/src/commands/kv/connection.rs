@@ -7,11 +7,11 @@ use pbft_client::ReceiptError;
 use pbft_command::client_home::{ClientOptions, client_failure, connect, load_client_home};
 use pbft_command::failure::Failure;
 use pbft_command::output::print_warning;
-use pbft_command::signals::may_ignore_hangup;
+use pbft_command::signals::may_be_ignored;
 use pbft_command::store_access::require_data_access;
 use pbft_kv::{Error, Loss, SealError, Store};
 use pbft_message::PolicyRefusal;
-use pbft_process::ExitCode;
+use pbft_process::{ExitCode, listen_for};
 use pbft_services::kv::StoreError;
 use rustix::process::Signal;
 use std::time::Duration;
@@ -85,8 +85,8 @@ pub struct Signals {
 
 impl Signals {
     fn new() -> Result<Self, Failure> {
-        let on = |kind| unix::signal(kind).map_err(Failure::io);
-        let hangup = if may_ignore_hangup() { None } else { Some(on(SignalKind::hangup())?) };
+        let on = |kind| listen_for(kind).map_err(Failure::io);
+        let hangup = if may_be_ignored(SignalKind::hangup()) { None } else { Some(on(SignalKind::hangup())?) };
         Ok(Self { interrupt: on(SignalKind::interrupt())?, terminate: on(SignalKind::terminate())?, hangup })
     }
 
