@@ -1,35 +1,23 @@
 //! `pbft recover`: builds the successor of a cluster that has lost more than f replicas (R22).
 
-mod cluster_file;
-mod loss;
-mod revision;
-mod sources;
-mod work_files;
-
-use super::snapshot;
+use crate::commands::fetch_options::{FetchOptions, local};
 use crate::public_keys::KeysFile;
-use loss::Source;
-use pbft_backup::FetchOptions;
-use pbft_ceremony::draft::write_finalised;
-use pbft_ceremony::{ClusterFile, Role};
-use pbft_changes::{Proposal, Subject, reset_settings, restored_access};
-use pbft_command::client_home::known_chain;
+use pbft_backup::Fetch;
+use pbft_built_in::{constructor, listed_names};
+use pbft_ceremony::Role;
+use pbft_ceremony::profile::Profile;
+use pbft_command::client_home::{known_chain, read_client_home};
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, ChangeError, ClientId, ClientRole, Genesis};
+use pbft_files::parent_directory;
+use pbft_message::ClientId;
 use pbft_process::ExitCode;
-use pbft_protocol::service::Service;
-use pbft_replica::{INITIAL_STATE_FILE, Loss, Salvage, Salvaged, unpack_initial_state, write_initial_state};
-use pbft_services::kv::KeyValueStore;
-use pbft_services::null::NullService;
-use pbft_storage::{ChunkFiles, FileDisk};
-use revision::{LostStore, Start};
+use pbft_recovery::successor::{NewReplica, RaisedRevision, Recovery, Source, Successor, describe_loss, raise_revision};
+use pbft_replica::{INITIAL_STATE_FILE, Loss};
 use serde::Serialize;
-use sources::Reader;
 use std::path::{Path, PathBuf};
-use work_files::with_work_files;
 
 /// Build a successor for a cluster that has lost more than f replicas for good.
 ///
@@ -93,101 +81,10 @@ struct Output {
     loss: Loss,
 }
 
-impl Recover {
-    pub fn run(self) -> ExitCode {
-        self.format.format.end(self.recover().map(|output| (output, ExitCode::Yes)), |output| self.show(output))
-    }
-
-    fn recover(&self) -> Result<Output, Failure> {
-        self.fetch.check_sources(&self.sources)?;
-        let chain = known_chain(None, Some(&self.home))?;
-        let replicas = self.replicas.iter().map(|file| KeysFile::read(file, Role::Replica)).collect::<Result<Vec<_>, _>>()?;
-        with_work_files(&self.output, |files| self.build_successor(chain, &replicas, files))
-    }
-
-    fn build_successor(&self, chain: Chain, replicas: &[KeysFile], files: Option<&ChunkFiles>) -> Result<Output, Failure> {
-        let genesis = chain.head().genesis().clone();
-        match genesis.service.name.as_str() {
-            "kv" => {
-                let (mut salvaged, sources) = self.salvage(chain, KeyValueStore::new(&genesis.service), files)?;
-                let lost = LostStore { revision: salvaged.service.revision(), time: salvaged.time };
-                let Start { revision, warning } = revision::choose(lost, self.revision_margin, revision::now())?;
-                salvaged.service.skip_revisions(revision.saturating_sub(lost.revision));
-                let output = self.write((salvaged, sources), replicas)?;
-                Ok(Output { revisions: Some([lost.revision, revision]), revision_warning: warning, ..output })
-            }
-            "null" => self.write(self.salvage(chain, NullService, files)?, replicas),
-            other => {
-                Err(Failure::configuration(format!("only kv and null are built in: recover {other:?} with pbft_replica::Salvage")))
-            }
-        }
-    }
-
-    /// Rebuilds the newest state that the sources prove.
-    fn salvage<S: Service>(
-        &self,
-        chain: Chain,
-        mut service: S,
-        files: Option<&ChunkFiles>,
-    ) -> Result<(Salvaged<S>, Vec<Source>), Failure> {
-        let genesis = chain.head().genesis().clone();
-        let mut salvage = Salvage::new(chain).unpacking_into(files);
-        let mut reader = Reader {
-            salvage: &mut salvage,
-            fetch: self.fetch.allowing_gaps(),
-            cluster: genesis.cluster_id(),
-            output: &self.output,
-            files,
-        };
-        let mut sources = reader.read_all(&self.sources)?;
-        if !salvage.has_state() {
-            self.load_initial(&genesis, &mut service, files)?;
-        }
-        let salvaged = salvage.finish(service).map_err(snapshot::failure)?;
-        if salvaged.loss.recovered.0 == 0 && sources.iter().all(|source| source.damage.is_some()) {
-            return Err(Failure::new(ExitCode::No, "Invalid", "none of the sources is usable"));
-        }
-        for (source, doubt) in sources.iter_mut().filter(|source| source.has_journal).zip(&salvaged.doubts) {
-            source.judge(*doubt);
-        }
-        Ok((salvaged, sources))
-    }
-
-    /// Loads the initial state if the lost cluster was itself a successor.
-    fn load_initial(&self, genesis: &Genesis, service: &mut impl Service, files: Option<&ChunkFiles>) -> Result<(), Failure> {
-        let home = self.sources.iter().find(|source| source.join(INITIAL_STATE_FILE).exists()).unwrap_or(&self.home);
-        unpack_initial_state(FileDisk::open_unlocked_to_read(home).map_err(Failure::io)?, genesis, service, files)
-            .map_err(Failure::configuration)
-    }
-
-    fn write<S: Service>(&self, (salvaged, sources): (Salvaged<S>, Vec<Source>), replicas: &[KeysFile]) -> Result<Output, Failure> {
-        let (chain, loss) = (&salvaged.chain, salvaged.loss);
-        replicas.iter().try_for_each(|replica| check_keys_are_new(replica, chain))?;
-        let succession = salvaged.successor(replicas.iter().map(|file| file.keys.into()).collect());
-        succession.successor.check().map_err(Failure::configuration)?;
-        reset_settings(&succession.successor, chain.head()).iter().for_each(|warning| print_warning(warning));
-        for hazard in succession.successor.hazards() {
-            print_warning(&format!("{hazard}, with pbft change parameters once the successor runs"));
-        }
-        let cluster_file = cluster_file::of_successor(&succession.successor, replicas, &self.home)?;
-        let key = SigningKey::of_home(&self.home).ok().filter(|key| chain.head().is_operator(ClientId(key.public())));
-        let approval = key.map(|key| key.approve(&succession.digest())).transpose()?;
-        let mut folder = FileDisk::open_unlocked(&self.output).map_err(Failure::io)?;
-        write_initial_state(&mut folder, &succession.successor, &salvaged.service).map_err(Failure::io)?;
-        let path = self.output.join(ClusterFile::FILE);
-        let cluster_file = cluster_file.map(|file| file.write(&path).map(|()| path)).transpose()?;
-        let cluster_id = succession.successor.cluster_id();
-        let mut proposal = Proposal::new(Subject::Succession(Box::new(succession)), chain);
-        proposal.add_approvals(approval);
-        if !loss.is_complete() {
-            print_warning(&restored_access(loss.recovered.0));
-            proposal.warnings = loss::describe(&loss, &[]);
-        }
-        let file = self.output.join(Proposal::SUCCESSOR_FILE);
-        proposal.create(&file)?;
-        let is_approved = chain.head().amended().operators.is_empty() || proposal.is_approved(chain.head())?;
-        let read_only = salvaged.clients.iter().filter(|(_, role)| *role == ClientRole::Read);
-        Ok(Output {
+impl Output {
+    fn new(successor: Successor, raised: Option<RaisedRevision>) -> Self {
+        let Successor { cluster_id, loss, sources, read_only_clients, proposal, genesis, cluster_file } = successor;
+        Self {
             ok: true,
             cluster_id,
             sequence: loss.recovered.0,
@@ -197,19 +94,66 @@ impl Recover {
             journals: loss.journals,
             journals_needed: loss.journals_needed,
             sources,
-            revisions: None,
-            revision_warning: None,
-            read_only_clients: read_only.map(|(entry, _)| entry.signing_key).collect(),
-            proposal: file,
+            revisions: raised.map(|raised| [raised.last, raised.first]),
+            revision_warning: raised.and_then(|raised| raised.warning),
+            read_only_clients,
+            proposal,
+            genesis,
             cluster_file,
-            genesis: is_approved.then(|| write_successor(&proposal, chain, &self.output)).transpose()?.map(|(genesis, _)| genesis),
             loss,
-        })
+        }
+    }
+}
+
+impl Recover {
+    pub fn run(self) -> ExitCode {
+        self.format.format.end(self.recover().map(|output| (output, ExitCode::Yes)), |output| self.show(output))
+    }
+
+    fn recover(&self) -> Result<Output, Failure> {
+        self.fetch.check_sources(&self.sources)?;
+        let chain = known_chain(None, Some(&self.home))?;
+        let replicas = self.replicas.iter().map(|file| read_replica(file)).collect::<Result<Vec<_>, _>>()?;
+        let genesis = chain.head().genesis().clone();
+        let mut recovery = Recovery::begin(chain, &self.output)?;
+        let name = &genesis.service.name;
+        let unknown = |_| {
+            Failure::configuration(format!("only {} are built in: recover {name:?} with pbft_replica::Salvage", listed_names()))
+        };
+        let new_service = constructor(name).map_err(unknown)?;
+        for source in &self.sources {
+            if let Some(damage) = self.add(&mut recovery, source, genesis.cluster_id())? {
+                let source = source.display();
+                print_warning(&format!("{source} is used only as far as it is valid, or other sources complete it: {damage}"));
+            }
+        }
+        let mut recovered = recovery.finish(new_service(&genesis.service), &self.home)?;
+        let raised = raise_revision(&mut recovered, self.revision_margin)?;
+        let profile = read_client_home(&self.home).map_or(Profile::Wan, |home| Profile::like(home.network));
+        let plan = recovered.plan(&replicas, &self.home, profile, &print_warning)?;
+        let key = SigningKey::of_home(&self.home).ok().filter(|key| plan.is_operator(ClientId(key.public())));
+        let approval = key.map(|key| key.approve(&plan.digest())).transpose()?;
+        Ok(Output::new(plan.write(approval, &print_warning)?, raised))
+    }
+
+    /// Adds a source, which is first fetched if it is a repository. Returns its damage.
+    fn add(&self, recovery: &mut Recovery, source: &Path, cluster: Digest) -> Result<Option<String>, Failure> {
+        let fetch = Fetch { allows_gaps: true, ..self.fetch.select(Some(cluster)) };
+        match local(&fetch, source, parent_directory(&self.output)) {
+            Ok(local) => Ok(recovery.add(source, local)?),
+            Err(failure) if failure.code == "Invalid" => {
+                let advice = "fetch an earlier backup with pbft backup fetch --backup NUMBER, and give that too";
+                let damage = format!("{failure}. Nothing of this repository is used: {advice}");
+                recovery.add_unusable(source, damage.clone());
+                Ok(Some(damage))
+            }
+            Err(failure) => Err(failure),
+        }
     }
 
     fn show(&self, output: &Output) {
         print_text(&format!("Recovered the writes up to sequence number {}.", output.sequence));
-        loss::describe(&output.loss, &output.sources).iter().for_each(|line| print_text(line));
+        describe_loss(&output.loss, &output.sources).iter().for_each(|line| print_text(line));
         if let Some([last, first]) = output.revisions {
             print_text(&format!("Entries keep their revisions. The store's revision jumps from {last} to {first}."));
         }
@@ -247,24 +191,7 @@ impl Recover {
     }
 }
 
-/// Refuses a replica whose keys the lost cluster has used, such as one that is given by its card from the first ceremony.
-fn check_keys_are_new(replica: &KeysFile, chain: &Chain) -> Result<(), Failure> {
-    let mut keys = [replica.keys.signing_key, replica.keys.transport_key].into_iter();
-    let Some(key) = keys.find(|key| chain.head().has_listed(*key)) else { return Ok(()) };
-    let mut failure: Failure = pbft_changes::Error::Refused(ChangeError::KeyInUse(key)).into();
-    if let Some(card) = &replica.card {
-        failure.message = format!(
-            "the card of {} lists a key of the lost cluster, and keys are never reused: ask for the card that \
-             pbft ceremony card --new-replica writes. Nothing was changed",
-            card.name
-        );
-    }
-    Err(failure)
-}
-
-/// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.
-pub fn write_successor(proposal: &Proposal, chain: &Chain, folder: &Path) -> Result<(PathBuf, Digest), Failure> {
-    let (successor, file) = (proposal.approved_successor(chain.head())?, folder.join("genesis.toml"));
-    write_finalised(&file, successor)?;
-    Ok((file, successor.cluster_id()))
+fn read_replica(file: &Path) -> Result<NewReplica, Failure> {
+    let KeysFile { keys, card, .. } = KeysFile::read(file, Role::Replica)?;
+    Ok(NewReplica { keys: keys.into(), card })
 }

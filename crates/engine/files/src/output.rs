@@ -1,7 +1,7 @@
 //! Writes files atomically and durably, without replacing a file of another kind.
 
-use crate::{parent_directory, sync_directory};
 use crate::temporary::{self, Listing};
+use crate::{parent_directory, sync_directory};
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::AsFd;

@@ -1,7 +1,7 @@
 //! Encrypts and decrypts files in the `age` format.
 
+use crate::error::Error;
 use age::{Decryptor, Encryptor, Identity, IdentityFile, pq, x25519};
-use pbft_command::failure::Failure;
 use pbft_files::{Limit, read_text};
 use std::io::{self, BufReader, Read, Write};
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub struct Recipient {
 }
 
 impl FromStr for Recipient {
-    type Err = &'static str;
+    type Err = Error;
 
     #[allow(deprecated, reason = "age-keygen creates X25519 keys unless it is asked for others")]
     fn from_str(text: &str) -> Result<Self, Self::Err> {
@@ -25,7 +25,7 @@ impl FromStr for Recipient {
         match (text.parse::<x25519::Recipient>(), text.parse::<pq::Recipient>()) {
             (Ok(key), _) => Ok(Self { text, key: Arc::new(key) }),
             (_, Ok(key)) => Ok(Self { text, key: Arc::new(key) }),
-            _ => Err("a recipient is a public key that begins with age1, as age-keygen prints it"),
+            _ => Err(Error::Recipient),
         }
     }
 }
@@ -45,16 +45,14 @@ pub fn encrypt(recipients: &[Recipient], mut input: impl Read, mut output: impl 
 pub struct Identities(Vec<Box<dyn Identity + Send + Sync>>);
 
 impl Identities {
-    pub fn read(files: &[PathBuf]) -> Result<Self, Failure> {
+    pub fn read(files: &[PathBuf]) -> Result<Self, Error> {
         let mut identities = Vec::new();
         for path in files {
-            let invalid = |cause: String| {
-                Failure::configuration(format!("{}: {cause}; expected the file that age-keygen wrote", path.display()))
-            };
-            let text = Zeroizing::new(read_text(path, Limit::KEY).map_err(|error| invalid(error.to_string()))?);
+            let invalid = |cause| Error::Identity { path: path.clone(), cause };
+            let text = Zeroizing::new(read_text(path, Limit::KEY).map_err(|error| invalid(error.into()))?);
             let text = Zeroizing::new(text.lines().map(str::trim).collect::<Vec<_>>().join("\n"));
-            let file = IdentityFile::from_buffer(text.as_bytes()).map_err(|error| invalid(error.to_string()))?;
-            identities.extend(file.into_identities().map_err(|error| invalid(error.to_string()))?);
+            let file = IdentityFile::from_buffer(text.as_bytes()).map_err(|error| invalid(error.into()))?;
+            identities.extend(file.into_identities().map_err(|error| invalid(error.into()))?);
         }
         Ok(Self(identities))
     }

@@ -1,120 +1,97 @@
 //! Turns a backup in a repository into a backup directory, which every command that takes a backup can read.
 
 use crate::encryption::Identities;
+use crate::error::Error;
 use crate::inventory::Inventory;
 use crate::manifest::{Description, Manifest};
 use crate::object::Object;
-use crate::repository::{PARALLEL_TRANSFERS, Repository, unless_damaged};
-use crate::scratch::scratch_directory;
+use crate::repository::{PARALLEL_TRANSFERS, Repository};
 use futures_util::{StreamExt, TryStreamExt, stream};
-use humantime_serde::re::humantime::format_rfc3339_seconds;
-use pbft_command::client_home::run_until_interrupted;
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr};
 use pbft_crypto::Digest;
-use pbft_files::Kind;
-use pbft_files::paths::PathError;
-use pbft_files::paths::make_folder;
-use pbft_process::ExitCode;
+use pbft_files::paths::{PathError, make_folder, rename, temporary_directory};
+use pbft_files::{Kind, TemporaryDirectory, parent_directory};
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
 use std::io::{self, Seek};
 use std::path::{Path, PathBuf};
-use pbft_files::TemporaryDirectory;
 
 const FILE: Kind = Kind { name: "a file of a backup", private: true, replaces: None };
 
-/// The options of the commands that can read from a repository.
-#[derive(Clone, clap::Args)]
-pub struct FetchOptions {
-    /// For an encrypted repository: a file with the secret key of a recipient, from age-keygen. May be given several times.
-    #[arg(long, value_name = "FILE")]
-    identity: Vec<PathBuf>,
-    /// For a repository: the backup with this number, as `pbft backup list` shows it, instead of the newest.
-    #[arg(long, value_name = "NUMBER")]
-    backup: Option<u32>,
-    #[arg(skip)]
-    allows_gaps: bool,
-}
-
-/// A source on this machine. A fetched copy is removed when this is dropped.
-pub enum Local<'a> {
-    Given(&'a Path),
-    Fetched(TemporaryDirectory),
-}
-
-impl Local<'_> {
-    pub fn path(&self) -> &Path {
-        match self {
-            Self::Given(path) => path,
-            Self::Fetched(directory) => directory.path(),
-        }
-    }
-}
-
-impl FetchOptions {
+/// Selects the newest matching backup of a repository, and copies it to this machine, decrypted.
+#[derive(Clone, Copy)]
+pub struct Fetch<'a> {
+    /// The files with the secret keys of recipients, from `age-keygen`.
+    pub identities: &'a [PathBuf],
+    /// Selects only the backup with this number.
+    pub number: Option<u32>,
+    /// Selects only a backup of this cluster.
+    pub cluster: Option<Digest>,
     /// Makes a lost file a warning, for a caller that has other sources. Only the backup's main file is still needed.
-    pub fn allowing_gaps(&self) -> Self {
-        Self { allows_gaps: true, ..self.clone() }
-    }
+    pub allows_gaps: bool,
+    /// Is told the repository's location and the selected backup, before the download.
+    pub on_start: &'a (dyn Fn(&Path, &Description) + Sync),
+    /// Is told of each lost file.
+    pub warn: &'a (dyn Fn(&str) + Sync),
+}
 
-    /// Refuses `--backup` for several repositories, whose numbers are unrelated.
-    pub fn check_sources(&self, sources: &[PathBuf]) -> Result<(), Failure> {
-        if self.backup.is_some() && sources.iter().filter(|source| Repository::is_at(source)).count() != 1 {
-            let message =
-                "--backup needs exactly one repository: use pbft backup fetch to take an older backup from one of several";
-            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+/// A backup directory that is removed when this is dropped.
+#[derive(Debug)]
+pub struct Fetched {
+    /// The backup in it.
+    pub backup: Description,
+    directory: TemporaryDirectory,
+}
+
+impl AsRef<Path> for Fetched {
+    fn as_ref(&self) -> &Path {
+        self.directory.path()
+    }
+}
+
+impl Fetch<'_> {
+    /// Fetches from the repository at `location` into the new `directory`, which appears whole or not at all.
+    pub async fn to_directory(self, location: &Path, directory: &Path) -> Result<Description, Error> {
+        if directory.exists() {
+            return Err(Error::Exists(directory.to_owned()));
         }
-        Ok(())
+        let fetched = self.to_temporary(location, parent_directory(directory)).await?;
+        rename(fetched.as_ref(), directory)?;
+        Ok(fetched.backup)
     }
 
-    /// If `source` is a repository, fetches a backup of `cluster` into a temporary directory in `scratch`.
-    pub fn fetch<'a>(&self, source: &'a Path, cluster: Digest, scratch: &Path) -> Result<Local<'a>, Failure> {
-        if !Repository::is_at(source) {
-            return Ok(Local::Given(source));
-        }
-        let directory = scratch_directory(scratch)?;
-        self.fetch_into(source, Some(cluster), directory.path()).map(|_| Local::Fetched(directory))
-    }
-
-    /// Fetches a backup into an empty directory.
-    pub fn fetch_into(&self, source: &Path, cluster: Option<Digest>, directory: &Path) -> Result<Description, Failure> {
-        let (repository, identities) = (Repository::open(source)?, Identities::read(&self.identity)?);
+    /// Fetches from the repository at `location` into a temporary directory in `parent`.
+    pub async fn to_temporary(self, location: &Path, parent: &Path) -> Result<Fetched, Error> {
+        let temporary = temporary_directory(parent)?;
+        let directory = temporary.path();
+        let repository = Repository::open(location, self.warn)?;
+        let identities = Identities::read(self.identities)?;
         make_folder(&directory.join(CHUNK_DIRECTORY))?;
-        run_until_interrupted(async {
-            let message = format!("{} holds no backup with this cluster and number: see pbft backup list", source.display());
-            let manifest = self.choose(&repository, cluster).await?.ok_or(Failure::new(ExitCode::No, "NoBackup", message))?;
-            let Description { number, time, .. } = manifest.backup;
-            print_stderr(&format!(
-                "pbft: fetching backup {number} of {} from {}",
-                format_rfc3339_seconds(time),
-                escape_path(source)
-            ));
-            let inventory = repository.inventory().await?;
-            let download = Download { repository: &repository, inventory, recipients: &manifest.recipients, identities, directory };
-            let files = stream::iter(&manifest.files).map(async |(name, object)| {
-                let fetched = download.any_copy(name, *object).await;
-                if self.allows_gaps && name != BACKUP_FILE { unless_damaged(fetched).map(drop) } else { fetched }
-            });
-            files.buffer_unordered(PARALLEL_TRANSFERS).try_collect().await.map(|()| manifest.backup.clone())
-        })
+        let manifest = self.choose(&repository).await?;
+        (self.on_start)(location, &manifest.backup);
+        let inventory = repository.inventory().await?;
+        let download = Download { repository: &repository, inventory, recipients: &manifest.recipients, identities, directory };
+        let files = stream::iter(&manifest.files).map(async |(name, object)| {
+            let fetched = download.any_copy(name, *object).await;
+            if self.allows_gaps && name != BACKUP_FILE { repository.unless_damaged(fetched).map(drop) } else { fetched }
+        });
+        files.buffer_unordered(PARALLEL_TRANSFERS).try_collect::<()>().await?;
+        Ok(Fetched { backup: manifest.backup.clone(), directory: temporary })
     }
 
-    async fn choose(&self, repository: &Repository, cluster: Option<Digest>) -> Result<Option<Manifest>, Failure> {
-        for number in
-            repository.numbers().await?.into_iter().rev().filter(|number| self.backup.is_none_or(|chosen| chosen == *number))
-        {
+    async fn choose(&self, repository: &Repository<'_>) -> Result<Manifest, Error> {
+        let newest_first = repository.numbers().await?.into_iter().rev();
+        for number in newest_first.filter(|number| self.number.is_none_or(|chosen| chosen == *number)) {
             let manifest = repository.manifest(number).await?;
-            if cluster.is_none_or(|cluster| cluster == manifest.backup.cluster_id) {
-                return Ok(Some(manifest));
+            if self.cluster.is_none_or(|cluster| cluster == manifest.backup.cluster_id) {
+                return Ok(manifest);
             }
         }
-        Ok(None)
+        Err(Error::NoBackup(repository.location.to_owned()))
     }
 }
 
 struct Download<'a> {
-    repository: &'a Repository,
+    repository: &'a Repository<'a>,
     inventory: Inventory,
     recipients: &'a [String],
     identities: Identities,
@@ -122,18 +99,18 @@ struct Download<'a> {
 }
 
 impl Download<'_> {
-    async fn any_copy(&self, name: &str, named: Object) -> Result<(), Failure> {
-        let mut failure = self.repository.missing(named);
+    async fn any_copy(&self, name: &str, named: Object) -> Result<(), Error> {
+        let mut error = self.repository.missing(named);
         for copy in self.inventory.copies(name, named) {
             match self.file(name, copy).await {
                 Ok(()) => return Ok(()),
-                Err(of_copy) => failure = of_copy,
+                Err(of_copy) => error = of_copy,
             }
         }
-        Err(failure)
+        Err(error)
     }
 
-    async fn file(&self, name: &str, object: Object) -> Result<(), Failure> {
+    async fn file(&self, name: &str, object: Object) -> Result<(), Error> {
         let path = self.directory.join(name);
         let failed = |error: io::Error| PathError::write(&path, error);
         let output = FILE.create(&path).map_err(failed)?;
@@ -143,15 +120,9 @@ impl Download<'_> {
             let mut encrypted = tempfile::tempfile_in(self.directory).map_err(failed)?;
             self.repository.download(object, &mut encrypted).await?;
             encrypted.rewind().map_err(failed)?;
-            let mut plain = self.identities.decrypt(encrypted).ok_or_else(|| self.missing_key())?;
+            let mut plain = self.identities.decrypt(encrypted).ok_or_else(|| Error::KeyUnavailable(self.recipients.to_vec()))?;
             io::copy(&mut plain, &mut output.file()).map_err(failed)?;
         }
         Ok(output.commit().map_err(failed)?)
-    }
-
-    fn missing_key(&self) -> Failure {
-        let message =
-            format!("the backup is encrypted, and no --identity file holds the secret key of {}", self.recipients.join(" or "));
-        Failure::new(ExitCode::Configuration, "KeyUnavailable", message)
     }
 }

@@ -4,24 +4,35 @@
 //! and `backups/` holds a manifest for each backup. Backups share the objects of their common chunks. The storage is not trusted:
 //! whoever restores a backup checks its certificates against the genesis.
 //!
-//! This library is internal to `pbft`, and its API may change in any release.
-
-#![allow(missing_docs, reason = "an internal library")]
+//! | item | purpose |
+//! |---|---|
+//! | [`Staging`] | saves and verifies a local backup of a replica |
+//! | [`Repository`] | stores that backup and removes the expired ones; lists and checks backups |
+//! | [`Fetch`] | copies a backup out of a repository, for `pbft_recovery` to read |
+//! | [`with_metrics`] | reports the result of a run to Prometheus |
+//!
+//! Nothing here prints or handles signals. See [`pbft_files::remove_temporaries`] for the decrypted files of an interrupted fetch.
 
 mod check;
 mod encryption;
+mod error;
 mod fetch;
 mod inventory;
 mod manifest;
+mod metrics;
 mod object;
 mod repository;
 mod retention;
-mod scratch;
+mod staging;
 mod storage;
+mod store;
 
 pub use encryption::Recipient;
-pub use fetch::{FetchOptions, Local};
+pub use error::{Defect, Error};
+pub use fetch::{Fetch, Fetched};
 pub use manifest::Description;
+pub use metrics::with_metrics;
 pub use repository::Repository;
 pub use retention::Retention;
-pub use scratch::scratch_directory;
+pub use staging::{STAGING_DIRECTORY, Staged, Staging};
+pub use store::Stored;

@@ -15,18 +15,21 @@ pub const MAX_BYTES: u64 = 256 << 20;
 /// The public files of the home that are stored with each backup, for the day when every other copy is lost.
 pub const HOME_FILES: [&str; 2] = ["genesis.toml", ClusterFile::FILE];
 
-/// What a listing says about a backup.
+/// A backup's entry in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Description {
     /// Backups are ordered by number, because a clock can go back.
     pub number: u32,
+    /// The cluster that was backed up.
     pub cluster_id: Digest,
     /// When the backup began.
     #[serde(with = "humantime_serde")]
     pub time: SystemTime,
+    /// The last sequence number in the backup.
     pub last_sequence: u64,
     /// Whether the backup holds all that was acknowledged at `time`.
     pub current: bool,
+    /// Whether its files are encrypted.
     pub encrypted: bool,
 }
 

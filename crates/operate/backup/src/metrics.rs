@@ -1,6 +1,6 @@
 //! Reports the result of a backup in a file, which node_exporter's textfile collector serves to Prometheus.
 
-use pbft_command::failure::Failure;
+use crate::store::Stored;
 use pbft_files::paths::{PathError, write_file};
 use pbft_files::{Kind, Limit, read_text};
 use std::fs::{self, Permissions};
@@ -13,8 +13,21 @@ const KIND: Kind =
 const FAILED: &str = "pbft_backup_failed";
 const LAST_SUCCESS: &str = "pbft_backup_last_success_timestamp_seconds";
 
+/// Calls `run`, which stores a backup, and writes its result to the file at `path`.
+pub fn with_metrics<E: From<PathError>>(path: &Path, run: impl FnOnce() -> Result<Stored, E>) -> Result<Stored, E> {
+    if !path.exists() {
+        // A first run that hangs or is killed must raise an alert too. An error here recurs below.
+        let _ = write(path, None);
+    }
+    let result = run();
+    let reported = write(path, result.as_ref().ok().map(|stored| stored.backup.time));
+    let stored = result?;
+    reported?;
+    Ok(stored)
+}
+
 /// Writes the file. `success` is the time at which the backup began, or `None` if it failed.
-pub fn write(path: &Path, success: Option<SystemTime>) -> Result<(), Failure> {
+fn write(path: &Path, success: Option<SystemTime>) -> Result<(), PathError> {
     let earlier = || read_text(path, Limit::CONFIG).ok()?.split_whitespace().last()?.parse().ok();
     let time: u64 = success.and_then(|time| Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs())).or_else(earlier).unwrap_or(0);
     // The collector refuses equal series from two files.
@@ -25,5 +38,5 @@ pub fn write(path: &Path, success: Option<SystemTime>) -> Result<(), Failure> {
     write_file(KIND, path, failed + &gauge(LAST_SUCCESS, "Start of the last successful backup.", time))?;
     // The collector runs as another user.
     let shared = if path.is_file() { fs::set_permissions(path, Permissions::from_mode(0o644)) } else { Ok(()) };
-    Ok(shared.map_err(|error| PathError::new("set the mode of", path, error))?)
+    shared.map_err(|error| PathError::new("set the mode of", path, error))
 }

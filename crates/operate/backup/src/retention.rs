@@ -6,26 +6,25 @@ use std::time::UNIX_EPOCH;
 
 const DAY_SECONDS: u64 = 24 * 60 * 60;
 
-#[derive(Clone, Copy, Debug, clap::Args)]
+/// The backups to keep.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Keep this many of the newest backups.
-    #[arg(long, env = "PBFT_BACKUP_KEEP", value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u16).range(1..))]
-    keep: u16,
+    /// Keep this many of the newest backups, and at least one.
+    pub keep: u16,
     /// Also keep the last backup of each of this many days (UTC). Days without a backup do not count.
-    #[arg(long, env = "PBFT_BACKUP_KEEP_DAILY", value_name = "N", default_value_t = 30)]
-    keep_daily: u16,
+    pub keep_daily: u16,
 }
 
 impl Retention {
     /// The numbers of the backups to remove. `backups` is oldest first. Those of another cluster than the newest one's all stay,
     /// so that a successor or a mistaken home cannot displace them.
-    pub fn expired(self, backups: &[Description]) -> Vec<u32> {
+    pub(crate) fn expired(self, backups: &[Description]) -> Vec<u32> {
         let cluster = backups.last().map(|newest| newest.cluster_id);
         let (mut days, mut expired) = (BTreeSet::new(), Vec::new());
         for (newer, backup) in backups.iter().rev().filter(|backup| Some(backup.cluster_id) == cluster).enumerate() {
             let day = backup.time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs() / DAY_SECONDS;
             let is_daily = days.len() < self.keep_daily.into() && days.insert(day);
-            if !is_daily && newer >= self.keep.into() {
+            if !is_daily && newer >= self.keep.max(1).into() {
                 expired.push(backup.number);
             }
         }

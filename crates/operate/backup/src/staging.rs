@@ -1,51 +1,95 @@
 //! The local backup directory that a run brings up to date, verifies and uploads.
 
-use crate::commands::data::data_directory;
-use indicatif::HumanBytes;
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
+use crate::error::Error;
 use pbft_crypto::Digest;
-use pbft_files::paths::PathError;
-use pbft_files::paths::make_folder;
-use pbft_process::ExitCode;
+use pbft_files::paths::{PathError, make_folder};
+use pbft_message::{Chain, Genesis};
+use pbft_protocol::service::Service;
+use pbft_recovery::data::data_directory;
+use pbft_recovery::snapshot::{Replica, save, verify};
 use pbft_storage::{CHUNK_DIRECTORY, is_segment, is_snapshot};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
+/// The default staging directory, in the replica's home.
+pub const STAGING_DIRECTORY: &str = "backup-staging";
 /// The space that must stay free, because the replica's journal is usually on the same disk.
 const MARGIN_BYTES: u64 = 512 << 20;
 
+/// The locked directory for an unencrypted copy of the last backup.
+#[derive(Debug)]
 pub struct Staging {
-    pub directory: PathBuf,
+    directory: PathBuf,
     /// The locked parent, which keeps two runs from working at once.
     parent: File,
 }
 
+/// A verified backup in the staging directory, which [`Repository::store`](crate::Repository::store) can upload.
+#[derive(Debug)]
+pub struct Staged<'a> {
+    pub(crate) directory: &'a Path,
+    pub(crate) home: &'a Path,
+    pub(crate) cluster_id: Digest,
+    pub(crate) time: SystemTime,
+    pub(crate) last_sequence: u64,
+    pub(crate) current: bool,
+}
+
 impl Staging {
-    pub fn lock(path: &Path, cluster: Digest) -> Result<Self, Failure> {
+    /// Creates and locks the directory at `path`, for the backups of `cluster`.
+    pub fn lock(path: &Path, cluster: Digest) -> Result<Self, Error> {
         make_folder(path)?;
         let parent = File::open(path).map_err(|error| PathError::new("open", path, error))?;
-        let message = |error| format!("cannot lock {} ({error}): wait for the other backup to end", path.display());
-        parent.try_lock().map_err(|error| Failure::new(ExitCode::Io, "Locked", message(error)))?;
+        parent.try_lock().map_err(|error| Error::Locked { path: path.to_owned(), error })?;
         Ok(Self { directory: path.join(cluster.to_string()), parent })
     }
 
-    /// Calls `save` for the replica in `home`. The earlier copy may be damaged or take too much space, so a failure is tried again without it.
-    pub fn update<T>(&self, home: &Path, save: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
-        let attempt = || {
-            let saved = self.check_space(home).and_then(|()| Ok(make_folder(&self.directory)?)).and_then(|()| save());
-            saved.inspect_err(|_| _ = fs::remove_dir_all(&self.directory))
-        };
+    /// Saves a backup as [`save`] does, and verifies it.
+    ///
+    /// The earlier copy may be damaged or take too much space, so a failure is tried again without it. `warn` is told of that, and
+    /// of a backup that is not current.
+    pub fn update<'a, S: Service>(
+        &'a self,
+        replica: &Replica<'a>,
+        new_service: impl Fn(&Genesis) -> Result<S, pbft_recovery::Error>,
+        warn: &dyn Fn(&str),
+    ) -> Result<Staged<'a>, Error> {
+        let attempt = || self.stage(replica, &new_service, warn).inspect_err(|_| _ = fs::remove_dir_all(&self.directory));
         if !self.directory.exists() {
             return attempt();
         }
-        attempt().or_else(|failure| {
-            print_warning(&format!("starting again with an empty staging directory, after: {failure}"));
+        attempt().or_else(|error| {
+            warn(&format!("starting again with an empty staging directory, after: {error}"));
             attempt()
         })
     }
 
-    fn check_space(&self, home: &Path) -> Result<(), Failure> {
+    fn stage<'a, S: Service>(
+        &'a self,
+        replica: &Replica<'a>,
+        new_service: impl Fn(&Genesis) -> Result<S, pbft_recovery::Error>,
+        warn: &dyn Fn(&str),
+    ) -> Result<Staged<'a>, Error> {
+        self.check_space(replica.home)?;
+        make_folder(&self.directory)?;
+        let time = SystemTime::now();
+        let saved = save(replica, &self.directory, new_service)?;
+        if let Some(warning) = &saved.warning {
+            warn(warning);
+        }
+        let verified = verify(&self.directory, &Chain::new(replica.genesis.clone()), None)?;
+        Ok(Staged {
+            directory: &self.directory,
+            home: replica.home,
+            cluster_id: replica.genesis.cluster_id(),
+            time,
+            last_sequence: verified.extent.last_sequence,
+            current: saved.warning.is_none(),
+        })
+    }
+
+    fn check_space(&self, home: &Path) -> Result<(), Error> {
         let (data, staged) = (data_directory(home), self.directory.join(CHUNK_DIRECTORY));
         let new_chunks = file_sizes(&data.join(CHUNK_DIRECTORY), |name| !staged.join(name).exists());
         // The backup's main file holds a snapshot and the batches after it. The upload makes a temporary copy of that file.
@@ -53,8 +97,7 @@ impl Staging {
         let main_file = file_sizes(&data, is_segment).into_iter().fold(snapshot, u64::saturating_add);
         let needed = new_chunks.into_iter().chain([main_file.saturating_mul(2)]).fold(MARGIN_BYTES, u64::saturating_add);
         if rustix::fs::fstatvfs(&self.parent).is_ok_and(|disk| disk.f_bavail.saturating_mul(disk.f_frsize) < needed) {
-            let (directory, needed) = (self.directory.display(), HumanBytes(needed));
-            return Err(Failure::io(format!("{directory} needs {needed} of free space: free some, or choose another --staging")));
+            return Err(Error::NoSpace { path: self.directory.clone(), needed_bytes: needed });
         }
         Ok(())
     }

@@ -1,16 +1,13 @@
 //! Lists, reads, writes and deletes the files of a directory or an S3 bucket.
 
+use crate::error::{Defect, Error};
 use futures_util::TryStreamExt;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::buffered::BufWriter;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, PutMode};
-use pbft_command::failure::Failure;
 use pbft_files::paths::PathError;
-use pbft_process::ExitCode;
-use std::error::Error;
-use std::fmt::Display;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -36,48 +33,47 @@ pub fn as_url(location: &Path) -> Option<&str> {
 }
 
 impl Storage {
-    pub fn open(location: &Path) -> Result<Self, Failure> {
+    pub fn open(location: &Path) -> Result<Self, Error> {
         let store: Arc<dyn ObjectStore> = match as_url(location) {
             Some(url) if url.split('/').nth(2).is_some_and(|host| host.contains([':', '@'])) && url.contains('@') => {
-                return Err(Failure::configuration(
-                    "put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, not into the URL",
-                ));
+                return Err(Error::CredentialsInUrl);
             }
-            Some(url) => Arc::new(open_bucket(url).map_err(|problem| Failure::configuration(format!("{url}: {problem}")))?),
+            Some(url) => {
+                Arc::new(open_bucket(url).map_err(|problem| Error::Bucket { url: url.to_owned(), cause: problem.into() })?)
+            }
             None => {
                 location.read_dir().map_err(|error| PathError::new("open the repository", location, error))?;
-                Arc::new(LocalFileSystem::new_with_prefix(location).map_err(Failure::io)?.with_fsync(true))
+                Arc::new(LocalFileSystem::new_with_prefix(location).map_err(|error| Error::Open(error.into()))?.with_fsync(true))
             }
         };
         Ok(Self { store, location: location.display().to_string().trim_end_matches('/').to_owned() })
     }
 
     /// Calls `select` with the name and size of each file in a directory, and collects its results.
-    pub async fn list<T>(&self, directory: &str, select: impl Fn(&str, u64) -> Option<T>) -> Result<Vec<T>, Failure> {
+    pub async fn list<T>(&self, directory: &str, select: impl Fn(&str, u64) -> Option<T>) -> Result<Vec<T>, Error> {
         let (mut files, mut found) = (self.store.list(Some(&directory.into())), Vec::new());
         for _ in 0..=MAX_LISTED_FILES {
-            let Some(file) = files.try_next().await.map_err(|error| self.failure("list", directory, &error))? else {
+            let Some(file) = files.try_next().await.map_err(|error| self.failure("list", directory, error))? else {
                 return Ok(found);
             };
             found.extend(file.location.as_ref().split_once('/').and_then(|(_, name)| select(name, file.size)));
         }
-        Err(self.invalid(directory, format!("it has more than {MAX_LISTED_FILES} files")))
+        Err(self.invalid(directory, Defect::TooManyFiles(MAX_LISTED_FILES)))
     }
 
     /// Copies a file to `output`. Fails if it has more than `max_bytes`.
-    pub async fn read(&self, path: &str, max_bytes: u64, mut output: impl Write) -> Result<(), Failure> {
-        let failed = |error: object_store::Error| self.failure("read", path, &error);
+    pub async fn read(&self, path: &str, max_bytes: u64, mut output: impl Write) -> Result<(), Error> {
+        let failed = |error: object_store::Error| self.failure("read", path, error);
         let (mut parts, mut left) = (self.store.get(&path.into()).await.map_err(failed)?.into_stream(), max_bytes);
         while let Some(part) = parts.try_next().await.map_err(failed)? {
-            left =
-                left.checked_sub(part.len() as u64).ok_or_else(|| self.invalid(path, format!("it exceeds {max_bytes} bytes")))?;
-            output.write_all(&part).map_err(|error| self.failure("keep a local copy of", path, &error))?;
+            left = left.checked_sub(part.len() as u64).ok_or_else(|| self.invalid(path, Defect::TooLarge(max_bytes)))?;
+            output.write_all(&part).map_err(|error| self.failure("keep a local copy of", path, error))?;
         }
         Ok(())
     }
 
     /// Writes a file, which appears whole or not at all.
-    pub async fn write(&self, path: &str, mut input: impl Read) -> Result<(), Failure> {
+    pub async fn write(&self, path: &str, mut input: impl Read) -> Result<(), Error> {
         let mut writer = BufWriter::with_capacity(self.store.clone(), path.into(), PART_BYTES).with_max_concurrency(1);
         loop {
             let mut part = Vec::new();
@@ -85,10 +81,10 @@ impl Storage {
                 .by_ref()
                 .take(PART_BYTES as u64)
                 .read_to_end(&mut part)
-                .map_err(|error| self.failure("write", path, &error))?
+                .map_err(|error| self.failure("write", path, error))?
             {
-                0 => return writer.shutdown().await.map_err(|error| self.failure("write", path, &error)),
-                _ => writer.put(part.into()).await.map_err(|error| self.failure("write", path, &error))?,
+                0 => return writer.shutdown().await.map_err(|error| self.failure("write", path, error)),
+                _ => writer.put(part.into()).await.map_err(|error| self.failure("write", path, error))?,
             }
         }
     }
@@ -96,7 +92,7 @@ impl Storage {
     /// Writes a file unless it exists, and returns whether it now has these bytes.
     ///
     /// If the answer to a write is lost, the write fails or its retry finds the file. So the contents decide.
-    pub async fn create(&self, path: &str, bytes: Vec<u8>) -> Result<bool, Failure> {
+    pub async fn create(&self, path: &str, bytes: Vec<u8>) -> Result<bool, Error> {
         match self.store.put_opts(&path.into(), bytes.clone().into(), PutMode::Create.into()).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::AlreadyExists { .. }) => self.holds(path, &bytes).await,
@@ -107,34 +103,27 @@ impl Storage {
                 self.write(path, &*bytes).await.map(|()| true)
             }
             Err(_) if self.holds(path, &bytes).await.is_ok_and(|holds| holds) => Ok(true),
-            Err(error) => {
-                let mut failure = self.failure("write", path, &error);
-                failure.message.push_str("; if the server has no conditional writes, set AWS_CONDITIONAL_PUT=disabled");
-                Err(failure)
-            }
+            Err(error) => Err(Error::ConditionalWrite(Box::new(self.failure("write", path, error)))),
         }
     }
 
-    async fn holds(&self, path: &str, bytes: &[u8]) -> Result<bool, Failure> {
-        let failed = |error: object_store::Error| self.failure("read", path, &error);
+    async fn holds(&self, path: &str, bytes: &[u8]) -> Result<bool, Error> {
+        let failed = |error: object_store::Error| self.failure("read", path, error);
         let file = self.store.get(&path.into()).await.map_err(failed)?;
         Ok(file.meta.size == bytes.len() as u64 && file.bytes().await.map_err(failed)? == bytes)
     }
 
-    pub async fn delete(&self, path: &str) -> Result<(), Failure> {
-        self.store.delete(&path.into()).await.map_err(|error| self.failure("delete", path, &error))
+    pub async fn delete(&self, path: &str) -> Result<(), Error> {
+        self.store.delete(&path.into()).await.map_err(|error| self.failure("delete", path, error))
     }
 
-    /// The failure for a file with wrong contents.
-    pub fn invalid(&self, path: &str, problem: impl Display) -> Failure {
-        Failure::new(ExitCode::No, "Invalid", format!("{}/{path}: {problem}", self.location))
+    /// The error for a file with wrong contents.
+    pub fn invalid(&self, path: &str, defect: Defect) -> Error {
+        Error::Invalid { file: format!("{}/{path}", self.location), defect }
     }
 
-    fn failure(&self, operation: &str, path: &str, error: &dyn Error) -> Failure {
-        // An HTTP error leaves out its cause, such as a refused connection or an unknown certificate.
-        let cause = std::iter::successors(error.source(), |&error| error.source()).last().map(ToString::to_string);
-        let cause = cause.filter(|cause| !error.to_string().contains(cause)).map(|cause| format!(": {cause}")).unwrap_or_default();
-        Failure::io(format!("cannot {operation} {}/{path}: {error}{cause}", self.location))
+    fn failure(&self, operation: &'static str, path: &str, error: impl std::error::Error + Send + Sync + 'static) -> Error {
+        Error::Storage { operation, file: format!("{}/{path}", self.location), cause: Box::new(error) }
     }
 }
 

@@ -1,7 +1,6 @@
-//! Helpers for commands that open a replica's data directory directly.
+//! Opens a replica's data directory.
 
-use pbft_command::failure::Failure;
-use pbft_process::ExitCode;
+use crate::error::Error;
 use pbft_storage::{ChunkFiles, FileDisk, LockError};
 use std::path::{Path, PathBuf};
 
@@ -11,24 +10,15 @@ pub fn data_directory(given: &Path) -> PathBuf {
     if inside.is_dir() { inside } else { given.to_owned() }
 }
 
-/// Converts an error from locking a data directory to a failure.
-pub fn lock_failure(error: LockError) -> Failure {
-    let code = if matches!(error, LockError::Locked { .. }) { "Locked" } else { "Io" };
-    Failure::new(ExitCode::Io, code, error)
-}
-
 /// Opens the data directory of a stopped replica read-only.
-pub fn open_to_read(given: &Path) -> Result<FileDisk, Failure> {
+pub fn open_to_read(given: &Path) -> Result<FileDisk, Error> {
     FileDisk::open_to_read(&data_directory(given)).map_err(|error| match error {
-        LockError::Locked { directory } => {
-            let message = format!("{} is in use: stop the replica, or give a copy of the directory", directory.display());
-            Failure::new(ExitCode::Io, "Locked", message)
-        }
-        error => Failure::io(error),
+        LockError::Locked { directory } => Error::Running(directory),
+        error => error.into(),
     })
 }
 
-/// Opens the chunk files of a directory that only this command uses, to unpack a large state into it.
-pub fn chunk_files(directory: &Path) -> Result<Option<ChunkFiles>, Failure> {
-    ChunkFiles::open(&FileDisk::open_unlocked(directory).map_err(Failure::io)?).map_err(Failure::io)
+/// Opens the chunk files of a directory that only the caller uses, to unpack a large state into it.
+pub fn chunk_files(directory: &Path) -> Result<Option<ChunkFiles>, Error> {
+    Ok(ChunkFiles::open(&FileDisk::open_unlocked(directory)?)?)
 }

@@ -1,12 +1,11 @@
 //! `pbft backup list`, `check` and `fetch`, which only read a repository.
 
+use crate::commands::fetch_options::{FetchOptions, run_fetch};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
-use pbft_backup::{Description, FetchOptions, Repository, scratch_directory};
+use pbft_backup::{Description, Repository};
 use pbft_command::client_home::{parse_time, run_until_interrupted};
 use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_table, print_text};
-use pbft_files::paths::rename;
-use pbft_files::{duration, parent_directory};
+use pbft_command::output::{FormatOption, escape_path, print_table, print_text, print_warning};
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::path::PathBuf;
@@ -72,6 +71,10 @@ struct Found {
 }
 
 impl Options {
+    fn open(&self) -> Result<Repository<'_>, Failure> {
+        Ok(Repository::open(&self.repository, &print_warning)?)
+    }
+
     fn report(&self, backup: Result<Description, Failure>, verdict: &str) -> ExitCode {
         self.output.format.end(backup.map(|backup| (Found { ok: true, backup }, ExitCode::Yes)), |Found { backup, .. }| {
             print_text(&format!(
@@ -86,7 +89,7 @@ impl Options {
 
 impl List {
     pub fn run(self) -> ExitCode {
-        let backups = run_until_interrupted(async { Repository::open(&self.options.repository)?.backups().await });
+        let backups = run_until_interrupted(async { Ok(self.options.open()?.backups().await?) });
         let row = |Description { number, cluster_id, time, last_sequence, current, encrypted }: &Description| {
             let [current, encrypted] = [*current, *encrypted].map(|holds| if holds { "yes" } else { "no" }.to_owned());
             [
@@ -113,29 +116,13 @@ impl Check {
     }
 
     async fn check(&self) -> Result<Description, Failure> {
-        let repository = Repository::open(&self.options.repository)?;
-        // A time far in the future is a wrong clock's, and would hide a stopped timer.
-        let is_recent = |backup: &Description| backup.time.elapsed().unwrap_or_else(|ahead| ahead.duration()) <= self.max_age;
-        let Some(backup) = repository.backups().await?.into_iter().rfind(|backup| backup.current).filter(is_recent) else {
-            let (location, age) = (self.options.repository.display(), duration::display(self.max_age));
-            let message = format!("{location} has no current backup from the last {age}: check the timer and its log");
-            return Err(Failure::new(ExitCode::No, "StaleBackup", message));
-        };
-        repository.check_all(self.read_data).await.map(|()| backup)
+        Ok(self.options.open()?.check(self.max_age, self.read_data).await?)
     }
 }
 
 impl Fetch {
     pub fn run(self) -> ExitCode {
-        self.options.report(self.fetch(), &format!("is now unencrypted in {}", escape_path(&self.directory)))
-    }
-
-    fn fetch(&self) -> Result<Description, Failure> {
-        if self.directory.exists() {
-            return Err(Failure::new(ExitCode::Io, "Exists", format!("{} exists: choose another name", self.directory.display())));
-        }
-        let unfinished = scratch_directory(parent_directory(&self.directory))?;
-        let backup = self.fetch.fetch_into(&self.options.repository, None, unfinished.path())?;
-        Ok(rename(unfinished.path(), &self.directory).map(|()| backup)?)
+        let fetched = run_fetch(self.fetch.select(None).to_directory(&self.options.repository, &self.directory));
+        self.options.report(fetched, &format!("is now unencrypted in {}", escape_path(&self.directory)))
     }
 }

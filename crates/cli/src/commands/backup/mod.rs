@@ -1,14 +1,9 @@
 //! `pbft backup`: the commands for a repository that a timer fills with backups.
 
 mod inspect;
-mod metrics;
 mod run;
-mod staging;
 
 use pbft_process::ExitCode;
-
-/// The default staging directory, in the replica's home.
-pub const STAGING_DIRECTORY: &str = "backup-staging";
 
 /// Keep scheduled backups in a directory or in S3-compatible storage.
 ///

@@ -1,22 +1,15 @@
 //! `pbft backup run`: saves a backup, verifies it, stores it in a repository and removes the expired ones.
 
-use super::STAGING_DIRECTORY;
-use super::metrics;
-use super::staging::Staging;
-use crate::commands::snapshot::{invalid, open, save};
+use crate::commands::snapshot::{built_in_service, replica_in};
 use indicatif::HumanBytes;
-use pbft_backup::{Description, Recipient, Repository, Retention};
-use pbft_command::client_home::{read_genesis, run_until_interrupted};
+use pbft_backup::{Description, Recipient, Repository, Retention, STAGING_DIRECTORY, Staging, Stored, with_metrics};
+use pbft_command::client_home::run_until_interrupted;
 use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text};
-use pbft_message::{Authenticator, Genesis};
+use pbft_command::output::{FormatOption, print_text, print_warning};
 use pbft_process::ExitCode;
-use pbft_replica::verify_backup;
 use serde::Serialize;
-use std::net::{SocketAddr, ToSocketAddrs};
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::SystemTime;
+use std::net::ToSocketAddrs;
+use std::path::PathBuf;
 
 /// Back up a running replica to a repository. Run it from a timer.
 ///
@@ -40,8 +33,12 @@ pub struct Run {
     /// Store the backup without encryption, so that whoever can read the repository can read all data.
     #[arg(long, env = "PBFT_BACKUP_UNENCRYPTED")]
     unencrypted: bool,
-    #[command(flatten)]
-    retention: Retention,
+    /// Keep this many of the newest backups.
+    #[arg(long, env = "PBFT_BACKUP_KEEP", value_name = "N", default_value_t = 24, value_parser = clap::value_parser!(u16).range(1..))]
+    keep: u16,
+    /// Also keep the last backup of each of this many days (UTC). Days without a backup do not count.
+    #[arg(long, env = "PBFT_BACKUP_KEEP_DAILY", value_name = "N", default_value_t = 30)]
+    keep_daily: u16,
     /// The directory for an unencrypted copy of the last backup. The default is backup-staging in the home.
     #[arg(long, env = "PBFT_BACKUP_STAGING", value_name = "DIR")]
     staging: Option<PathBuf>,
@@ -78,14 +75,11 @@ impl Run {
     }
 
     fn back_up_and_report(&self) -> Result<Output, Failure> {
-        let Some(file) = &self.metrics_file else { return self.back_up() };
-        if !file.exists() {
-            // A first run that hangs or is killed must raise an alert too. An error here recurs below.
-            let _ = metrics::write(file, None);
-        }
-        let result = self.back_up();
-        let reported = metrics::write(file, result.as_ref().ok().map(|output| output.backup.time));
-        result.and_then(|output| reported.map(|()| output))
+        let Stored { backup, uploaded_bytes, removed } = match &self.metrics_file {
+            Some(file) => with_metrics(file, || self.back_up())?,
+            None => self.back_up()?,
+        };
+        Ok(Output { ok: true, backup, uploaded_bytes, removed })
     }
 
     /// The argument parser would print a secret key that was given by mistake, and its errors would not reach the metrics.
@@ -97,72 +91,20 @@ impl Run {
                  it without encryption, give --unencrypted or PBFT_BACKUP_UNENCRYPTED=true",
             )),
             (false, true) => Err(usage("a recipient and --unencrypted contradict each other: remove one, or its variable")),
-            _ => self
-                .recipient
-                .iter()
-                .map(|text| text.parse().map_err(|problem| Failure::new(ExitCode::Usage, "Usage", problem)))
-                .collect(),
+            _ => self.recipient.iter().map(|text| Ok(text.parse::<Recipient>()?)).collect(),
         }
     }
 
-    fn back_up(&self) -> Result<Output, Failure> {
+    fn back_up(&self) -> Result<Stored, Failure> {
         let recipients = self.recipients()?;
-        let genesis = Arc::new(read_genesis(&self.home.join("genesis.toml"))?);
-        let repository = Repository::create(&self.repository)?;
+        let mut replica = replica_in(&self.home, None)?;
+        let repository = Repository::create(&self.repository, &print_warning)?;
         let staging = self.staging.clone().unwrap_or_else(|| self.home.join(STAGING_DIRECTORY));
-        let staging = Staging::lock(&staging, genesis.cluster_id())?;
+        let staging = Staging::lock(&staging, replica.genesis.cluster_id())?;
         let http = self.http.as_ref().map(ToSocketAddrs::to_socket_addrs).transpose();
-        let http = http.map_err(|error| Failure::configuration(format!("--http: {error}")))?.into_iter().flatten().min();
-        let backup = staging.update(&self.home, || self.stage(&staging.directory, &genesis, http))?;
-        run_until_interrupted(self.store(&repository, backup, &staging.directory, &recipients))
-    }
-
-    /// Saves and verifies a backup, which has no number yet.
-    fn stage(&self, directory: &Path, genesis: &Arc<Genesis>, http: Option<SocketAddr>) -> Result<Description, Failure> {
-        let time = SystemTime::now();
-        let current = save(&self.home, directory, http)?.current;
-        let contents = verify_backup(open(directory)?, &Authenticator::new(genesis.clone())).map_err(invalid)?;
-        Ok(Description {
-            number: 0,
-            cluster_id: genesis.cluster_id(),
-            time,
-            last_sequence: contents.last_sequence().0,
-            current,
-            encrypted: !self.recipient.is_empty(),
-        })
-    }
-
-    /// A backup that is not current never displaces another, and is stored only if it reaches further than all.
-    async fn store(
-        &self,
-        repository: &Repository,
-        mut backup: Description,
-        directory: &Path,
-        recipients: &[Recipient],
-    ) -> Result<Output, Failure> {
-        let stale = |fate: String| {
-            let message = format!("the backup may lack acknowledged writes; {fate}. Check the replica with pbft doctor");
-            Err(Failure::new(ExitCode::No, "StaleBackup", message))
-        };
-        let mut backups = repository.backups().await?;
-        if !backup.encrypted && backups.last().is_some_and(|newest| newest.encrypted) {
-            return Err(Failure::configuration("the repository is encrypted: give --recipient, or use another repository"));
-        }
-        let reached = backups.iter().rfind(|earlier| earlier.cluster_id == backup.cluster_id).map(|earlier| earlier.last_sequence);
-        if reached.is_some_and(|reached| reached > backup.last_sequence || (reached == backup.last_sequence && !backup.current)) {
-            return stale("it holds nothing new, and was not stored".to_owned());
-        }
-        backup.number = repository.next_number().await?;
-        let added = repository.add(backup.clone(), directory, &self.home, recipients).await;
-        if added.is_err() && backups.last().is_some_and(|newest| newest.current) && !self.retention.expired(&backups).is_empty() {
-            // A shorter retention must be able to free a full repository. The first error is the one to report.
-            let _ = repository.prune(&backups, self.retention).await;
-        }
-        let uploaded_bytes = added?;
-        if !backup.current {
-            return stale(format!("it was stored as number {}, {}", backup.number, backup.protection()));
-        }
-        backups.push(backup.clone());
-        Ok(Output { ok: true, backup, uploaded_bytes, removed: repository.prune(&backups, self.retention).await? })
+        replica.http = http.map_err(|error| Failure::configuration(format!("--http: {error}")))?.into_iter().flatten().min();
+        let staged = staging.update(&replica, built_in_service, &print_warning)?;
+        let retention = Retention { keep: self.keep, keep_daily: self.keep_daily };
+        run_until_interrupted(async { Ok(repository.store(staged, &recipients, retention).await?) })
     }
 }

@@ -1,10 +1,10 @@
 //! `pbft journal dump`: prints a journal's records as JSON lines.
 
-use super::read::read;
 use super::record;
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, record_write_error};
 use pbft_process::ExitCode;
+use pbft_recovery::journal::read;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;
 
@@ -28,7 +28,7 @@ impl Dump {
         match read {
             Ok(Ok(_)) => ExitCode::Yes,
             Ok(Err(damage)) => Format::Table.fail(&Failure::new(ExitCode::No, "Damaged", damage.reason)),
-            Err(failure) => Format::Table.fail(&failure),
+            Err(error) => Format::Table.fail(&error.into()),
         }
     }
 }

@@ -1,7 +1,6 @@
 //! `pbft journal`: read-only inspection of a stopped replica's journal.
 
 mod dump;
-mod read;
 mod record;
 mod verify;
 

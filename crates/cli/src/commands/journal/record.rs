@@ -6,23 +6,6 @@ use pbft_protocol::agreement::Record;
 use pbft_storage::Location;
 use serde_json::{Map, Value, json};
 
-/// The view that a record refers to, if any.
-pub fn view(record: &Record) -> Option<View> {
-    match record {
-        Record::Opened(view) => Some(*view),
-        Record::PrePrepare(header) => Some(header.view),
-        Record::Prepare(prepare) => Some(prepare.view),
-        Record::Prepared(certificate) => Some(certificate.view),
-        Record::Commit(commit) => Some(commit.view),
-        Record::Committed(certificate) => Some(certificate.view),
-        Record::ViewChange(change) => Some(change.view),
-        Record::NewView(new_view) => Some(new_view.view),
-        Record::Body(_) | Record::Checkpoint(_) | Record::Stable(_) | Record::Evidence(_) => None,
-        Record::Halted(_) | Record::FastPath | Record::Learner | Record::Repair | Record::Repaired => None,
-        Record::HandOff(_) | Record::PastEvidence(..) => None,
-    }
-}
-
 /// A record as one JSON object with its location, kind and fields.
 pub fn line(location: Location<'_>, record: &Record) -> Value {
     let (kind, fields) = fields(record);

@@ -1,16 +1,12 @@
 //! `pbft journal verify`: checks a journal for damage and summarises it.
 
-use super::read::{Damage, read};
-use super::record;
-use crate::commands::data::open_to_read;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_process::ExitCode;
-use pbft_replica::NeededSnapshot;
-use pbft_storage::{Inspection, SnapshotError, TornTail};
+use pbft_recovery::journal::{Damage, Report, verify};
+use pbft_storage::{Inspection, TornTail};
 use serde::Serialize;
-use std::io::ErrorKind;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -75,32 +71,11 @@ impl Verify {
     }
 
     fn verify(&self) -> Result<Output, Failure> {
-        let (mut records, mut newest_view, mut needed) = (0u64, None, NeededSnapshot::default());
-        let read = read(&self.directory, |_, record| {
-            records = records.saturating_add(1);
-            needed.read(record);
-            newest_view = newest_view.max(record::view(record).map(|view| view.0));
-        })?;
-        let (content, damage) = match read {
-            Ok(journal) => {
-                let damage = needed.check(open_to_read(&self.directory)?, &journal).err().map(snapshot_damage).transpose()?;
-                (Some(journal.into()), damage)
-            }
-            Err(damage) => (None, Some(damage)),
-        };
+        let Report { records, newest_view, journal, damage } = verify(&self.directory)?;
+        let newest_view = newest_view.map(|view| view.0);
+        let content = journal.map(Content::from);
         Ok(Output { ok: damage.is_none(), records, newest_view, content, damage })
     }
-}
-
-fn snapshot_damage(error: SnapshotError) -> Result<Damage, Failure> {
-    let (file, offset) = match &error {
-        SnapshotError::Damaged { file, offset, .. } => (file, Some(*offset)),
-        SnapshotError::Foreign { file, .. } => (file, None),
-        SnapshotError::Disk(missing) if missing.source.kind() == ErrorKind::NotFound => (&missing.file, None),
-        SnapshotError::Format { .. } => return Err(Failure::new(ExitCode::Configuration, "Format", error)),
-        _ => return Err(Failure::io(error)),
-    };
-    Ok(Damage { file: file.clone(), offset, reason: error.to_string() })
 }
 
 fn show(output: &Output) {

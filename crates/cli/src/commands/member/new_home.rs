@@ -1,8 +1,8 @@
 //! Creates the home of a restored replica, in the place of what is left of its old one.
 
 use super::mounted::{self, ADMISSION_FILE};
-use crate::commands::backup::STAGING_DIRECTORY;
 use crate::commands::join::print_set_aside;
+use pbft_backup::STAGING_DIRECTORY;
 use pbft_ceremony::ClusterFile;
 use pbft_ceremony::draft::finalised;
 use pbft_ceremony::join::HomeFiles;

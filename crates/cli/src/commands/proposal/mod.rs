@@ -3,7 +3,6 @@
 mod posted;
 mod shown;
 
-use super::recover::write_successor;
 use crate::outcome::report;
 use crate::session::with_session;
 use pbft_changes::{Proposal, Review, Subject};
@@ -15,6 +14,7 @@ use pbft_crypto::Digest;
 use pbft_files::parent_directory;
 use pbft_options::{find_names, home_names};
 use pbft_process::ExitCode;
+use pbft_recovery::successor::write_genesis;
 use posted::{Approve, Export, Withdraw, as_id};
 use serde::Serialize;
 use shown::Shown;
@@ -172,7 +172,7 @@ impl Submit {
     fn succeed(&self, proposal: &Proposal) -> Result<Succeeded, Failure> {
         let chain = proposal.chain(&known_chain(None, Some(&self.client.home))?, &print_warning)?;
         let folder = self.files.first().map_or(Path::new("."), |file| parent_directory(file));
-        let (genesis, cluster_id) = write_successor(proposal, &chain, folder).or_else(|failure| {
+        let (genesis, cluster_id) = write_genesis(proposal, &chain, folder).map_err(Failure::from).or_else(|failure| {
             // An earlier run may have written the same genesis.
             let file = folder.join("genesis.toml");
             match (&proposal.subject, failure.code) {

@@ -3,7 +3,7 @@
 use pbft_command::client_home::{find_genesis, local_chain};
 use pbft_command::failure::Failure;
 use pbft_files::parent_directory;
-use pbft_message::{Chain, Epoch, HandOff, InvalidReceipt, Receipt, Verified};
+use pbft_message::{Chain, Epoch, InvalidReceipt, Receipt, Verified};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -45,19 +45,6 @@ impl Trust {
 
     pub const fn known(&self) -> &Chain {
         &self.known
-    }
-
-    /// Refuses a backup whose hand-offs end in an epoch that is not trusted, or contradict the known ones.
-    pub fn check_backup(&self, hand_offs: &[HandOff]) -> Result<(), String> {
-        self.known.extend(hand_offs).map_err(|error| error.to_string())?;
-        let (epoch, required) = (hand_offs.len() as u64, self.min_epoch().0);
-        if epoch >= required {
-            return Ok(());
-        }
-        Err(format!(
-            "the backup was certified in epoch {epoch}, but at least epoch {required} is required, because retired keys could have \
-             forged it. Use a newer backup, or give --min-epoch {epoch} if you have had this one since before they were retired"
-        ))
     }
 
     fn min_epoch(&self) -> Epoch {

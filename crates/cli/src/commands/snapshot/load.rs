@@ -1,21 +1,22 @@
 //! `pbft snapshot load`: copies the keys and values in a lost cluster's snapshot into another cluster.
 
-use super::backup_file::{invalid, open, untrusted};
-use crate::commands::data::chunk_files;
+use crate::commands::fetch_options::FetchOptions;
 use crate::commands::import::copy_failure;
 use crate::commands::kv::{require_data_access, store_failure};
 use crate::commands::receipt::Trust;
 use futures_util::future::try_join_all;
-use pbft_backup::FetchOptions;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_stderr, print_text};
+use pbft_files::TemporaryDirectory;
 use pbft_gateway::import::{CopyCheck, Protection, login_for_copy};
 use pbft_kv::{Retries, Store, Waves};
-use pbft_message::{Authenticator, Blob, Configuration, Genesis, ServiceParameters};
+use pbft_message::{Authenticator, Blob, Configuration, Epoch, Genesis, ServiceParameters};
 use pbft_process::ExitCode;
 use pbft_protocol::execution::saved_hand_offs;
 use pbft_protocol::service::{OnDisk, Service};
+use pbft_recovery::data::chunk_files;
+use pbft_recovery::snapshot::{check_epoch, open};
 use pbft_replica::replay_backup;
 use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, Interval, Invocation, KeyRange, KeyValueStore, KvResult, Login,
@@ -90,7 +91,8 @@ impl Load {
     fn load(&self) -> Result<Output, Failure> {
         let trust = Trust::read(Some(&self.genesis), Some(&self.client.home), self.min_epoch)?;
         let lost = trust.known().head().genesis();
-        let scratch = tempfile::tempdir().map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
+        let scratch = TemporaryDirectory::create(&std::env::temp_dir());
+        let scratch = scratch.map_err(|error| Failure::io(format!("cannot create a directory in TMPDIR: {error}")))?;
         let store = self.store(&trust, chunk_files(scratch.path())?.as_ref())?;
         if store.has_permanent_records() && !self.without_register {
             let message = "the backup has an append-only range or joint writes, and this command copies neither their authors nor the \
@@ -153,13 +155,13 @@ impl Load {
         if lost.service.name != "kv" {
             return Err(wrong_service(&lost.service.name));
         }
-        let backup = self.fetch.fetch(&self.file, lost.cluster_id(), &std::env::temp_dir())?;
+        let backup = self.fetch.local(&self.file, lost.cluster_id(), &std::env::temp_dir())?;
         // The batches must run under the lost cluster's exact limits, or operations that it refused would succeed.
-        let file = open(backup.path())?.unpacking_into(files);
-        trust.check_backup(&saved_hand_offs(file.header())).map_err(untrusted)?;
+        let file = open(backup.as_ref())?.unpacking_into(files);
+        check_epoch(&saved_hand_offs(file.header()), trust.known(), self.min_epoch.map(Epoch))?;
         let authenticator = Authenticator::new(lost.clone()).with_chain(trust.known().clone());
         let replayed = replay_backup(file, KeyValueStore::new(&lost.service), &authenticator);
-        let state = replayed.map_err(invalid)?.snapshot();
+        let state = replayed.map_err(pbft_recovery::Error::from)?.snapshot();
         let chunks = (0..state.chunk_count()).map(|index| state.handle(index)).collect();
         drop(state);
         let mut store = paging_store(&lost.service);

@@ -1,15 +1,11 @@
 //! `pbft snapshot`: saves, verifies and restores backups of a replica's state.
 
-mod backup_file;
-mod destination;
-mod freshness;
 mod load;
 mod restore;
 mod save;
 mod verify;
 
-pub use backup_file::{failure, invalid, is_backup_directory, open};
-pub use save::save;
+pub use save::{built_in_service, replica_in};
 
 use pbft_process::ExitCode;
 

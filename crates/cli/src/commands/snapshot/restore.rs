@@ -1,16 +1,11 @@
 //! `pbft snapshot restore`: installs a verified snapshot in a stopped replica's data directory.
 
-use super::backup_file::{Extent, failure, invalid, open};
-use crate::commands::data::lock_failure;
-use pbft_backup::FetchOptions;
+use crate::commands::fetch_options::FetchOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, print_text};
-use pbft_files::paths::make_folder;
-use pbft_message::Authenticator;
 use pbft_node::Home;
 use pbft_process::ExitCode;
-use pbft_replica::{RestoredInto, restore_backup, verify_backup};
-use pbft_storage::{FileDisk, Journal};
+use pbft_recovery::snapshot::{Extent, Restored, restore};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -44,18 +39,9 @@ impl Restore {
 
     fn restore(&self) -> Result<Output, Failure> {
         let home = Home::load(&self.home)?;
-        let authenticator = Authenticator::new(home.genesis.clone());
-        let backup = self.fetch.fetch(&self.file, home.genesis.cluster_id(), &self.home)?;
-        let contents = verify_backup(open(backup.path())?, &authenticator).map_err(invalid)?;
-        let data = home.data();
-        make_folder(&data)?;
-        let disk = FileDisk::open(&data).map_err(lock_failure)?;
-        let identity = home.data_identity()?;
-        // The journal of a replica that has never started is not bound to a cluster yet.
-        Journal::bind(disk.share(), &identity).map_err(Failure::io)?;
-        let into = restore_backup((disk.share(), disk), &identity, open(backup.path())?, &contents).map_err(failure)?;
-        let learner = into == RestoredInto::NoJournal;
-        Ok(Output { ok: true, replica: home.config.replica.0, extent: Extent::of(&contents), learner })
+        let backup = self.fetch.local(&self.file, home.genesis.cluster_id(), &self.home)?;
+        let Restored { extent, is_learner } = restore(backup.as_ref(), &home)?;
+        Ok(Output { ok: true, replica: home.config.replica.0, extent, learner: is_learner })
     }
 }
 

@@ -1,14 +1,13 @@
 //! `pbft snapshot verify`: checks a snapshot file offline against a genesis.
 
-use super::backup_file::{Extent, invalid, open, untrusted};
+use crate::commands::fetch_options::FetchOptions;
 use crate::commands::receipt::Trust;
-use pbft_backup::FetchOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, print_text};
 use pbft_crypto::Digest;
-use pbft_message::Authenticator;
+use pbft_message::Epoch;
 use pbft_process::ExitCode;
-use pbft_replica::verify_backup;
+use pbft_recovery::snapshot::{Extent, Verified, verify};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -52,13 +51,9 @@ impl Verify {
 
     fn verify(&self) -> Result<Output, Failure> {
         let trust = Trust::read(Some(&self.genesis), None, self.min_epoch)?;
-        let genesis = trust.known().head().genesis().clone();
-        let cluster_id = genesis.cluster_id();
-        let backup = self.fetch.fetch(&self.file, cluster_id, &std::env::temp_dir())?;
-        let contents = verify_backup(open(backup.path())?, &Authenticator::new(genesis)).map_err(invalid)?;
-        trust.check_backup(contents.hand_offs()).map_err(untrusted)?;
-        let signers =
-            contents.certificate().into_iter().flat_map(|stable| &stable.checkpoints).map(|(signer, _)| signer.0).collect();
-        Ok(Output { ok: true, cluster_id, extent: Extent::of(&contents), signers })
+        let cluster_id = trust.known().cluster_id();
+        let backup = self.fetch.local(&self.file, cluster_id, &std::env::temp_dir())?;
+        let Verified { extent, signers } = verify(backup.as_ref(), trust.known(), self.min_epoch.map(Epoch))?;
+        Ok(Output { ok: true, cluster_id, extent, signers: signers.iter().map(|signer| signer.0).collect() })
     }
 }

@@ -1,14 +1,11 @@
-//! The file or directory that `pbft snapshot save` writes.
+//! The file or directory to which a backup is saved.
 
-use super::backup_file::{failure, try_open};
-use crate::commands::data::lock_failure;
-use pbft_command::failure::Failure;
+use super::backup_file::try_open;
+use crate::error::Error;
 use pbft_crypto::Digest;
-use pbft_files::paths::PathError;
-use pbft_files::paths::make_folder;
+use pbft_files::paths::{PathError, make_folder};
 use pbft_files::{Kind, Output, is_stream, parent_directory};
-use pbft_process::ExitCode;
-use pbft_replica::{BACKUP_FILE, Backup};
+use pbft_replica::{BACKUP_FILE, Backup, BackupError};
 use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, SnapshotError, is_segment};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -34,8 +31,8 @@ enum Place {
 impl Destination {
     /// Opens a directory if `path` is one or ends with a slash, and otherwise a file. Fails if `path` holds anything but an earlier
     /// backup of the same `cluster`.
-    pub fn open(path: &Path, cluster: Digest) -> Result<Self, Failure> {
-        let refused = |cause| Err(Failure::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
+    pub fn open(path: &Path, cluster: Digest) -> Result<Self, Error> {
+        let refused = |cause| Err(Error::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
         // A backup is not written sequentially.
         if is_stream(path) {
             return refused("a backup must be a regular file, not a pipe, a device or standard output");
@@ -56,43 +53,38 @@ impl Destination {
         }
         reach_of_earlier(path, cluster)?;
         make_folder(path)?;
-        let place = Place::Directory(FileDisk::open(path).map_err(lock_failure)?);
+        let place = Place::Directory(FileDisk::open(path)?);
         Ok(Self { path: path.to_owned(), cluster, place })
     }
 
     /// Writes the backup durably, and returns the number of bytes copied. Fails if the earlier backup reaches further.
-    pub fn write(self, backup: &Backup) -> Result<u64, Failure> {
+    pub fn write(self, backup: &Backup) -> Result<u64, Error> {
         let check = || check_loses_nothing(&self.path, self.cluster, backup);
         match self.place {
             Place::File(mut file) => {
-                backup.write(&mut file, "backup").map_err(failure)?;
+                backup.write(&mut file, "backup")?;
                 // A file has no lock, so another save may have replaced it meanwhile.
                 check()?;
                 file.commit()
             }
             Place::Directory(mut directory) => {
                 check()?;
-                backup.write_directory(&mut directory).map_err(failure)
+                Ok(backup.write_directory(&mut directory)?)
             }
         }
     }
 }
 
-fn check_loses_nothing(path: &Path, cluster: Digest, backup: &Backup) -> Result<(), Failure> {
+fn check_loses_nothing(path: &Path, cluster: Digest, backup: &Backup) -> Result<(), Error> {
     let (earlier, offered) = (reach_of_earlier(path, cluster)?, backup.contents().last_sequence().0);
     if earlier <= offered {
         return Ok(());
     }
-    let message = format!(
-        "{} holds a backup up to sequence number {earlier}, and this replica has only reached {offered}. Nothing was changed: \
-         save another replica, or choose another name",
-        path.display()
-    );
-    Err(Failure::new(ExitCode::No, "NotNewer", message))
+    Err(Error::NotNewer { path: path.to_owned(), earlier, offered })
 }
 
 /// The last sequence number of the backup at `path`, or 0 if there is none that can be opened. Fails if it is another cluster's.
-fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Failure> {
+fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Error> {
     let file = if path.is_dir() { path.join(BACKUP_FILE) } else { path.to_owned() };
     if !file.metadata().is_ok_and(|metadata| metadata.len() > 0) {
         return Ok(0);
@@ -100,11 +92,11 @@ fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Failure> {
     let mut earlier = match try_open(path)? {
         Ok(earlier) => earlier,
         Err(SnapshotError::Damaged { .. }) => return Ok(0),
-        Err(error) => return Err(failure(error.into())),
+        Err(error) => return Err(BackupError::from(error).into()),
     };
     if earlier.identity().cluster != cluster {
         let cause = "it holds the backup of another cluster; choose another name";
-        return Err(Failure::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
+        return Err(Error::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
     }
     Ok(earlier.sequence().saturating_add(earlier.take_attachments().len() as u64))
 }
@@ -126,7 +118,7 @@ pub struct PendingFile {
 
 impl PendingFile {
     /// Makes the backup durable under its name, and returns its size.
-    fn commit(self) -> Result<u64, Failure> {
+    fn commit(self) -> Result<u64, Error> {
         let size = self.output.file().metadata().map(|metadata| metadata.len());
         Ok(self.output.commit().and(size).map_err(|error| PathError::write(&self.path, error))?)
     }

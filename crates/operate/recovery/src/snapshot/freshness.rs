@@ -14,18 +14,30 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const REPORT_DELAY: Duration = Duration::from_millis(200);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The replica to back up. It may be running or stopped.
+#[derive(Clone, Debug)]
+pub struct Replica<'a> {
+    /// Its home. The keys are not read.
+    pub home: &'a Path,
+    /// The genesis of its cluster.
+    pub genesis: Arc<Genesis>,
+    /// Its HTTP address, if that differs from the one in `config.toml`.
+    pub http: Option<SocketAddr>,
+    /// Its `listen` address, if that differs from the one in `config.toml`. The HTTP port follows it by default.
+    pub listen: Option<SocketAddr>,
+}
+
 /// Returns a sequence number that covers every request acknowledged before the call, or the reason why none is known. Waits
 /// briefly for the replica to execute it.
-pub fn acknowledged_sequence(home: &Path, http: Option<SocketAddr>, genesis: &Arc<Genesis>) -> Result<SequenceNumber, String> {
+pub fn acknowledged_sequence(replica: &Replica) -> Result<SequenceNumber, String> {
     let started = Instant::now();
-    let mut config = Home::read_config(home).map_err(|error| error.to_string())?;
-    // The HTTP port follows this address by default.
-    config.listen = std::env::var("PBFT_LISTEN").ok().and_then(|listen| listen.parse().ok()).unwrap_or(config.listen);
-    let address = http.unwrap_or_else(|| config.http_address());
+    let mut config = Home::read_config(replica.home).map_err(|error| error.to_string())?;
+    config.listen = replica.listen.unwrap_or(config.listen);
+    let address = replica.http.unwrap_or_else(|| config.http_address());
     // Peers report periodically, so one that is heard after this interval has reported since the start.
     let interval = config.timing.status.max(Timing::default().idle_status).saturating_add(REPORT_DELAY);
     let hand_offs = local_report(address).map(|local| local.hand_offs).unwrap_or_default();
-    let chain = Chain::new(genesis.clone()).extend(&hand_offs).map_err(|error| error.to_string())?;
+    let chain = Chain::new(replica.genesis.clone()).extend(&hand_offs).map_err(|error| error.to_string())?;
     let mut acknowledged = None;
     loop {
         let since_interval = started.elapsed().saturating_sub(interval);

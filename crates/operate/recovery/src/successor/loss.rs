@@ -1,16 +1,17 @@
 //! Describes what a recovery may have lost, and what each source has contributed to that verdict.
 
-use pbft_command::output::escape_path;
+use pbft_process::escape;
 use pbft_replica::{Doubt, Loss};
 use serde::Serialize;
 use std::path::PathBuf;
 
 /// One source of a recovery.
-#[derive(Default, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Source {
+    /// The path as it was given.
     pub path: PathBuf,
     #[serde(skip)]
-    pub has_journal: bool,
+    pub(super) has_journal: bool,
     /// Whether its journal counts toward `journals`. A backup never does.
     pub counted: bool,
     /// The reason why its journal does not count.
@@ -20,12 +21,13 @@ pub struct Source {
 }
 
 impl Source {
-    pub fn judge(&mut self, doubt: Option<Doubt>) {
+    pub(super) fn judge(&mut self, doubt: Option<Doubt>) {
         (self.counted, self.reason) = (doubt.is_none(), doubt.map(|doubt| doubt.to_string()));
     }
 }
 
-pub fn describe(loss: &Loss, sources: &[Source]) -> Vec<String> {
+/// The lines that tell an operator what may be lost, and which of the `sources` do not count.
+pub fn describe_loss(loss: &Loss, sources: &[Source]) -> Vec<String> {
     let Loss { recovered, prepared_only, highest_seen, .. } = *loss;
     let mut lines = Vec::new();
     if prepared_only > 0 {
@@ -37,7 +39,8 @@ pub fn describe(loss: &Loss, sources: &[Source]) -> Vec<String> {
         ));
     }
     lines.push(verdict(loss));
-    let uncounted = |source: &Source| Some(format!("{} does not count: {}.", escape_path(&source.path), source.reason.as_ref()?));
+    let uncounted =
+        |source: &Source| Some(format!("{} does not count: {}.", escape(&source.path.to_string_lossy()), source.reason.as_ref()?));
     lines.extend(sources.iter().filter_map(uncounted));
     lines
 }

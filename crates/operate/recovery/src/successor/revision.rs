@@ -5,7 +5,11 @@
 //! the time of its recovery in microseconds, and no store issues a million revisions per second. Every store's revision therefore
 //! stays below the clock, and the next recovery starts above it. The numbers remain below 2^53 until the year 2255.
 
-use pbft_command::failure::Failure;
+use super::plan::Recovered;
+use crate::error::Error;
+use pbft_protocol::service::Service;
+use pbft_services::kv::KeyValueStore;
+use std::any::Any;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The least jump if the clock cannot be trusted.
@@ -15,24 +19,47 @@ const MAX_CLOCK: u64 = 1 << 53;
 /// etcd's API has signed revisions. Half of their range is left for the successor's writes.
 const MAX_START: u64 = 1 << 62;
 
+/// The jump of a store's revision.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RaisedRevision {
+    /// The last recovered revision.
+    pub last: u64,
+    /// The revision at which the successor starts.
+    pub first: u64,
+    /// The reason why the successor may issue revisions that were issued before.
+    pub warning: Option<&'static str>,
+}
+
+/// Raises the revision of a recovered key-value store to the current time in microseconds, or else by exactly `margin`.
+/// Returns `None` for any other service.
+pub fn raise_revision(recovered: &mut Recovered<Box<dyn Service>>, margin: Option<u64>) -> Result<Option<RaisedRevision>, Error> {
+    let time = recovered.salvaged.time;
+    let service: &mut dyn Any = &mut **recovered.service_mut();
+    let Some(store) = service.downcast_mut::<KeyValueStore>() else { return Ok(None) };
+    let last = store.revision();
+    let Start { revision, warning } = choose(LostStore { revision: last, time }, margin, now())?;
+    store.skip_revisions(revision.saturating_sub(last));
+    Ok(Some(RaisedRevision { last, first: revision, warning }))
+}
+
 /// The newest recovered state of the lost store.
 #[derive(Clone, Copy, Debug)]
-pub struct LostStore {
-    pub revision: u64,
+struct LostStore {
+    revision: u64,
     /// The cluster's agreed time, in microseconds since 1970.
-    pub time: u64,
+    time: u64,
 }
 
 /// A successor's first revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Start {
-    pub revision: u64,
+struct Start {
+    revision: u64,
     /// The reason why revisions may repeat.
-    pub warning: Option<&'static str>,
+    warning: Option<&'static str>,
 }
 
 /// Chooses the start at the time `now`. A `margin` that the operator gave is used instead of the clock.
-pub fn choose(lost: LostStore, margin: Option<u64>, now: u64) -> Result<Start, Failure> {
+fn choose(lost: LostStore, margin: Option<u64>, now: u64) -> Result<Start, Error> {
     let jump = |margin: u64| lost.revision.saturating_add(margin);
     let (revision, warning) = match margin {
         Some(margin) => (jump(margin), Some("--revision-margin ignores the clock")),
@@ -41,13 +68,13 @@ pub fn choose(lost: LostStore, margin: Option<u64>, now: u64) -> Result<Start, F
         None => (jump(FALLBACK_MARGIN).max(now), Some("this machine's clock is behind the lost cluster's time or revision")),
     };
     if revision > MAX_START {
-        return Err(Failure::configuration(format!("the store is at revision {}, which is too high to raise", lost.revision)));
+        return Err(Error::RevisionTooHigh(lost.revision));
     }
     Ok(Start { revision, warning })
 }
 
 /// The wall clock in microseconds since 1970.
-pub fn now() -> u64 {
+fn now() -> u64 {
     u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }
 

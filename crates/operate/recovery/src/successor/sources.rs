@@ -1,89 +1,107 @@
 //! Reads the sources of a recovery, and fills the gaps of each from the others.
 
 use super::loss::Source;
-use crate::commands::data::open_to_read;
-use crate::commands::snapshot;
-use pbft_backup::{FetchOptions, Local};
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
-use pbft_crypto::Digest;
-use pbft_files::parent_directory;
-use pbft_replica::Salvage;
-use pbft_storage::ChunkFiles;
-use std::path::{Path, PathBuf};
+use super::plan::Recovered;
+use super::work_files::WorkFiles;
+use crate::data::open_to_read;
+use crate::error::Error;
+use crate::snapshot::backup_file::{is_backup_directory, open};
+use pbft_files::paths::PathError;
+use pbft_message::{Chain, Genesis};
+use pbft_protocol::service::Service;
+use pbft_replica::{INITIAL_STATE_FILE, Salvage, unpack_initial_state};
+use pbft_storage::FileDisk;
+use std::path::Path;
+use std::sync::Arc;
 
-pub struct Reader<'a> {
-    pub salvage: &'a mut Salvage,
-    pub fetch: FetchOptions,
-    pub cluster: Digest,
-    pub output: &'a Path,
-    pub files: Option<&'a ChunkFiles>,
+/// Collects the surviving data of a lost cluster. No source is trusted, and none is changed.
+pub struct Recovery {
+    genesis: Arc<Genesis>,
+    salvage: Salvage,
+    sources: Vec<Source>,
+    /// These are read again at the end, when the other sources may have supplied the chunks that they lack.
+    damaged: Vec<Box<dyn AsRef<Path>>>,
+    work: WorkFiles,
 }
 
-impl Reader<'_> {
-    /// A bad source gives a warning and what is valid in it, so that a faulty replica cannot block the recovery.
-    pub fn read_all(&mut self, paths: &[PathBuf]) -> Result<Vec<Source>, Failure> {
-        let mut sources = Vec::new();
-        let mut damaged: Vec<Local<'_>> = Vec::new();
-        for given in paths {
-            let mut source = Source { path: given.clone(), ..Source::default() };
-            match self.fetch.fetch(given, self.cluster, parent_directory(self.output)) {
-                Ok(local) => {
-                    self.read(local.path(), &mut source)?;
-                    damaged.extend(source.damage.is_some().then_some(local));
-                }
-                Err(failure) if failure.code == "Invalid" => {
-                    let advice = "fetch an earlier backup with pbft backup fetch --backup NUMBER, and give that too";
-                    source.damage = Some(format!("{failure}. Nothing of this repository is used: {advice}"));
-                }
-                Err(failure) => return Err(failure),
-            }
-            if let Some(damage) = &source.damage {
-                print_warning(&format!(
-                    "{} is used only as far as it is valid, or other sources complete it: {damage}",
-                    given.display()
-                ));
-            }
-            sources.push(source);
-        }
-        // By now the intact chunks of all sources are unpacked.
-        for path in damaged.iter().map(Local::path) {
-            if !is_replica(path) {
-                let _ = self.add_backup(path);
-            } else if let Ok(disk) = open_to_read(path) {
-                self.salvage.add_snapshots(disk);
-            }
-        }
-        Ok(sources)
+impl Recovery {
+    /// Starts with the lost cluster's genesis and known hand-offs, and creates the directory `output` for the results.
+    pub fn begin(chain: Chain, output: &Path) -> Result<Self, Error> {
+        let work = WorkFiles::open(output)?;
+        let genesis = chain.head().genesis().clone();
+        let salvage = Salvage::new(chain).unpacking_into(work.chunks.as_ref());
+        Ok(Self { genesis, salvage, sources: Vec::new(), damaged: Vec::new(), work })
     }
 
-    fn read(&mut self, path: &Path, source: &mut Source) -> Result<(), Failure> {
+    /// Reads the backup, home or data directory at `local`, which reports call `name`. `local` is kept for as long as it is
+    /// needed, so it may own a temporary copy.
+    ///
+    /// A bad source contributes what is valid in it, so that a faulty replica cannot block the recovery. Returns its damage.
+    pub fn add(&mut self, name: &Path, local: impl AsRef<Path> + 'static) -> Result<Option<String>, Error> {
+        let path = local.as_ref();
+        let mut source = Source { path: name.to_owned(), ..Source::default() };
         let added = if is_replica(path) {
             match open_to_read(path) {
                 // A running replica's data is good, and would be missed.
-                Err(failure) if failure.code == "Locked" => return Err(failure),
-                Err(failure) => Err(failure),
+                Err(running @ Error::Running(_)) => return Err(running),
+                Err(error) => Err(error),
                 Ok(disk) => {
                     source.has_journal = true;
-                    self.salvage.add_data((disk.share(), disk)).map_err(snapshot::failure)
+                    self.salvage.add_data((disk.share(), disk)).map_err(Error::from)
                 }
             }
         } else {
-            path.metadata().map_err(|error| Failure::io(format!("cannot read {}: {error}", path.display())))?;
-            self.add_backup(path)
+            path.metadata().map_err(|error| PathError::new("read", path, error))?;
+            add_backup(&mut self.salvage, path)
         };
-        source.damage = added.err().map(|failure| failure.to_string());
         // So would a source that could not be unpacked.
-        self.files
-            .map_or(Ok(()), ChunkFiles::check_writes)
-            .map_err(|error| Failure::io(format!("{}: {error}", self.output.display())))
+        self.work.check_writes()?;
+        let damage = added.err().map(|error| error.to_string());
+        if damage.is_some() {
+            self.damaged.push(Box::new(local));
+        }
+        self.sources.push(Source { damage: damage.clone(), ..source });
+        Ok(damage)
     }
 
-    fn add_backup(&mut self, path: &Path) -> Result<(), Failure> {
-        self.salvage.add_backup(snapshot::open(path)?).map_err(snapshot::invalid)
+    /// Lists a source of which nothing can be read, such as a backup that could not be fetched.
+    pub fn add_unusable(&mut self, name: &Path, damage: String) {
+        self.sources.push(Source { path: name.to_owned(), damage: Some(damage), ..Source::default() });
+    }
+
+    /// Rebuilds the newest state that the sources prove. `service` must be in its initial state.
+    ///
+    /// If the lost cluster was itself a successor, its initial state may be needed. It is taken from a source, or else from `home`.
+    pub fn finish<S: Service>(self, mut service: S, home: &Path) -> Result<Recovered<S>, Error> {
+        let Self { genesis, mut salvage, mut sources, damaged, work } = self;
+        for local in damaged {
+            let path = (*local).as_ref();
+            if !is_replica(path) {
+                let _ = add_backup(&mut salvage, path);
+            } else if let Ok(disk) = open_to_read(path) {
+                salvage.add_snapshots(disk);
+            }
+        }
+        if !salvage.has_state() {
+            let mut paths = sources.iter().map(|source| source.path.as_path());
+            let folder = paths.find(|path| path.join(INITIAL_STATE_FILE).exists()).unwrap_or(home);
+            unpack_initial_state(FileDisk::open_unlocked_to_read(folder)?, &genesis, &mut service, work.chunks.as_ref())?;
+        }
+        let salvaged = salvage.finish(service)?;
+        if salvaged.loss.recovered.0 == 0 && sources.iter().all(|source| source.damage.is_some()) {
+            return Err(Error::NoUsableSource);
+        }
+        for (source, doubt) in sources.iter_mut().filter(|source| source.has_journal).zip(&salvaged.doubts) {
+            source.judge(*doubt);
+        }
+        Ok(Recovered { salvaged, sources, work })
     }
 }
 
+fn add_backup(salvage: &mut Salvage, path: &Path) -> Result<(), Error> {
+    Ok(salvage.add_backup(open(path)?)?)
+}
+
 fn is_replica(path: &Path) -> bool {
-    path.is_dir() && !snapshot::is_backup_directory(path)
+    path.is_dir() && !is_backup_directory(path)
 }

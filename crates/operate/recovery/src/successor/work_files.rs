@@ -2,31 +2,55 @@
 //!
 //! They are in the output directory and outlast a failure, so a repeated recovery does not copy them again.
 
-use crate::commands::data::chunk_files;
-use pbft_command::failure::Failure;
+use crate::data::chunk_files;
+use crate::error::Error;
 use pbft_files::paths::make_folder;
-use pbft_process::ExitCode;
 use pbft_replica::INITIAL_STATE_FILE;
 use pbft_storage::{CHUNK_DIRECTORY, ChunkFiles};
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// Creates the `output` directory and calls `recover` with the files. Fails if the directory holds anything else.
-pub fn with_work_files<T>(output: &Path, recover: impl FnOnce(Option<&ChunkFiles>) -> Result<T, Failure>) -> Result<T, Failure> {
-    let unfinished = [CHUNK_DIRECTORY, &format!("{INITIAL_STATE_FILE}.tmp")];
-    if output.read_dir().into_iter().flatten().flatten().any(|entry| unfinished.iter().all(|name| entry.file_name() != *name)) {
-        return Err(Failure::new(ExitCode::Io, "Exists", format!("{} is not empty: choose another", output.display())));
+pub struct WorkFiles {
+    pub output: PathBuf,
+    pub chunks: Option<ChunkFiles>,
+    is_new: bool,
+}
+
+impl WorkFiles {
+    /// Creates the `output` directory. Fails if it holds anything but the work files of an earlier attempt.
+    pub fn open(output: &Path) -> Result<Self, Error> {
+        let unfinished = [CHUNK_DIRECTORY, &format!("{INITIAL_STATE_FILE}.tmp")];
+        let mut entries = output.read_dir().into_iter().flatten().flatten();
+        if entries.any(|entry| unfinished.iter().all(|name| entry.file_name() != *name)) {
+            return Err(Error::NotEmpty(output.to_owned()));
+        }
+        let is_new = !output.exists();
+        make_folder(output)?;
+        Ok(Self { output: output.to_owned(), chunks: chunk_files(output)?, is_new })
     }
-    let is_new = !output.exists();
-    make_folder(output)?;
-    let files = chunk_files(output)?;
-    let result = recover(files.as_ref());
-    // Only an empty directory can be removed in this way, and one that stays does no harm.
-    if result.is_ok() {
-        files.map_or(Ok(()), |files| files.clear()).map_err(Failure::io)?;
-        let _ = fs::remove_dir(output.join(CHUNK_DIRECTORY));
-    } else if is_new {
-        let _ = fs::remove_dir(output);
+
+    /// Fails if a chunk could not be written.
+    pub fn check_writes(&self) -> Result<(), Error> {
+        let Some(chunks) = &self.chunks else { return Ok(()) };
+        chunks.check_writes().map_err(|error| Error::Unpack { directory: self.output.clone(), error })
     }
-    result
+
+    /// Removes the files once the recovery has succeeded.
+    pub fn remove(self) -> Result<(), Error> {
+        if let Some(chunks) = &self.chunks {
+            chunks.clear()?;
+        }
+        // A directory that stays does no harm.
+        let _ = fs::remove_dir(self.output.join(CHUNK_DIRECTORY));
+        Ok(())
+    }
+}
+
+impl Drop for WorkFiles {
+    fn drop(&mut self) {
+        if self.is_new {
+            // This removes the directory only if the recovery has left it empty.
+            let _ = fs::remove_dir(&self.output);
+        }
+    }
 }
