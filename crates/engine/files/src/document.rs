@@ -6,8 +6,16 @@ use crate::{Limit, ReadError, located_mistake, read_text};
 use serde::de::DeserializeOwned;
 use std::path::Path;
 use toml::de::{Deserializer, Error};
+use toml_parser::Source;
+use toml_parser::lexer::TokenKind;
 
 const SYNTAX: &str = "expected TOML, with lines such as name = \"text\", straight quotes and plain spaces";
+/// The parser needs about this many bytes for a token, and for one that can open a table.
+const TOKEN_BYTES: usize = 100;
+const TABLE_BYTES: usize = 1200;
+/// A document may need this much memory, plus a multiple of its size. The densest of our files, a successor's proposal, stays below it.
+const FREE_BYTES: usize = 64 << 20;
+const MAX_EXPANSION: usize = 50;
 
 /// Reads and parses a TOML file.
 pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, ReadError> {
@@ -16,10 +24,22 @@ pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, Re
 
 /// Parses a TOML document. The parser's memory is a multiple of the text's size, so the caller must limit that.
 pub fn parse_toml<T: DeserializeOwned>(text: &str) -> Result<T, ReadError> {
+    if is_too_dense(text) {
+        return Err(ReadError::Invalid("it has far more tables, values or lines than a valid file of its size".to_owned()));
+    }
     let malformed = |error| ReadError::Invalid(format!("{}; {SYNTAX}", toml_mistake(text, error)));
     let document = Deserializer::parse(text).map_err(malformed)?;
     let mistake = |error| if text.trim().is_empty() { "it is empty".to_owned() } else { toml_mistake(text, error) };
     T::deserialize(document).map_err(|error| ReadError::Invalid(mistake(error)))
+}
+
+/// A file from another organisation could otherwise take 600 times its size in memory.
+fn is_too_dense(text: &str) -> bool {
+    let costs = Source::new(text).lex().map(|token| match token.kind() {
+        TokenKind::Dot | TokenKind::LeftCurlyBracket | TokenKind::LeftSquareBracket => TABLE_BYTES,
+        _ => TOKEN_BYTES,
+    });
+    costs.fold(0, usize::saturating_add) > text.len().saturating_mul(MAX_EXPANSION).saturating_add(FREE_BYTES)
 }
 
 /// Formats a TOML error as one line, with its position in `text` and the setting's name.
@@ -111,9 +131,25 @@ mod tests {
     }
 
     #[test]
+    fn a_document_that_would_take_too_much_memory_is_refused() {
+        let dotted: String = (0..4000).map(|line| format!("k{line}{} = 1\n", ".a".repeat(60))).collect();
+        for text in [dotted, format!("a = [{}]", "{a=1},".repeat(1 << 17)), format!("a = [{}]", "1,".repeat(1 << 20))] {
+            assert_eq!(mistake(&text), "it has far more tables, values or lines than a valid file of its size");
+        }
+    }
+
+    #[test]
+    fn the_densest_valid_document_is_never_too_dense() {
+        let key = "0".repeat(64);
+        let client = format!("[[subject.succession.successor.clients]]\nsigning_key = \"{key}\"\ntransport_key = \"{key}\"\n\n");
+        // Beyond the free bytes, the verdict would change with the size if one client cost more than its share.
+        assert!(!is_too_dense(&client.repeat(100_000)));
+    }
+
+    #[test]
     fn deep_nesting_is_refused() {
         for text in
-            [format!("a = {}", "[".repeat(1 << 17)), format!("a = {}", "{a=".repeat(1 << 16)), "a.".repeat(1 << 16) + "a = 1"]
+            [format!("a = {}", "[".repeat(1 << 15)), format!("a = {}", "{a=".repeat(1 << 15)), "a.".repeat(1 << 15) + "a = 1"]
         {
             let message = mistake(&text);
             assert!(message.contains("recurs"), "{message}");
