@@ -1,15 +1,18 @@
 //! Checks on the source tree: dependency rules, module headers, and the coverage of rules and error codes.
 
-#![allow(clippy::unwrap_used, clippy::indexing_slicing)]
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+
+mod circles;
+mod imports;
+mod layers;
+mod store_names;
+mod tree;
 
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
-}
+use tree::root;
 
 /// Every package that `from` reaches through normal and build dependencies, in any feature and on any platform.
 fn reached(from: &str) -> BTreeSet<String> {

@@ -1,0 +1,45 @@
+//! The engine's code does not name the store. `layers` checks that it does not import it.
+
+use crate::imports::Crate;
+use crate::tree::{Layer, checkout_with, file_name, root, targets};
+use std::path::Path;
+
+/// Stored genesis files depend on the store's name, so one place in the engine spells it.
+const STORED_NAME: &str = "engine/message/src/genesis_name.rs has \"kv\"";
+
+/// Whether an identifier or a literal has the store's name, one of its versions, or the first bytes of its commands.
+fn names_store(word: &str) -> bool {
+    let lower = word.to_lowercase();
+    let has_name = lower.split(|char: char| !char.is_alphanumeric()).any(|part| part == "kv") || word.contains("Kv");
+    let letters = lower.replace(['_', '-', ' '], "");
+    has_name || letters.contains("keyvalue") || word.contains("STORE_VERSION") || lower.contains(r"\xfe\xff\xff\xff")
+}
+
+fn mentions(checkout: &Path) -> Vec<String> {
+    let mut found = Vec::new();
+    for target in targets(checkout).iter().filter(|target| target.layer == Layer::Engine) {
+        for module in Crate::read(&target.root).modules() {
+            // The standard library's maps have methods such as `first_key_value`.
+            let words = module.words.iter().filter(|word| names_store(word) && !word.ends_with("_key_value"));
+            found.extend(words.map(|word| format!("{} has {word}", file_name(checkout, &module.file))));
+        }
+    }
+    found
+}
+
+#[test]
+fn the_engine_does_not_name_the_store() {
+    assert_eq!(mentions(&root()), [STORED_NAME]);
+}
+
+#[test]
+fn each_way_to_name_the_store_is_found() {
+    for word in
+        ["\"kv\"", "is_kv", "KvError", "KeyValueStore", "\"a key-value store\"", "SEALING_STORE_VERSION", r#"b"\xfe\xff\xff\xff""#]
+    {
+        let text = format!("/// Unlike \"kv\".\nfn f() {{ map.first_key_value() == {word} }}");
+        let checkout =
+            checkout_with(&[("engine/x/src/lib.rs", &text), ("engine/x/src/main.rs", &text), ("store/y/src/lib.rs", &text)]);
+        assert_eq!(mentions(checkout.path()), [format!("engine/x/src/lib.rs has {word}")]);
+    }
+}
