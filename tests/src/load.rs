@@ -1,7 +1,8 @@
 //! Background load for tests: clients that send random key-value requests and record the answers.
 
 use crate::commands::accepts_commands;
-use crate::{MAX_WAIT, Network, is_full_run};
+use crate::setup::is_full_run;
+use crate::{MAX_WAIT, Network};
 use pbft_client::Client;
 use pbft_localnet::History;
 use pbft_random::Rng;

@@ -1,15 +1,13 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
 mod fetch;
+mod fetcher;
 mod membership;
 mod query;
 mod read;
-mod receipt;
+pub(crate) mod receipt;
 mod reports;
-mod service_query;
-
-pub use receipt::ReceiptError;
-pub use service_query::ServiceAnswers;
+pub(crate) mod service_query;
 
 use crate::clock::Clock;
 use crate::coalesce::Caller;
@@ -20,7 +18,7 @@ use crate::handshake::ClientHandshake;
 use crate::members::Members;
 use crate::query_wait::QueryWait;
 use crate::{Accepted, ClientConfig, ClientError, Executed, ExternalSigner};
-use fetch::Fetcher;
+use fetcher::Fetcher;
 use pbft_message::{
     Authenticator, Blob, Chain, ClientId, ClientMessage, ReplicaId, ReplicaMessage, Request, RequestRefusal, RequestState, Signed,
     Timestamp,

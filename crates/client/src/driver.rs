@@ -3,6 +3,7 @@
 mod commands;
 mod epochs;
 mod pace;
+mod pacing;
 mod receipts;
 
 pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Submission};

@@ -33,7 +33,9 @@ mod signer;
 #[cfg(test)]
 mod tests;
 
-pub use client::{Client, ReceiptError, ServiceAnswers};
+pub use client::Client;
+pub use client::receipt::ReceiptError;
+pub use client::service_query::ServiceAnswers;
 pub use coalesce::Executed;
 pub use config::ClientConfig;
 pub use dial_problems::MissingLink;

@@ -1,6 +1,6 @@
 //! [`Election`]: leader election, as a [`Lock`] whose key holds the leader's proposal.
 
-use crate::retry::read_until_answered;
+use crate::persistent::read_until_answered;
 use crate::{Error, Lease, Lock, Loss, Queue, Store, Watch};
 use pbft_services::kv::{ActionResult, Command, Entry, Range, ResponseBody, StoreError, Transaction};
 

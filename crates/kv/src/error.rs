@@ -1,10 +1,9 @@
 //! The error type of the store's client, and the reasons for which a lease is lost.
 
-use crate::purge::PurgeError;
-use crate::sealing::{SealError, Shortfall};
+use crate::sealing::SealError;
 use pbft_client::{ClientError, ReceiptError};
 use pbft_message::PolicyRefusal;
-use pbft_services::kv::StoreError;
+use pbft_services::kv::{AccountUsage, LeaseId, StoreError};
 
 /// A failed call.
 #[derive(Debug, thiserror::Error)]
@@ -69,4 +68,50 @@ pub enum Loss {
     /// The lease or the key no longer exists.
     #[error("the lease expired or was revoked, or the key was deleted")]
     Ended,
+}
+
+/// The reason why a purge is incomplete. It is safe to repeat it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PurgeError {
+    /// The cluster's store is older than version 6.
+    #[error(
+        "this cluster's store version cannot erase old values: its operators can run `pbft change version --service-version 6`"
+    )]
+    OldStoreVersion,
+    /// Some of the keys are guarded, and the client may not compact.
+    #[error(
+        "the old values of guarded keys are evidence, so only an account that may compact can purge them: have the operators run \
+         `pbft account grant ACCOUNT --compact --post`, and repeat this"
+    )]
+    Guarded,
+    /// A pending joint write holds a value of one of the keys.
+    #[error("the pending joint write {0:016x} still holds a value of these keys: repeat this once it has run or been withdrawn")]
+    JointWrite(LeaseId),
+    /// No quorum has reported a later stable checkpoint in time.
+    #[error(
+        "the values are erased, but no later checkpoint is stable yet, so new backups may hold them: run `pbft doctor`, and repeat this"
+    )]
+    NotStable,
+}
+
+/// An account that resealing would fill.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "resealing would add {needed_bytes} bytes to the account {account}, which uses {} of its quota of {} bytes and needs room for its \
+     own writes. Nothing was changed: have the operators raise that quota with `pbft account quota`{}",
+    usage.used_bytes,
+    usage.quota_bytes,
+    if *moves_values { ", or switch to store version 6, in which each value stays charged to its account" } else { "" }
+)]
+#[non_exhaustive]
+pub struct Shortfall {
+    /// The account's name.
+    pub account: String,
+    /// The bytes by which its usage would grow.
+    pub needed_bytes: u64,
+    /// Its usage and quota.
+    pub usage: AccountUsage,
+    /// Whether the store's version charges the resealer for the other accounts' values.
+    pub moves_values: bool,
 }

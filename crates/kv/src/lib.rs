@@ -20,6 +20,7 @@ mod lease;
 mod lock;
 mod moment;
 mod pages;
+mod persistent;
 mod purge;
 mod queue;
 mod retry;
@@ -34,19 +35,19 @@ mod waves;
 mod zones;
 
 pub use election::{Election, Leadership, Observer};
-pub use error::{Error, Loss};
+pub use error::{Error, Loss, PurgeError, Shortfall};
 #[doc(hidden)]
 pub use external_sort::ExternalSort;
 pub use feed::Feed;
 pub use lease::Lease;
 pub use lock::Lock;
 pub use pages::Pages;
-pub use purge::{PurgeError, Purged};
+pub use purge::Purged;
 pub use queue::Queue;
 #[doc(hidden)]
 pub use retry::Retries;
 pub use scan::Scan;
-pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, Shortfall, ValueKey};
+pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, ValueKey};
 #[doc(hidden)]
 pub use sealing::{copy_seals, has_sealed_value, sealed_values};
 pub use store::Store;

@@ -1,7 +1,7 @@
 //! [`Lock`], a fair distributed lock with a fencing token. Its contenders wait in a [`Queue`].
 
 use crate::lease::revoke;
-use crate::retry::read_until_answered;
+use crate::persistent::read_until_answered;
 use crate::{Error, Lease, Loss, Queue, Store, Update, Watch};
 use pbft_message::Blob;
 use pbft_services::kv::{

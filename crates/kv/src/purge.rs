@@ -1,9 +1,9 @@
 //! Erases deleted and replaced values from the replicas' state, and waits for a stable checkpoint without them (R39).
 
-use crate::{Error, Store};
+use crate::{Error, PurgeError, Store};
 use pbft_message::{ReplicaId, ReplicaReport, SequenceNumber};
 use pbft_services::kv::{
-    Command, Denial, Interval, KeyRange, KeySet, LeaseId, Purge, ResponseBody, SealedRange, SecretId, StoreError, TimedHistory,
+    Command, Denial, Interval, KeyRange, KeySet, Purge, ResponseBody, SealedRange, SecretId, StoreError, TimedHistory,
 };
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -22,31 +22,6 @@ pub struct Purged {
     pub checkpoint: SequenceNumber,
     /// The replicas that have not reported this checkpoint as stable. They hold the values until they have caught up.
     pub unconfirmed: Vec<ReplicaId>,
-}
-
-/// The reason why a purge is incomplete. It is safe to repeat it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum PurgeError {
-    /// The cluster's store is older than version 6.
-    #[error(
-        "this cluster's store version cannot erase old values: its operators can run `pbft change version --service-version 6`"
-    )]
-    OldStoreVersion,
-    /// Some of the keys are guarded, and the client may not compact.
-    #[error(
-        "the old values of guarded keys are evidence, so only an account that may compact can purge them: have the operators run \
-         `pbft account grant ACCOUNT --compact --post`, and repeat this"
-    )]
-    Guarded,
-    /// A pending joint write holds a value of one of the keys.
-    #[error("the pending joint write {0:016x} still holds a value of these keys: repeat this once it has run or been withdrawn")]
-    JointWrite(LeaseId),
-    /// No quorum has reported a later stable checkpoint in time.
-    #[error(
-        "the values are erased, but no later checkpoint is stable yet, so new backups may hold them: run `pbft doctor`, and repeat this"
-    )]
-    NotStable,
 }
 
 impl Store {

@@ -1,6 +1,6 @@
 //! Reads the zones of the history (R35).
 
-use crate::retry::execute_until_answered;
+use crate::persistent::execute_until_answered;
 use crate::{Error, Store};
 use pbft_client::ClientError;
 use pbft_message::RequestRefusal;

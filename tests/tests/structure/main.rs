@@ -60,7 +60,7 @@ fn the_production_daemon_reaches_no_byzantine_code() {
 fn the_gateway_program_reaches_neither_the_daemon_nor_code_for_tests() {
     let gateway = reached("pbft-gateway-program");
     assert!(gateway.contains("pbft-gateway"), "the check sees the program's dependencies");
-    for banned in ["pbft-node", "pbft-localnet", "pbft-byzantine", "pbft-simulator", "pbft-demo", "pbft-bench", "pbft-live-view"] {
+    for banned in ["pbft-node", "pbft-localnet", "pbft-byzantine", "pbft-simulator", "pbft-launcher", "pbft-live-view"] {
         assert!(!gateway.contains(banned), "pbft-gateway-program must not reach {banned}");
     }
 }

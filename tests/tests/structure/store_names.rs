@@ -5,7 +5,7 @@ use crate::tree::{Layer, checkout_with, file_name, root, targets};
 use std::path::Path;
 
 /// Stored genesis files depend on the store's name, so one place in the engine spells it.
-const STORED_NAME: &str = "engine/message/src/genesis_name.rs has \"kv\"";
+const STORED_NAME: &str = "engine/message/src/genesis.rs has \"kv\"";
 
 /// Whether an identifier or a literal has the store's name, one of its versions, or the first bytes of its commands.
 fn names_store(word: &str) -> bool {

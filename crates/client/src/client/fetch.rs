@@ -1,45 +1,20 @@
 //! Fetches a page from one replica, and its digest from f others (R34).
 
+use super::fetcher::{MAX_AHEAD, MAX_URGENT};
 use super::{Client, MAX_REPLICAS};
 use crate::driver::{AnswerSender, Command};
-use pbft_message::{Blob, ClientId, Fetch, Genesis, MAX_FETCH_BYTES, ReplicaId, ReplicaMessage};
-use pbft_protocol::session::{FetchPlan, FetchSources, FetchTally, Fetched};
+use pbft_message::{Blob, Fetch, Genesis, MAX_FETCH_BYTES, ReplicaId, ReplicaMessage};
+use pbft_protocol::session::{FetchPlan, FetchTally, Fetched};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{Mutex, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 
-/// The most fetches in flight, and the further ones that are ahead or urgent. Their pages fit into a replica's queue for
-/// one client.
-const MAX_IN_FLIGHT: usize = 4;
-const MAX_AHEAD: usize = 8;
-const MAX_URGENT: usize = 8;
 /// The round trips that a page may take while the congestion window opens.
 const ROUND_TRIPS_PER_PAGE: u32 = 4;
 /// The first and the longest interval at which a fetch is repeated, because replicas may drop it.
 const FIRST_REPEAT: Duration = Duration::from_secs(2);
 const LONGEST_REPEAT: Duration = Duration::from_secs(16);
-
-/// The state that a client's fetches share.
-pub(super) struct Fetcher {
-    turns: Semaphore,
-    turns_ahead: Semaphore,
-    urgent_turns: Semaphore,
-    sources: Mutex<FetchSources>,
-}
-
-impl Fetcher {
-    pub fn new(client: ClientId, members: &Genesis) -> Self {
-        let [number, ..] = *client.0.as_bytes();
-        let first = u32::from(number).checked_rem(members.replica_count() as u32).unwrap_or(0);
-        Self {
-            turns: Semaphore::new(MAX_IN_FLIGHT),
-            turns_ahead: Semaphore::new(MAX_AHEAD),
-            urgent_turns: Semaphore::new(MAX_URGENT),
-            sources: Mutex::new(FetchSources::new(ReplicaId(first))),
-        }
-    }
-}
 
 /// One question, and the queries that have carried it.
 struct Asking<'a> {

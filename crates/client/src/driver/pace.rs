@@ -3,9 +3,7 @@
 //! While processors are the bottleneck, waiting for the answer makes requests larger and saves signatures. With slow links or disks
 //! it would nearly double the latency, so requests leave at regular intervals instead.
 
-use super::{Driver, OWN_QUERY};
-use crate::distance::{median, round_trips};
-use pbft_message::ClientMessage;
+use crate::distance::median;
 use std::time::Duration;
 
 /// A shorter round trip counts as local.
@@ -21,47 +19,21 @@ const MAX_IN_FLIGHT: usize = 24;
 const REQUESTS_PER_SYNC: u32 = 4;
 /// An answer that takes longer than this many syncs has waited for something other than the disks.
 const MAX_SYNCS_PER_ANSWER: u32 = 3;
-/// The interval at which a client with concurrent callers asks the replicas for the time of their syncs.
-const SYNC_QUERY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The delays that a client knows of, with a round trip and a sync time for each replica.
 #[derive(Default)]
-struct Delays {
-    round_trips: Vec<Duration>,
-    syncs: Vec<Duration>,
-    answer: Duration,
+pub(super) struct Delays {
+    pub round_trips: Vec<Duration>,
+    pub syncs: Vec<Duration>,
+    pub answer: Duration,
 }
 
 /// The time from which the next request need not wait for an answer, if there is one.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Pace(Option<Duration>);
 
-impl Driver {
-    /// Sets the pace after a request that leaves now.
-    pub(super) fn set_pace(&mut self) {
-        let delays = Delays {
-            round_trips: round_trips(&self.endpoint),
-            syncs: self.connections.values().map(|connection| connection.sync_time).collect(),
-            answer: self.session.average_latency(),
-        };
-        self.pace = Pace::after_request(self.now(), delays);
-    }
-
-    /// A client cannot tell slow disks from busy processors by itself.
-    pub(super) fn ask_for_sync_times(&mut self) {
-        let now = self.now();
-        if now < self.next_sync_query {
-            return;
-        }
-        self.next_sync_query = now.saturating_add(SYNC_QUERY_INTERVAL);
-        for peer in self.connections.keys() {
-            self.send_to_key(peer, &ClientMessage::Timeout { query: OWN_QUERY });
-        }
-    }
-}
-
 impl Pace {
-    fn after_request(now: Duration, delays: Delays) -> Self {
+    pub fn after_request(now: Duration, delays: Delays) -> Self {
         let round_trip = median(delays.round_trips).filter(|round_trip| *round_trip >= SLOW_ROUND_TRIP);
         let sync = median(delays.syncs).filter(|sync| delays.answer < sync.saturating_mul(MAX_SYNCS_PER_ANSWER));
         let for_links = round_trip.and_then(|round_trip| round_trip.checked_div(REQUESTS_PER_ROUND_TRIP));

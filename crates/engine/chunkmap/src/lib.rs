@@ -44,5 +44,6 @@ pub use entry::{Entry, Scanned};
 pub use error::Error;
 pub use frozen::FrozenMap;
 pub use key_prefix::key_prefix;
-pub use map::{ChunkMap, Erasure};
+pub use map::ChunkMap;
+pub use map::erase::Erasure;
 pub use sizes::{MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES, Sizes};

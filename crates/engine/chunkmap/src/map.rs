@@ -1,8 +1,6 @@
 //! [`ChunkMap`], which joins the log and the index, and paces their upkeep.
 
-mod erase;
-
-pub use erase::Erasure;
+pub(crate) mod erase;
 
 use crate::frozen::{self, FrozenMap, HEADER_CHUNK, Header, segment_chunk, table_chunk};
 use crate::index::Index;

@@ -71,7 +71,8 @@ pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperat
 pub use plan::{NewViewPlan, TooManyFaults};
 pub use policy::{PolicyChange, PolicyRefusal};
 #[doc(hidden)]
-pub use posting::{Board, BoardContext, PendingChange, PostedChange, Posting, WithdrawalError};
+pub use posting::board::{Board, BoardContext, PendingChange};
+pub use posting::{PostedChange, Posting, WithdrawalError};
 pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
@@ -82,8 +83,5 @@ pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
 pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart, StateReply};
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
-pub use versions::{FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS};
+pub use versions::{FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, PROTOCOL_VERSION, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS};
 pub use wire::{Message, Proposal, VerifiedMessage};
-
-/// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.
-pub const PROTOCOL_VERSION: u16 = 1;

@@ -11,3 +11,6 @@ pub const FAST_PATH_PROTOCOL: u16 = 2;
 pub const SAFEGUARDS_PROTOCOL: u16 = 3;
 /// The highest protocol version that this build implements. New clusters start with it.
 pub const NEWEST_PROTOCOL: u16 = SAFEGUARDS_PROTOCOL;
+
+/// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.
+pub const PROTOCOL_VERSION: u16 = 1;

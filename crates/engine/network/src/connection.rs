@@ -7,13 +7,13 @@ use crate::frame::{Assembler, ChunkReader, coalesce};
 use crate::inbound::Inbound;
 use crate::lane::Lane;
 use crate::shared::Shared;
+use crate::socket::peer_address;
 use crate::table::Link;
 use crate::window::Window;
 use crate::{incumbent, tls, transfer};
 use bytes::Bytes;
 use pbft_crypto::PublicKey;
 use quinn::VarInt;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::SetOnce;
@@ -90,12 +90,6 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     tasks.readers.shutdown().await;
     tasks.others.shutdown().await;
     Ended { was_up: session.finish(&fault).await, fault }
-}
-
-/// The peer's address. A dual-stack socket reports an IPv4 peer as a mapped IPv6 address, which this converts back.
-pub(crate) fn peer_address(connection: &quinn::Connection) -> SocketAddr {
-    let address = connection.remote_address();
-    SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
 fn refuse(shared: &Shared, connection: &quinn::Connection, fault: Fault) -> Ended {

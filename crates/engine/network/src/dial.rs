@@ -5,7 +5,7 @@ use crate::contest::OWN_KEY_USED_TWICE;
 use crate::dial_problem::{DialFailure, DialProblem};
 use crate::fault::Fault;
 use crate::route::Route;
-use crate::shared::Shared;
+use crate::shared::{Shared, Turn};
 use crate::tunnel::{self, Tunnel, TunnelError};
 use crate::{socket, tls};
 use pbft_crypto::PublicKey;
@@ -26,15 +26,6 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The time for which the side that dials second waits for the other. It exceeds `MAX_BACKOFF`, so that both seldom dial at once.
 const HEAD_START: Duration = Duration::from_millis(2500);
-
-/// The place of an endpoint in dialling a replica that also dials it. The two must choose different ones.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
-    /// It dials at once. If both connections come up, this one stays.
-    First,
-    /// It dials if the other has not connected after a short time.
-    Second,
-}
 
 /// A guard that keeps a connection up. Dropping it closes the connection that it has dialled, and stops reconnecting.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use crate::budget::TotalBudget;
 use crate::contest::Contest;
 use crate::counters::Counters;
-use crate::dial::{Dial, Dialler, Turn};
+use crate::dial::{Dial, Dialler};
 use crate::dial_problem::{DialFailure, DialProblem, DialProblems};
 use crate::directory::{Class, Directory};
 use crate::fault::Fault;
@@ -12,7 +12,7 @@ use crate::lane::Lane;
 use crate::listen::listen_tcp;
 use crate::route::Route;
 use crate::settings::{CLIENT_BUDGET_BYTES, Settings};
-use crate::shared::{Expected, Shared};
+use crate::shared::{Expected, Shared, Turn};
 use crate::table::Link;
 use crate::usage::Usage;
 use crate::{socket, tls};

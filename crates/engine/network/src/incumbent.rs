@@ -7,11 +7,10 @@
 //! Two replicas may also have dialled each other at once. Both then keep the connection of the one that dials first. No process
 //! dials a replica that it is connected to, so this happens once at most: a further attempt comes from a clone.
 
-use crate::connection::peer_address;
 use crate::contest::KEY_USED_TWICE;
-use crate::dial::Turn;
 use crate::fault::Fault;
-use crate::shared::Shared;
+use crate::shared::{Shared, Turn};
+use crate::socket::peer_address;
 use crate::table::Link;
 use quinn::{Connection, VarInt};
 use std::net::SocketAddr;

@@ -51,7 +51,7 @@ mod window;
 
 pub use config::{NetworkConfig, TcpConfig};
 pub use contest::{KEY_USED_TWICE, OWN_KEY_USED_TWICE};
-pub use dial::{Dial, Turn};
+pub use dial::Dial;
 pub use dial_problem::DialProblem;
 pub use directory::{Class, Directory};
 pub use endpoint::{BindError, Endpoint, SendError};
@@ -62,5 +62,6 @@ pub use lane::Lane;
 pub use listen::listen_tcp;
 pub use route::{Proxy, ProxyError, Route, RouteConfig, Routes};
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
+pub use shared::Turn;
 pub use tunnel::{MAX_TCP_HANDSHAKES, read_datagram};
 pub use usage::{Traffic, Usage};

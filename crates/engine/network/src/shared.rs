@@ -3,7 +3,6 @@
 use crate::budget::{Budget, TotalBudget};
 use crate::contest::Contest;
 use crate::counters::Counters;
-use crate::dial::Turn;
 use crate::dial_problem::DialProblems;
 use crate::directory::{Class, Directory};
 use crate::inbound::{Channels, Handshake};
@@ -17,6 +16,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
+
+/// The place of an endpoint in dialling a replica that also dials it. The two must choose different ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Turn {
+    /// It dials at once. If both connections come up, this one stays.
+    First,
+    /// It dials if the other has not connected after a short time.
+    Second,
+}
 
 /// The route to a replica, and which of the two sides dials first.
 #[derive(Clone)]

@@ -182,3 +182,9 @@ impl ConnectionIdGenerator for AnyConnectionId {
         None
     }
 }
+
+/// The peer's address. A dual-stack socket reports an IPv4 peer as a mapped IPv6 address, which this converts back.
+pub(crate) fn peer_address(connection: &quinn::Connection) -> SocketAddr {
+    let address = connection.remote_address();
+    SocketAddr::new(address.ip().to_canonical(), address.port())
+}

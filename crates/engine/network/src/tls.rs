@@ -4,7 +4,6 @@
 
 use crate::directory::{Class, Directory};
 use crate::settings::Settings;
-use crate::tunnel;
 use pbft_crypto::PublicKey;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -19,6 +18,8 @@ use rustls::{CertificateError, ConfigBuilder, DigitallySignedStruct, Distinguish
 use std::sync::Arc;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+/// The application protocol of a tunnel's outer TLS connection.
+pub(crate) const TUNNEL_ALPN: &[u8] = b"pbft-tunnel/1";
 /// The DER prefix of an Ed25519 key in a SubjectPublicKeyInfo (RFC 8410, section 4).
 const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x03, 0x21, 0x00];
 /// The DER prefix of the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
@@ -60,7 +61,7 @@ pub(crate) fn tunnel_acceptor(settings: &Settings) -> Result<TlsAcceptor, Error>
         .with_protocol_versions(&[&TLS13])?
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(AlwaysResolvesServerRawPublicKeys::new(key)));
-    tls.alpn_protocols = vec![tunnel::ALPN.to_vec()];
+    tls.alpn_protocols = vec![TUNNEL_ALPN.to_vec()];
     tls.send_tls13_tickets = 0;
     tls.session_storage = Arc::new(NoServerSessionStorage {});
     Ok(Arc::new(tls).into())
@@ -69,7 +70,7 @@ pub(crate) fn tunnel_acceptor(settings: &Settings) -> Result<TlsAcceptor, Error>
 /// The outer TLS configuration for a tunnel to the peer with the key `expected`. It sends the server's name, for an ingress.
 pub(crate) fn tunnel_connector(directory: &Directory, expected: PublicKey) -> Result<TlsConnector, Error> {
     let mut tls = pinning_client(directory, expected)?.with_no_client_auth();
-    tls.alpn_protocols = vec![tunnel::ALPN.to_vec()];
+    tls.alpn_protocols = vec![TUNNEL_ALPN.to_vec()];
     tls.resumption = Resumption::disabled();
     Ok(Arc::new(tls).into())
 }

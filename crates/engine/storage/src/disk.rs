@@ -1,14 +1,10 @@
 //! The [`Disk`] trait, through which this crate does all its I/O.
 
-mod file;
+pub(crate) mod file;
 mod lock;
-mod memory;
-mod overlay;
+pub(crate) mod memory;
+pub(crate) mod overlay;
 mod slow_reads;
-
-pub use file::{CHUNK_DIRECTORY, DiskWork, FileDisk, LockError};
-pub use memory::{MemoryDisk, Unsynced};
-pub use overlay::Overlay;
 
 use std::io;
 

@@ -19,14 +19,17 @@ mod snapshots;
 
 pub use chunk_files::{ChunkCounts, ChunkFiles, DEFAULT_CACHE_BYTES, is_chunk_file};
 pub use damage::Damage;
-pub use disk::{CHUNK_DIRECTORY, Disk, DiskError, DiskWork, FileDisk, LockError, MemoryDisk, Overlay, Unsynced};
+pub use disk::file::{CHUNK_DIRECTORY, DiskWork, FileDisk, LockError};
+pub use disk::memory::{MemoryDisk, Unsynced};
+pub use disk::overlay::Overlay;
+pub use disk::{Disk, DiskError};
 pub use fail_point::fail_point;
 pub use fetched::{FetchedChunks, LostFiles};
 pub use identity::Identity;
 pub use journal::{
     CreateError, END_FILE, Inspection, Journal, JournalError, Location, OpenError, SEGMENT_SIZE, Summary, TornTail, is_segment,
 };
+pub use snapshots::stored::StoredSnapshot;
 pub use snapshots::{
-    Placement, Snapshot, SnapshotError, SnapshotReader, Snapshots, StoredSnapshot, is_snapshot, write_backup, write_snapshot,
-    write_stored,
+    Placement, Snapshot, SnapshotError, SnapshotReader, Snapshots, is_snapshot, write_backup, write_snapshot, write_stored,
 };

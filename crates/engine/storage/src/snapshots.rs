@@ -4,7 +4,7 @@ mod error;
 mod format;
 mod placement;
 mod reader;
-mod stored;
+pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -12,7 +12,6 @@ mod writer;
 pub use error::SnapshotError;
 pub use placement::{Placement, write_stored};
 pub use reader::SnapshotReader;
-pub use stored::StoredSnapshot;
 pub use writer::{write_backup, write_snapshot};
 
 use crate::fetched::is_fetching_beyond;

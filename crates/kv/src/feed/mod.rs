@@ -3,7 +3,7 @@
 mod backlog;
 mod poll;
 
-use crate::retry::current_rights;
+use crate::persistent::current_rights;
 use crate::{Error, Store, Update};
 use backlog::Backlog;
 use pbft_services::kv::{

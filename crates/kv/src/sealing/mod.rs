@@ -20,6 +20,7 @@ mod record;
 mod reseal;
 mod room;
 mod secret;
+mod state;
 mod values;
 
 pub use census::Census;
@@ -28,29 +29,7 @@ pub use error::SealError;
 pub use memory::copy_seals;
 pub use ranges::SEALING_DELAY;
 pub use reseal::Resealed;
-pub use room::Shortfall;
 pub use secret::Secret;
+pub(crate) use state::Sealing;
 pub(crate) use values::sorts_by_value;
 pub use values::{has_sealed_value, sealed_values};
-
-use ranges::KnownRanges;
-use std::sync::{Arc, OnceLock};
-
-/// The state that a store shares with its clones. It is created at its first use, because a store's constructor is `const`.
-pub(crate) struct Sealing(OnceLock<Arc<KnownRanges>>);
-
-impl Sealing {
-    pub const fn new() -> Self {
-        Self(OnceLock::new())
-    }
-
-    fn shared(&self) -> &Arc<KnownRanges> {
-        self.0.get_or_init(Arc::default)
-    }
-}
-
-impl Clone for Sealing {
-    fn clone(&self) -> Self {
-        Self(self.shared().clone().into())
-    }
-}

@@ -3,7 +3,7 @@
 //! From store version 6 on, each account pays only for the overhead of its own plain values. In version 5, every rewritten value moves
 //! to the account that reseals it.
 
-use crate::{Error, Store};
+use crate::{Error, Shortfall, Store};
 use futures_util::future::try_join_all;
 use pbft_services::kv::{AccountUsage, DEFAULT_ACCOUNT, Entry, PolicyReport, SEALING_OVERHEAD, SealedFormat, SealedRange};
 use std::collections::BTreeMap;
@@ -12,27 +12,6 @@ use std::collections::BTreeMap;
 const RESERVE_DIVISOR: u64 = 10;
 /// The authors that are looked up at once.
 const LOOKUPS_AT_ONCE: usize = 32;
-
-/// An account that resealing would fill.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "resealing would add {needed_bytes} bytes to the account {account}, which uses {} of its quota of {} bytes and needs room for its \
-     own writes. Nothing was changed: have the operators raise that quota with `pbft account quota`{}",
-    usage.used_bytes,
-    usage.quota_bytes,
-    if *moves_values { ", or switch to store version 6, in which each value stays charged to its account" } else { "" }
-)]
-#[non_exhaustive]
-pub struct Shortfall {
-    /// The account's name.
-    pub account: String,
-    /// The bytes by which its usage would grow.
-    pub needed_bytes: u64,
-    /// Its usage and quota.
-    pub usage: AccountUsage,
-    /// Whether the store's version charges the resealer for the other accounts' values.
-    pub moves_values: bool,
-}
 
 /// The bytes by which resealing raises the usage of each account, by its name.
 type Growth = BTreeMap<String, u64>;

@@ -29,6 +29,7 @@ mod locks;
 mod login;
 mod methods;
 mod metrics;
+mod mutex;
 mod pem;
 mod protection;
 mod proto;
@@ -36,6 +37,7 @@ mod server;
 mod snapshot;
 mod tls;
 mod transport;
+mod version;
 mod watch;
 
 pub use compaction::AutoCompaction;
@@ -45,15 +47,3 @@ pub use login::{SecretError, hash_password};
 pub use pem::PemError;
 pub use server::{BindError, Gateway, GatewayConfig, ListenUrl};
 pub use tls::TlsFiles;
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// The etcd version that the gateway reports. Clients enable features by it.
-const ETCD_VERSION: &str = "3.5.24";
-/// The cluster and storage version that belongs to it.
-const ETCD_CLUSTER_VERSION: &str = "3.5.0";
-
-/// Locks a mutex. A panic in one call must not fail all later ones.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}

@@ -3,12 +3,12 @@
 use super::errors::error_message;
 use super::register_text::entry_lines;
 use super::registered_versions::{OlderVersion, versions_before};
-use super::text::{author_text, lease_hex, quote, time_text};
+use super::text::{author_text, cause_text, lease_hex, quote};
 use pbft_ceremony::Names;
 use pbft_services::kv::{
-    Action, ActionResult, Author, Command, Compare, Condition, Entry, Expected, Invocation, JointState, JointWrite, KeyVersion,
-    KvResult, Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody,
-    SortField, Step, StepResult, Target, TimedHistory, Transaction,
+    Action, ActionResult, Command, Compare, Condition, Entry, Expected, Invocation, JointState, JointWrite, KeyVersion, KvResult,
+    Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField,
+    Step, StepResult, Target, TimedHistory, Transaction,
 };
 
 /// Describes an operation and its result, in one line each.
@@ -285,18 +285,6 @@ pub(super) fn state_text(state: JointState) -> String {
 pub(super) fn version_text((KeyVersion { revision, entry, author }, time): (&KeyVersion, Option<u64>)) -> String {
     let change = entry.as_ref().map_or_else(|| "deleted".to_owned(), |entry| format!("put {}", quote(&entry.value)));
     format!("revision {revision}: {change} {}", cause_text(author.as_ref(), entry.is_none(), time))
-}
-
-/// Says who made a change, and when.
-pub(super) fn cause_text(author: Option<&Author>, is_deletion: bool, time: Option<u64>) -> String {
-    let cause = match author {
-        Some(author) => format!("by {}", author_text(author)),
-        None if !is_deletion => "before authors were recorded".to_owned(),
-        None if time.is_some() => "by the expiry of its lease".to_owned(),
-        None => "by the expiry of its lease, or before authors were recorded".to_owned(),
-    };
-    let when = time.map(|time| format!(", at {}", time_text(time)));
-    format!("{cause}{}", when.unwrap_or_default())
 }
 
 fn action_result_text(result: &ActionResult) -> String {

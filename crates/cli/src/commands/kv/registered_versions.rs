@@ -1,7 +1,6 @@
 //! The versions of a key whose values are gone: those that the register records (R37), and those that a purge has hidden (R39).
 
-use super::describe::cause_text;
-use super::text::{EntryJson, time_text};
+use super::text::{EntryJson, cause_text, time_text};
 use pbft_crypto::Digest;
 use pbft_message::Blob;
 use pbft_services::kv::{ApprovedAction, Author, ChangedKey, Entry, KeyVersion, RecordedVersion, RegisterEntry, TimedHistory};

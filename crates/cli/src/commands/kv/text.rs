@@ -186,6 +186,18 @@ pub fn author_text(Author { account, client, user, approvers }: &Author) -> Stri
     format!("account {account} with key {client}{user}{approvers}")
 }
 
+/// Says who made a change, and when.
+pub(super) fn cause_text(author: Option<&Author>, is_deletion: bool, time: Option<u64>) -> String {
+    let cause = match author {
+        Some(author) => format!("by {}", author_text(author)),
+        None if !is_deletion => "before authors were recorded".to_owned(),
+        None if time.is_some() => "by the expiry of its lease".to_owned(),
+        None => "by the expiry of its lease, or before authors were recorded".to_owned(),
+    };
+    let when = time.map(|time| format!(", at {}", time_text(time)));
+    format!("{cause}{}", when.unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

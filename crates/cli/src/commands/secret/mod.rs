@@ -1,5 +1,6 @@
 //! `pbft secret`: creates, shares and uses the secrets of sealed ranges (R38).
 
+mod home;
 mod lift;
 mod list;
 mod reseal;
@@ -7,12 +8,12 @@ mod reveal;
 mod share;
 
 use super::kv::seal_failure;
+use home::{HomeOptions, check_client_home};
 use pbft_command::client_home::ClientOptions;
 use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_command::output::{escape_path, print_stderr, print_text};
 use pbft_kv::Secret;
 use pbft_process::ExitCode;
-use pbft_services::kv::SecretId;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -39,16 +40,6 @@ enum SecretSubcommand {
     Reseal(reseal::Reseal),
     Reveal(reveal::Reveal),
     Lift(lift::Lift),
-}
-
-/// The options of the commands that need no cluster.
-#[derive(clap::Args)]
-struct HomeOptions {
-    /// The client's home directory. Its secrets are in keys/.
-    #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
-    home: PathBuf,
-    #[command(flatten)]
-    output: FormatOption,
 }
 
 #[derive(Serialize)]
@@ -88,22 +79,4 @@ fn show_created(created: &Created) {
         escape_path(&created.file)
     ));
     print_stderr("Share it with `pbft secret share`, and then have the operators run `pbft account seal`.");
-}
-
-/// A secret in a replica's home would be on the very machine from which it hides the values.
-fn check_client_home(home: &Path) -> Result<(), Failure> {
-    if home.join("data").is_dir() {
-        return Err(Failure::configuration(format!("{} is a replica's home: pass a client's home instead", home.display())));
-    }
-    if !home.join("keys").is_dir() {
-        return Err(Failure::configuration(format!("{} has no keys/: pass a client's home", home.display())));
-    }
-    Ok(())
-}
-
-/// Reads a secret that the home must hold.
-fn held_secret(home: &Path, id: SecretId) -> Result<Secret, Failure> {
-    let message = || format!("{} does not hold the secret {id}: see pbft secret list", home.display());
-    let found = Secret::load(home, id).map_err(|error| seal_failure(&error))?;
-    found.ok_or_else(|| Failure::new(ExitCode::Configuration, "NoSecret", message()))
 }

@@ -1,6 +1,6 @@
 //! `pbft secret reveal`: prints the key of one sealed value in a receipt.
 
-use super::{HomeOptions, held_secret};
+use super::home::{HomeOptions, held_secret};
 use crate::commands::kv::{RECEIPT_LIMIT, argument_bytes, quote, seal_failure};
 use crate::commands::receipt::{TrustOptions, decode_receipts, sealed_values_of};
 use pbft_command::failure::Failure;

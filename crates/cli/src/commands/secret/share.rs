@@ -6,7 +6,7 @@
 
 mod recipient;
 
-use super::{HomeOptions, check_client_home, held_secret};
+use super::home::{HomeOptions, check_client_home, held_secret};
 use crate::public_keys::KeysFile;
 use age::x25519::{Identity, Recipient};
 use bech32::{Bech32, Hrp};

@@ -2,11 +2,9 @@
 //!
 //! Postings are not ordered, and give nobody any power: a change still takes effect only with k operators' signatures.
 
-mod board;
+pub(crate) mod board;
 #[cfg(test)]
 mod tests;
-
-pub use board::{Board, BoardContext, PendingChange};
 
 use crate::{Approval, Change, ChangeError, Configuration, PolicyChange, codec};
 use pbft_crypto::Digest;

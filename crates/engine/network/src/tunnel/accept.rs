@@ -1,6 +1,6 @@
 //! Accepts tunnels, and limits those whose peer is not known yet.
 
-use super::{Tunnel, tune};
+use super::endpoint::{Tunnel, tune};
 use crate::connection;
 use crate::handshake_limiter::origin;
 use crate::shared::Shared;

@@ -1,6 +1,6 @@
 //! Opens a tunnel to a peer, directly or through a proxy.
 
-use super::{Tunnel, tune};
+use super::endpoint::{Tunnel, tune};
 use crate::dial_problem::DialProblem;
 use crate::route::{Carrier, ProxyError, Route};
 use rustls::CertificateError::ApplicationVerificationFailure;

@@ -1,23 +1,7 @@
 //! Collects the replicas' attestations into a receipt (R27).
 
-use super::{Accepted, Session};
-use pbft_message::{Attestation, Blobs, Chain, Receipt, ReplicaId, Request, Signed, Timestamp};
-
-impl Session {
-    /// Keeps this client's later requests from evicting the result of a request in flight, which replicas need in order to sign
-    /// its receipt. Until [`unpin_result`](Self::unpin_result), the request counts against `requests_in_flight`.
-    pub fn pin_result(&mut self, timestamp: Timestamp) {
-        self.pinned.push(timestamp);
-    }
-
-    /// Undoes one call of [`pin_result`](Self::pin_result).
-    pub fn unpin_result(&mut self, timestamp: Timestamp) {
-        if let Some(index) = self.pinned.iter().position(|pinned| *pinned == timestamp) {
-            self.pinned.swap_remove(index);
-            self.advance_window();
-        }
-    }
-}
+use super::Accepted;
+use pbft_message::{Attestation, Blobs, Chain, Receipt, ReplicaId, Request, Signed};
 
 /// A receipt that has too few signatures so far. It belongs to one epoch.
 #[derive(Clone, Debug)]

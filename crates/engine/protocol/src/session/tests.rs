@@ -7,7 +7,9 @@ mod lying_primary;
 
 use super::*;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blobs, ClientEntry, Epoch, Parameters, ReplicaEntry, RequestState, ServiceParameters, sign_request};
+use pbft_message::{
+    Blobs, ClientEntry, Epoch, Parameters, ReplicaEntry, RequestState, SequenceNumber, ServiceParameters, sign_request,
+};
 
 const WALL: u64 = 1_700_000_000_000_000;
 

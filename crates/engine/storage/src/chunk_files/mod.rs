@@ -4,12 +4,14 @@
 //! removed once neither a snapshot nor a handle refers to it.
 
 mod cache;
+mod counts;
 mod format;
 mod fresh;
 mod state;
 #[cfg(test)]
 mod tests;
 
+pub use counts::ChunkCounts;
 pub(crate) use format::{name as chunk_file_name, read_verified as read_chunk_file};
 
 use crate::{Disk, DiskError, Overlay};
@@ -40,24 +42,6 @@ struct Shared {
     reader: Mutex<Box<dyn Disk + Send>>,
     /// The handle for writing and scrubbing, which must not hold up reads. Lock it before the others.
     background: Mutex<Box<dyn Disk + Send>>,
-}
-
-/// Figures about [`ChunkFiles`], for monitoring.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct ChunkCounts {
-    /// The number of complete files.
-    pub files: u64,
-    /// The size of the chunks that are only in memory.
-    pub unwritten_bytes: u64,
-    /// The size of all chunks that the service has created since the files were opened.
-    pub stored_bytes: u64,
-    /// The size of the chunks that were written since then.
-    pub written_bytes: u64,
-    /// The number of reads that the cache could not answer.
-    pub cache_misses: u64,
-    /// The number of files that [`ChunkFiles::scrub`] has checked.
-    pub scrubbed: u64,
 }
 
 /// A handle to a chunk, which keeps it from being removed.

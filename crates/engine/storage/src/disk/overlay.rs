@@ -1,6 +1,6 @@
 //! [`Overlay`]: a [`Disk`] that keeps its changes in memory.
 
-use super::{Disk, DiskError, MemoryDisk};
+use crate::{Disk, DiskError, MemoryDisk};
 use std::collections::BTreeSet;
 
 /// A view of a directory that can be changed without changing the directory. It lets code that writes, such as recovery, run as a

@@ -18,6 +18,8 @@ use crate::Identity;
 use crate::fields::{FieldReader, HeaderError, append_checksum, strip_checksum};
 use pbft_crypto::Digest;
 
+/// A smaller chunk is not worth a file and a sync of its own, unless the service has asked to store it.
+pub(super) const MIN_FILE_BYTES: usize = 32 << 10;
 pub const HEADER: usize = 92;
 pub const CHUNK_HEADER: usize = 8;
 pub const DIGEST: usize = 32;

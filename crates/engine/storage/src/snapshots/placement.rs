@@ -1,7 +1,7 @@
 //! Writes a state that is kept on disk, and decides for each chunk whether it gets a file of its own.
 
 use super::SnapshotError;
-use super::format::{self, Item};
+use super::format::{self, Item, MIN_FILE_BYTES};
 use super::reader::unusable_file;
 use super::writer::{with_attachments, write_file};
 use crate::chunk_files::chunk_file_name;
@@ -11,9 +11,6 @@ use pbft_crypto::Digest;
 use std::collections::BTreeSet;
 use std::io;
 use std::iter::once_with;
-
-/// A smaller chunk is not worth a file and a sync of its own, unless the service has asked to store it.
-pub(super) const MIN_FILE_BYTES: usize = 32 << 10;
 
 /// The places to which [`write_stored`] wrote a state's chunks.
 #[derive(Clone, Debug, Default)]

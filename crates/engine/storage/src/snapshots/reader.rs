@@ -1,8 +1,7 @@
 //! Streaming reader for snapshot files.
 
 use super::error::SnapshotError;
-use super::format::{self, FileDigest, Header, Item};
-use super::placement::MIN_FILE_BYTES;
+use super::format::{self, FileDigest, Header, Item, MIN_FILE_BYTES};
 use crate::chunk_files::{chunk_file_name, read_chunk_file};
 use crate::fields::HeaderError;
 use crate::{ChunkFiles, Damage, Disk, Identity};

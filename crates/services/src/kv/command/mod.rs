@@ -2,6 +2,7 @@
 //! Version 3 adds users, authors, joint writes and imports.
 
 mod auth;
+mod author;
 mod check;
 mod denial;
 mod error;
@@ -14,8 +15,10 @@ mod reports;
 mod request;
 mod reseal;
 mod response;
+mod target;
 
 pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, RoleCommand, UserCommand};
+pub use author::Author;
 pub use denial::Denial;
 pub use error::{JointError, StoreError};
 pub use import::ImportPage;
@@ -29,8 +32,9 @@ pub use register::{
     RegisterPage, RegisterQuery, RegisterScope,
 };
 pub use reports::{
-    AccountStatus, AccountUsage, Author, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights, TimedHistory,
+    AccountStatus, AccountUsage, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights, TimedHistory,
 };
-pub use request::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, Sort, SortField, Transaction};
+pub use request::{Action, Command, Condition, Operand, Put, Range, Sort, SortField, Transaction};
 pub use reseal::Reseal;
 pub use response::{ActionResult, LeaseInfo, RangeResult, Response, ResponseBody};
+pub use target::{KeyRange, LeaseId};

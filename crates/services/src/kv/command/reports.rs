@@ -1,9 +1,8 @@
 //! The results of the commands on accounts, authors and joint writes.
 
-use super::{Denial, LeaseId, RightsVersion, Transaction};
+use super::{Author, Denial, LeaseId, RightsVersion, Transaction};
 use crate::kv::{Entry, Exposure, Guard, KeyRange, KeySet, Policy};
 use pbft_crypto::Digest;
-use pbft_message::ClientId;
 use serde::{Deserialize, Serialize};
 
 /// The policy, and the space that its accounts use.
@@ -89,19 +88,6 @@ impl Rights {
             _ => Ok(()),
         }
     }
-}
-
-/// The sender of a write.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Author {
-    /// The client's account at that time.
-    pub account: String,
-    /// The key that signed the request.
-    pub client: ClientId,
-    /// The user. If the client is a gateway, this is only its claim.
-    pub user: Option<String>,
-    /// For a joint write, the accounts that have approved it.
-    pub approvers: Vec<String>,
 }
 
 /// A version or a deletion of a key.

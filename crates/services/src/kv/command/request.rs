@@ -1,17 +1,14 @@
 //! The commands that clients send to a store of version 2.
 
-use super::{AuthCommand, ImportPage, Purge, RegisterQuery, RegisterScope, Reseal};
+use super::{AuthCommand, ImportPage, KeyRange, LeaseId, Purge, RegisterQuery, RegisterScope, Reseal};
+use crate::kv::Relation;
 use crate::kv::version::StoreVersion;
-use crate::kv::{RangeEnd, Relation};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
 use serde::{Deserialize, Serialize};
 
 /// The first bytes of an encoded command. No [`Operation`](crate::kv::Operation) starts with them.
 const PREFIX: &[u8] = b"\xfe\xff\xff\xff";
-
-/// The id of a lease. 0 means none.
-pub type LeaseId = u64;
 
 /// A request to a store of version 2. A store of version 1 refuses it as malformed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,15 +183,6 @@ pub enum Operand {
     Lease(i64),
 }
 
-/// A set of consecutive keys.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct KeyRange {
-    /// The inclusive lower bound.
-    pub start: Blob,
-    /// The end.
-    pub end: RangeEnd,
-}
-
 /// A write of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Put {
@@ -330,23 +318,6 @@ impl Transaction {
     }
 }
 
-impl KeyRange {
-    /// One key.
-    pub fn key(key: impl AsRef<[u8]>) -> Self {
-        Self { start: key.as_ref().into(), end: RangeEnd::Start }
-    }
-
-    /// All keys with a prefix.
-    pub fn prefix(prefix: impl AsRef<[u8]>) -> Self {
-        Self { start: prefix.as_ref().into(), end: RangeEnd::Prefix }
-    }
-
-    /// Whether the range holds `key`.
-    pub fn contains(&self, key: &[u8]) -> bool {
-        key >= &*self.start && self.end.includes(&self.start, key)
-    }
-}
-
 impl Put {
     /// Writes a value without a lease.
     pub fn new(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Self {
@@ -371,5 +342,12 @@ impl Range {
             mod_revisions: Self::ANY_REVISION,
             create_revisions: Self::ANY_REVISION,
         }
+    }
+}
+
+impl Reseal {
+    /// The same write as a put.
+    pub fn as_put(&self) -> Action {
+        Action::Put(Put { key: self.key.clone(), value: Some(self.value.clone()), lease: None, previous: false })
     }
 }

@@ -1,6 +1,5 @@
 //! The command that seals an existing value with its range's current secret (R38).
 
-use super::{Action, Put};
 use crate::kv::{SealedFormat, SealedRange, SecretId};
 use pbft_message::Blob;
 use serde::{Deserialize, Serialize};
@@ -15,13 +14,6 @@ pub struct Reseal {
     pub mod_revision: u64,
     /// The sealed value.
     pub value: Blob,
-}
-
-impl Reseal {
-    /// The same write as a put.
-    pub fn as_put(&self) -> Action {
-        Action::Put(Put { key: self.key.clone(), value: Some(self.value.clone()), lease: None, previous: false })
-    }
 }
 
 impl SealedRange {

@@ -26,7 +26,7 @@ mod zones;
 pub(super) use budget::{Budget, Kept};
 pub(super) use chunks::{Catalogue, Extent, FrozenHistory};
 pub use discards::RECENT_HISTORY_MICROS;
-pub(super) use previous::ChunkEntry;
+pub(super) use previous::{ChunkEntry, Previous};
 pub(super) use purge::HistoryPurge;
 pub(super) use purged::PurgedRanges;
 pub(super) use record::{Record, Stamps};

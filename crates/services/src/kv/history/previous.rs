@@ -1,7 +1,6 @@
 //! The entry that a change replaced. From version 3 on, a large value stays in a stored chunk.
 
 use crate::kv::entries::StoredEntry;
-use crate::kv::table::EntryRef;
 use pbft_chunkmap::{Bytes, Chunk, Error};
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -79,13 +78,6 @@ impl Previous {
                 let Range { start, end } = entry.value;
                 entry.source.read(start..end.min(start.saturating_add(length)))
             }
-        }
-    }
-
-    pub fn as_entry(&self) -> EntryRef<'_> {
-        match self {
-            Self::InMemory(entry) => EntryRef::InMemory(entry),
-            Self::InChunk(entry) => EntryRef::InHistory(entry),
         }
     }
 }

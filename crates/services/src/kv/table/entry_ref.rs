@@ -4,7 +4,7 @@ use super::map_table::{MapEntry, OwnChunk};
 use crate::kv::Entry;
 use crate::kv::access::{AccountId, DEFAULT_ID};
 use crate::kv::entries::{ENTRY_FIXED_BYTES, Metadata, StoredEntry};
-use crate::kv::history::ChunkEntry;
+use crate::kv::history::{ChunkEntry, Previous};
 use crate::kv::work::Task;
 use pbft_chunkmap::Bytes;
 use pbft_message::Blob;
@@ -116,4 +116,13 @@ pub(in crate::kv) fn merge_by_key<'a>(
         (Some(_), _) => left.next(),
         (None, _) => right.next(),
     })
+}
+
+impl Previous {
+    pub fn as_entry(&self) -> EntryRef<'_> {
+        match self {
+            Self::InMemory(entry) => EntryRef::InMemory(entry),
+            Self::InChunk(entry) => EntryRef::InHistory(entry),
+        }
+    }
 }

@@ -1,18 +1,16 @@
 //! The calls of etcd's Auth service, which concern only the gateway's account.
 
 use super::Api;
+use super::permissions::{etcd_permission, permission};
 use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
-use crate::proto::permission::Type;
 use crate::proto::{
-    self, AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, EmptyRequest, EmptyResponse, ResponseHeader,
-    RoleAddRequest, RoleGetResponse, RoleGrantPermissionRequest, RoleRequest, RoleRevokePermissionRequest, RolesResponse,
-    UserAddRequest, UserChangePasswordRequest, UserGrantRoleRequest, UserRequest, UserRevokeRoleRequest, UsersResponse,
+    AuthStatusResponse, AuthenticateRequest, AuthenticateResponse, EmptyRequest, EmptyResponse, ResponseHeader, RoleAddRequest,
+    RoleGetResponse, RoleGrantPermissionRequest, RoleRequest, RoleRevokePermissionRequest, RolesResponse, UserAddRequest,
+    UserChangePasswordRequest, UserGrantRoleRequest, UserRequest, UserRevokeRoleRequest, UsersResponse,
 };
 use pbft_kv::Error;
 use pbft_message::Blob;
-use pbft_services::kv::{
-    AuthCommand, AuthError, AuthResult, Login, MAX_USER_NAME_BYTES, Permission, RoleCommand, StoreError, UserCommand,
-};
+use pbft_services::kv::{AuthCommand, AuthError, AuthResult, Login, MAX_USER_NAME_BYTES, RoleCommand, StoreError, UserCommand};
 use tonic::{Code, Status};
 
 impl Api {
@@ -149,19 +147,4 @@ impl Api {
         let (result, revision) = self.store.auth(command).await.map_err(to_status)?;
         Ok((self.header(revision), result))
     }
-}
-
-/// Converts a permission of etcd's. One of an unknown type allows nothing.
-pub fn permission(given: proto::Permission) -> Permission {
-    let allows = |kind: Type| [kind.into(), Type::Readwrite.into()].contains(&given.perm_type);
-    Permission { read: allows(Type::Read), write: allows(Type::Write), key: Blob(given.key), range_end: Blob(given.range_end) }
-}
-
-fn etcd_permission(Permission { key, range_end, read, write }: Permission) -> proto::Permission {
-    let kind = match (read, write) {
-        (true, true) => Type::Readwrite,
-        (true, false) => Type::Read,
-        (false, _) => Type::Write,
-    };
-    proto::Permission { perm_type: kind.into(), key: key.0, range_end: range_end.0 }
 }

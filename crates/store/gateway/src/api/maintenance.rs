@@ -3,13 +3,14 @@
 use super::responses::signed;
 use super::{Api, RAFT_TERM, StoreStatus};
 use crate::errors::{EtcdError, gateway_error, to_status};
+use crate::mutex::lock;
 use crate::protection::Protection;
 use crate::proto::alarm_request::AlarmAction;
 use crate::proto::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, DowngradeInfo, EmptyRequest, EmptyResponse, Member, MemberListResponse,
     MoveLeaderRequest, StatusRequest, StatusResponse,
 };
-use crate::{ETCD_CLUSTER_VERSION, ETCD_VERSION, lock};
+use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use pbft_message::codec;
 use tonic::{Code, Status};
 

@@ -8,12 +8,13 @@ mod keep_alive;
 mod kv;
 mod lease;
 mod maintenance;
+mod permissions;
 mod range;
 mod requests;
 mod responses;
 mod watch_start;
 
-pub use auth::permission;
+pub use permissions::permission;
 pub use requests::key_range;
 pub use responses::{key_value, signed};
 
@@ -21,8 +22,8 @@ use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
 use crate::limits::{
     MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, MAX_GROUPED_RENEWALS, SPOOL_MEMORY_BYTES,
 };
-use crate::lock;
 use crate::login::Logins;
+use crate::mutex::lock;
 use crate::proto::ResponseHeader;
 use pbft_client::Client;
 use pbft_kv::{Error, Retries, Store};

@@ -1,7 +1,7 @@
 //! Lets the watchers that a gateway creates in quick succession share one read of the status and the rights (R26).
 
 use super::{Api, WatchStart};
-use crate::lock;
+use crate::mutex::lock;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use crate::database::Users;
 use crate::errors::EtcdError;
 use crate::etcd_address::parse_endpoint;
 use crate::limits::MAX_CONCURRENT_AUTH_COMMANDS;
-use crate::lock;
+use crate::mutex::lock;
 use crate::pem::{read_certificates, read_key};
 use crate::protection::Protection;
 use crate::proto::auth_client::AuthClient;

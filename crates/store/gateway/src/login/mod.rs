@@ -11,7 +11,7 @@ pub use secrets::SecretError;
 
 use crate::errors::{EtcdError, gateway_error};
 use crate::limits::MAX_WAITING_PASSWORDS;
-use crate::lock;
+use crate::mutex::lock;
 use hyper::HeaderMap;
 use pbft_message::Blob;
 use pbft_services::kv::Login;

@@ -4,7 +4,7 @@
 
 use super::secrets::Secret;
 use crate::limits::{MAX_ACTIVE_TOKENS, TOKEN_LIFETIME};
-use crate::lock;
+use crate::mutex::lock;
 use pbft_message::codec;
 use pbft_services::kv::Login;
 use ring::hmac;

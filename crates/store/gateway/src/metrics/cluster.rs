@@ -2,7 +2,8 @@
 
 use super::register::add;
 use crate::api::{Api, signed};
-use crate::{ETCD_VERSION, lock};
+use crate::mutex::lock;
+use crate::version::ETCD_VERSION;
 use pbft_client::Client;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;

@@ -3,7 +3,7 @@
 use super::call::Shared;
 use super::health::{checks_at, health_page, run_checks};
 use crate::transport::{Body, page_response};
-use crate::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
+use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use hyper::header::{ALLOW, HeaderValue};
 use hyper::{Method, Response, StatusCode, Uri};
 use prometheus_client::encoding::prometheus_text;

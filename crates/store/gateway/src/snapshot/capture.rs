@@ -8,7 +8,7 @@ use crate::api::{Api, key_value};
 use crate::database::Record;
 use crate::errors::{EtcdError, gateway_error, to_status};
 use crate::limits::MAX_CONCURRENT_LEASE_COMMANDS;
-use crate::lock;
+use crate::mutex::lock;
 use crate::protection::Protection;
 use crate::proto::KeyValue;
 use futures_util::{StreamExt, TryStreamExt, stream};

@@ -8,8 +8,8 @@ mod verifier;
 pub use files::TlsFiles;
 
 use crate::limits::HANDSHAKE_TIMEOUT;
-use crate::lock;
 use crate::login::common_name;
+use crate::mutex::lock;
 use crate::pem::PemError;
 use files::Loaded;
 use rustls::pki_types::UnixTime;

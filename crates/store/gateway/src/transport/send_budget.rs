@@ -1,7 +1,7 @@
 //! Bounds the memory of responses that clients have yet to read, by disconnecting the slowest clients.
 
 use crate::limits::STALL_TIMEOUT;
-use crate::lock;
+use crate::mutex::lock;
 use bytes::Bytes;
 use pbft_invariant::deduct;
 use prometheus_client::metrics::counter::Counter;

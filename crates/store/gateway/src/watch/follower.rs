@@ -1,7 +1,7 @@
 //! Fills the ring with the events of all watched keys (R26).
 
 use super::state::State;
-use crate::lock;
+use crate::mutex::lock;
 use pbft_kv::{Error, Feed, Store, Update};
 use pbft_services::kv::{Selection, StoreError, Wait};
 use std::sync::Mutex;

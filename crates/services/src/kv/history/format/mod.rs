@@ -1,8 +1,11 @@
 //! The encodings of a segment. A segment keeps the one with which it began, so a change of version rewrites nothing.
 
+mod encoded;
 mod fields;
 mod interleaved;
 mod values_last;
+
+pub(super) use encoded::Encoded;
 
 use super::previous::Source;
 use super::record::Record;
@@ -16,12 +19,6 @@ pub(super) enum Format {
     Interleaved,
     /// From store version 4 on.
     ValuesLast,
-}
-
-pub(super) struct Encoded {
-    pub bytes: Vec<u8>,
-    /// For each record, the offset of its value, if that is large and in `bytes`.
-    pub value_starts: Vec<usize>,
 }
 
 impl Format {
