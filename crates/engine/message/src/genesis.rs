@@ -84,8 +84,8 @@ pub struct Parameters {
 }
 
 /// Reads a setting that only a genesis has. A genesis is read only as text, and the parameters in a change keep their encoding.
-fn only_in_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u32>, D::Error> {
-    if deserializer.is_human_readable() { Option::deserialize(deserializer) } else { Ok(None) }
+fn only_in_text<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deserializer: D) -> Result<T, D::Error> {
+    if deserializer.is_human_readable() { T::deserialize(deserializer) } else { Ok(T::default()) }
 }
 
 /// The service of a genesis that names none. Existing genesis files and their cluster ids depend on this value.
@@ -111,6 +111,9 @@ pub struct ServiceParameters {
     /// Number of buckets, each one chunk of the state; 1 to 131072. Only store versions 1 and 2 keep entries in them. Later
     /// versions leave them empty, so keep the default.
     pub buckets: u32,
+    /// Whether the service is a program that each replica starts.
+    #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "only_in_text")]
+    pub program: bool,
 }
 
 impl Default for Parameters {
@@ -138,6 +141,7 @@ impl Default for ServiceParameters {
             max_range_entries: 1000,
             max_result_bytes: 4 << 20,
             buckets: 1 << 14,
+            program: false,
         }
     }
 }

@@ -12,6 +12,7 @@ mod authenticator;
 mod batch;
 mod blob;
 mod blobs;
+pub mod call;
 mod certificate;
 mod client;
 mod client_question;

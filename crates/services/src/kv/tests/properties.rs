@@ -11,7 +11,14 @@ use proptest::prelude::*;
 /// Limits small enough that random operations reach each of them.
 fn parameters() -> ServiceParameters {
     let name = "kv".to_owned();
-    ServiceParameters { name, max_key_bytes: 3, max_value_bytes: 40, max_range_entries: 4, max_result_bytes: 350, buckets: 1 << 14 }
+    ServiceParameters {
+        name,
+        max_key_bytes: 3,
+        max_value_bytes: 40,
+        max_range_entries: 4,
+        max_result_bytes: 350,
+        ..Default::default()
+    }
 }
 
 fn key() -> impl Strategy<Value = Blob> {
