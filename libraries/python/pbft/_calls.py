@@ -1,0 +1,119 @@
+"""Runs the calls of one `execute` or `read`, and builds its `done`."""
+
+import sys
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from ._state import Entries, Message, Refused, State, Stored, check_text
+
+MAX_DONE_BYTES = 8 << 20
+MAX_WRITES = 65536
+
+# A traceback can differ between machines, so it must not become a result.
+FAILED = "the program failed on this call"
+
+
+class NeedsOrdering(Exception):
+    """A read has asked for the time."""
+
+
+class Call:
+    """One operation of a client.
+
+    `client` is the client's signing key in hexadecimal, and `version` is the version of the service that the cluster runs.
+    """
+
+    __slots__ = ("_asked_time", "_time", "client", "operation", "version")
+
+    def __init__(self, client: str, operation: str, version: int, time: int | None) -> None:
+        self.client = client
+        self.operation = operation
+        self.version = version
+        self._time = time
+        self._asked_time = False
+
+    @property
+    def time(self) -> int:
+        """The agreed time in microseconds since 1970. A call that uses it cannot be answered as a read."""
+        if self._time is None:
+            self._asked_time = True
+            raise NeedsOrdering
+        return self._time
+
+
+Execute = Callable[[State, Call], str]
+Prefetch = Callable[[Call], Iterable[str]]
+
+
+def run_calls(stored: Stored, execute: Execute, prefetch: Prefetch | None, request: Message, *, read: bool) -> Message:
+    """Returns the body of the `done` that answers `request`."""
+    if request.get("forget"):
+        stored.forget()
+    if prefetch:
+        stored.prefetch(uncached_keys(stored, prefetch, request))
+
+    version = request["version"]
+    time = request.get("time")
+    writes: Entries = {}
+    own: Entries = {}
+    state = State(stored, writes, own)
+    results: list[Message | None] = []
+    size = 0
+    for fields in request["calls"]:
+        call = Call(fields["client"], fields["operation"], version, time)
+        kind, text = run_call(execute, state, call)
+        if read and (own or call._asked_time):
+            results.append(None)
+        else:
+            results.append({kind: text})
+            size += utf8_size(text)
+            if kind == "ok":
+                for key, value in own.items():
+                    size += utf8_size(value) + (-utf8_size(writes[key]) if key in writes else utf8_size(key))
+                    writes[key] = value
+        own.clear()
+        if size > MAX_DONE_BYTES or len(writes) > MAX_WRITES:
+            return {"too_large": True}
+    if not writes:
+        return {"results": results}
+    stored.remember(writes.items())
+    return {"results": results, "writes": writes}
+
+
+def run_call(execute: Execute, state: State, call: Call) -> tuple[str, str]:
+    try:
+        try:
+            result = execute(state, call)
+            if not (isinstance(result, str) and result.isascii()):
+                check_text(result)
+            return "ok", result
+        except Refused as refusal:
+            reason = str(refusal)
+            check_text(reason)
+            return "refused", reason
+    except Refused as invalid_reason:
+        return "refused", str(invalid_reason)
+    except NeedsOrdering:
+        return "refused", FAILED
+    except BaseException:  # noqa: BLE001 (not even SystemExit may end the program)
+        with suppress(Exception):
+            sys.excepthook(*sys.exc_info())
+        return "refused", FAILED
+
+
+def uncached_keys(stored: Stored, prefetch: Prefetch, request: Message) -> list[str]:
+    keys = []
+    for fields in request["calls"]:
+        # The keys are only a hint, so a failure changes no result.
+        with suppress(BaseException):
+            for key in prefetch(Call(fields["client"], fields["operation"], request["version"], request.get("time"))):
+                if key not in stored.cache:
+                    check_text(key)
+                    keys.append(key)
+    return keys
+
+
+def utf8_size(text: str | None) -> int:
+    if text is None:
+        return 0
+    return len(text) if text.isascii() else len(text.encode())

@@ -1,0 +1,77 @@
+"""The dialogue with the replica on standard input and output."""
+
+import json
+import os
+import signal
+import sys
+from typing import NoReturn
+
+from ._calls import Execute, Prefetch, run_calls
+from ._state import Message, Stored
+
+PROTOCOL = 1
+# More than sending a message and receiving the answer need.
+EXCHANGE_FRAMES = 8
+
+
+def serve(service: str, execute: Execute, *, version: int = 1, prefetch: Prefetch | None = None) -> NoReturn:
+    """Answers the replica that started this process, and exits when the replica does.
+
+    `service` is the name in the cluster's genesis, and `version` is the highest version that `execute` implements.
+    `prefetch` may name the keys that a call will read, so that those of many calls are fetched together.
+    From now on, standard output goes to standard error, and standard input is empty.
+    """
+    # A KeyboardInterrupt would become the refusal of whichever call is running, on this replica only.
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    replica = Replica()
+    stored = Stored(replica.ask)
+    replica.send({"hello": {"protocol": PROTOCOL, "service": service, "version": version}})
+    while True:
+        message = replica.receive()
+        read = "read" in message
+        request = message["read" if read else "execute"]
+        replica.send({"done": run_calls(stored, execute, prefetch, request, read=read)})
+
+
+class Replica:
+    """Takes standard input and output for itself, so that neither the function nor its subprocesses can disturb them."""
+
+    def __init__(self) -> None:
+        self.input = os.fdopen(os.dup(0), "rb", buffering=1 << 16)
+        self.output = os.fdopen(os.dup(1), "wb")
+        self.encode = json.JSONEncoder(ensure_ascii=False, check_circular=False, separators=(",", ":")).encode
+        with open(os.devnull, "rb") as empty:
+            os.dup2(empty.fileno(), 0)
+        os.dup2(2, 1)
+        sys.stdout.flush()
+        sys.stdout = sys.stderr
+
+    def send(self, message: Message) -> None:
+        try:
+            self.output.write(self.encode(message).encode() + b"\n")
+            self.output.flush()
+        except BrokenPipeError:
+            leave()
+
+    def receive(self) -> Message:
+        line = self.input.readline()
+        if not line.endswith(b"\n"):
+            leave()
+        message: Message = json.loads(line.decode())
+        return message
+
+    def ask(self, question: Message) -> Message:
+        # A RecursionError between the question and its answer would leave the answer unread.
+        require_frames(EXCHANGE_FRAMES)
+        self.send(question)
+        return self.receive()
+
+
+def require_frames(count: int) -> None:
+    if count:
+        require_frames(count - 1)
+
+
+def leave() -> NoReturn:
+    """Exits because the replica has gone. The function could catch an exception and continue."""
+    os._exit(0)

@@ -1,0 +1,198 @@
+"""The state as a call sees it: its own writes, over those of earlier calls in the message, over the replica's entries."""
+
+from collections.abc import Callable, ItemsView, Iterable, Iterator, MutableMapping, ValuesView
+from typing import Any, TypeVar, overload
+
+# No cluster allows a longer key.
+MAX_KEY_BYTES = 1 << 20
+MAX_KEYS_PER_GET = 1024
+# Keeps a full `get` within the limit of a line.
+MAX_PREFETCHED_KEY = 4096
+FIRST_PAGE = 16
+LARGEST_PAGE = 1024
+CACHE_BYTES = 64 << 20
+CACHE_ENTRY_OVERHEAD = 160
+
+NOT_UTF8 = "the text is not valid UTF-8"
+
+Message = dict[str, Any]
+Ask = Callable[[Message], Message]
+# None stands for a key that is deleted or absent.
+Entries = dict[str, str | None]
+T = TypeVar("T")
+
+
+class Refused(Exception):
+    """Raise `Refused("reason")` to undo the call's writes and give the client the reason."""
+
+
+def check_text(text: object) -> None:
+    """Raises unless `text` is a string that UTF-8 can encode."""
+    if not isinstance(text, str):
+        raise TypeError(f"keys, values and results must be str, not {type(text).__name__}")
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        raise Refused(NOT_UTF8) from None
+
+
+class Stored:
+    """The replica's entries, behind a cache that is emptied when it is full."""
+
+    def __init__(self, ask: Ask) -> None:
+        self.ask = ask
+        self.cache: Entries = {}
+        self.cached_bytes = 0
+
+    def forget(self) -> None:
+        self.cache.clear()
+        self.cached_bytes = 0
+
+    def remember(self, entries: Iterable[tuple[str, str | None]]) -> None:
+        cache = self.cache
+        for key, value in entries:
+            if key in cache:
+                self.cached_bytes -= len(cache[key] or "")
+            else:
+                self.cached_bytes += len(key) + CACHE_ENTRY_OVERHEAD
+            self.cached_bytes += len(value or "")
+            cache[key] = value
+        if self.cached_bytes > CACHE_BYTES:
+            self.forget()
+
+    def fetch(self, key: str) -> str | None:
+        check_text(key)
+        if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
+            return None
+        value: str | None = self.ask({"get": [key]})["values"][0]
+        self.remember([(key, value)])
+        return value
+
+    def prefetch(self, keys: Iterable[str]) -> None:
+        missing = [key for key in dict.fromkeys(keys) if 0 < len(key) <= MAX_PREFETCHED_KEY]
+        for start in range(0, len(missing), MAX_KEYS_PER_GET):
+            group = missing[start : start + MAX_KEYS_PER_GET]
+            # Keys that a short answer leaves out are fetched when they are used.
+            self.remember(zip(group, self.ask({"get": group})["values"], strict=False))
+
+    def scan(self, start: str, stop: str | None) -> Iterator[tuple[str, str]]:
+        # A bound that is longer than every key still selects the same keys when it is cut.
+        request: Message = {"from": start[: MAX_KEY_BYTES + 1], "limit": FIRST_PAGE}
+        if stop is not None:
+            request["to"] = stop[: MAX_KEY_BYTES + 1]
+        while True:
+            page = self.ask({"range": request})
+            yield from page["entries"]
+            if not page["more"]:
+                return
+            request["from"] = page["entries"][-1][0] + "\0"
+            request["limit"] = min(request["limit"] * 4, LARGEST_PAGE)
+
+
+class State(MutableMapping[str, str]):
+    """The service's state: a mapping from text to text, in the order of the keys' UTF-8 bytes.
+
+    It is valid only during the call that receives it. `len` and iteration read the whole state, so prefer `range`.
+    """
+
+    __slots__ = ("_cache", "_earlier", "_own", "_stored")
+
+    def __init__(self, stored: Stored, earlier: Entries, own: Entries) -> None:
+        self._stored = stored
+        self._cache = stored.cache
+        self._earlier = earlier
+        self._own = own
+
+    @overload
+    def get(self, key: str, /) -> str | None: ...
+    @overload
+    def get(self, key: str, /, default: T) -> str | T: ...
+    def get(self, key: str, /, default: object = None) -> object:
+        if key in self._own:
+            value = self._own[key]
+        elif key in self._earlier:
+            value = self._earlier[key]
+        elif key in self._cache:
+            value = self._cache[key]
+        else:
+            value = self._stored.fetch(key)
+        return default if value is None else value
+
+    def __getitem__(self, key: str) -> str:
+        value = self.get(key)
+        if value is None:
+            raise KeyError(key)
+        return value
+
+    def __setitem__(self, key: str, value: str) -> None:
+        if not (isinstance(key, str) and isinstance(value, str) and key.isascii() and value.isascii()):
+            check_text(key)
+            check_text(value)
+        self._own[key] = value
+
+    def __delitem__(self, key: str) -> None:
+        if self.get(key) is None:
+            raise KeyError(key)
+        self._own[key] = None
+
+    def range(self, start: str = "", stop: str | None = None) -> Iterator[tuple[str, str]]:
+        """Yields the entries with `start <= key < stop` in order. It does not see writes that are made during the iteration."""
+        check_text(start)
+        if stop is not None:
+            check_text(stop)
+            if stop <= start:
+                return iter(())
+        # Python compares strings by code point, which is also the order of their UTF-8 bytes.
+        writes = self._earlier | self._own
+        inside = [(key, value) for key, value in writes.items() if start <= key and (stop is None or key < stop)]
+        return overlay(self._stored.scan(start, stop), sorted(inside, reverse=True))
+
+    def __iter__(self) -> Iterator[str]:
+        return (key for key, _ in self.range())
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self.range())
+
+    def __bool__(self) -> bool:
+        return any(self.range())
+
+    def items(self) -> ItemsView[str, str]:
+        return Items(self)
+
+    def values(self) -> ValuesView[str]:
+        return Values(self)
+
+    def clear(self) -> None:
+        for key in self:
+            self._own[key] = None
+
+
+# The standard views would ask the replica for each value separately.
+class Items(ItemsView[str, str]):
+    _mapping: State
+
+    def __iter__(self) -> Iterator[tuple[str, str]]:
+        return self._mapping.range()
+
+
+class Values(ValuesView[str]):
+    _mapping: State
+
+    def __iter__(self) -> Iterator[str]:
+        return (value for _, value in self._mapping.range())
+
+
+def overlay(stored: Iterator[tuple[str, str]], writes: list[tuple[str, str | None]]) -> Iterator[tuple[str, str]]:
+    """Merges ascending entries with writes, which are in descending order."""
+    for key, value in stored:
+        replaced = False
+        while writes and writes[-1][0] <= key:
+            written_key, written_value = writes.pop()
+            replaced = written_key == key
+            if written_value is not None:
+                yield written_key, written_value
+        if not replaced:
+            yield key, value
+    for written_key, written_value in reversed(writes):
+        if written_value is not None:
+            yield written_key, written_value
