@@ -229,6 +229,7 @@ UNITS = {"KiB": 1024, "MiB": 1024**2, "GiB": 1024**3, "kB": 1000, "MB": 1000**2,
 class Genesis:
     cluster_id: bytes
     service: str
+    is_program: bool
     replicas: list[KeyPair]
     operators: list[KeyPair]
     clients: list[KeyPair]
@@ -301,6 +302,9 @@ def parse_genesis(text: str) -> Genesis:
     for name, default in SERVICE_LIMITS.items():
         encoded += service.encoded_number(name, default, 8)
     encoded += service.encoded_number("buckets", 16384, 4)
+    is_program = service.take("program", bool, "true or false", False)
+    if is_program:
+        encoded += little(1, 1)
     service.finish()
 
     replicas = top.key_pairs("replicas")
@@ -315,7 +319,7 @@ def parse_genesis(text: str) -> Genesis:
         encoded += b"".join(pair.signing + pair.transport for pair in pairs)
     if threshold is None:
         threshold = len(operators) // 2 + 1
-    return Genesis(domain_hash("pbft genesis", encoded), service_name, replicas, operators, clients, threshold)
+    return Genesis(domain_hash("pbft genesis", encoded), service_name, is_program, replicas, operators, clients, threshold)
 
 
 # Configurations and hand-offs
@@ -606,8 +610,18 @@ def describe_plain(operation: Reader, result: Reader) -> str:
     return words
 
 
-def describe(operation: bytes, result: bytes, service: str) -> str:
-    if service == "kv":
+def describe_call(operation: bytes, result: bytes) -> str:
+    """Describes a call of a program. The marks of a read and of a refusal start with a byte that no text contains."""
+    read, refused = b"\xffread:", b"\xffrefused:"
+    verb = "read" if operation.startswith(read) else "call"
+    outcome = "refused with" if result.startswith(refused) else "the result was"
+    return f"{verb} {quoted(operation.removeprefix(read))}: {outcome} {quoted(result.removeprefix(refused))}"
+
+
+def describe(operation: bytes, result: bytes, genesis: Genesis) -> str:
+    if genesis.is_program:
+        return describe_call(operation, result)
+    if genesis.service == "kv":
         try:
             return describe_plain(Reader(operation), Reader(result))
         except Invalid:
@@ -622,7 +636,7 @@ def print_receipt(receipt: Receipt, genesis: Genesis) -> None:
     print(f"  epoch: {receipt.epoch}")
     print(f"  signers: replicas {', '.join(map(str, receipt.signers))}")
     for index, operation in enumerate(receipt.operations):
-        print(f"  operation {index + 1}: {describe(operation, receipt.results[index], genesis.service)}")
+        print(f"  operation {index + 1}: {describe(operation, receipt.results[index], genesis)}")
 
 
 # The command

@@ -9,6 +9,9 @@ Try it:
   demo         Watch a cluster survive a crashed and a lying primary
   devnet       Run a local cluster in the foreground
 
+Use your own service:
+  call         Send an operation, and print its result
+
 Read and write:
   get          Read a key or a range of keys
   put          Set a key to a value
@@ -28,7 +31,7 @@ Coordinate:
   joint        Propose and approve writes that need several accounts
 
 Serve etcd's clients:
-  gateway      Serve the etcd v3 API
+  gateway      Serve the etcd v3 API, or calls over HTTP
   import       Copy the keys of an etcd into the store
 
 Found and change a cluster:

@@ -1,5 +1,6 @@
 //! [`Client`], the public handle. It sends commands to the driver task and applies timeouts to the results.
 
+pub(crate) mod call;
 mod fetch;
 mod fetcher;
 mod membership;

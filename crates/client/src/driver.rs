@@ -172,6 +172,7 @@ impl Driver {
                 }
             }
             Command::Read(read) => self.reads.push(read),
+            Command::Reserve(done) => _ = done.send(self.session.reserve_timestamp(self.clock.now())),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
             Command::Fetch { fetch, replicas, answers } => {
                 // The others are not asked, because they count as having answered.

@@ -34,6 +34,7 @@ mod signer;
 mod tests;
 
 pub use client::Client;
+pub use client::call::Answer;
 pub use client::receipt::ReceiptError;
 pub use client::service_query::ServiceAnswers;
 pub use coalesce::Executed;

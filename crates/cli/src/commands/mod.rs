@@ -3,6 +3,8 @@
 pub mod account;
 pub mod audit;
 pub mod backup;
+pub mod call;
+mod call_text;
 pub mod ceremony;
 pub mod change;
 pub mod client;

@@ -1,14 +1,14 @@
 //! `pbft request status`: looks up the outcome of an earlier request.
 
-use super::kv::result_json;
-use super::{client, kv};
+use super::{call_text, client, kv};
 use pbft_changes::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{by_ok, print_stderr, print_text};
 use pbft_crypto::Digest;
-use pbft_message::{Blobs, ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
-use pbft_process::ExitCode;
+use pbft_message::{ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
+use pbft_process::{ExitCode, escape};
+use pbft_services::kv::is_store;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -61,6 +61,9 @@ struct Output {
     /// One result per operation. `None` if the results are no longer stored.
     #[serde(skip_serializing_if = "Option::is_none")]
     results: Option<Vec<Value>>,
+    /// The results as text.
+    #[serde(skip)]
+    lines: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorBody>,
 }
@@ -96,15 +99,32 @@ impl Status {
         let client = self.client(&cluster)?;
         let state = cluster.client.request_state(client, Timestamp(self.timestamp), cluster.timeout).await;
         let is_operator = cluster.client.chain().head().history().any(|configuration| configuration.is_operator(client));
-        let failure_reason = if is_operator { client::failure_reason } else { kv::failure_reason };
-        Ok(output(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, failure_reason))
+        let reader = match (is_operator, is_store(&cluster.genesis)) {
+            (true, _) => Reader { failure_reason: client::failure_reason, ..STORE },
+            (false, true) => STORE,
+            (false, false) => CALLS,
+        };
+        Ok(output(client, self.timestamp, &state.map_err(|error| cluster.failure(&error))?, reader))
     }
 }
 
 /// Extracts the error code and message from the encoded result of a failed operation.
 type FailureReason = fn(&[u8]) -> Option<(&'static str, String)>;
 
-fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason: FailureReason) -> Output {
+/// Interprets the encoded results of one service.
+#[derive(Clone, Copy)]
+struct Reader {
+    failure_reason: FailureReason,
+    json: fn(&[u8]) -> Value,
+    text: fn(&[u8]) -> String,
+}
+
+const STORE: Reader =
+    Reader { failure_reason: kv::failure_reason, json: kv::result_json, text: |result| kv::result_json(result).to_string() };
+const CALLS: Reader =
+    Reader { failure_reason: call_text::failure_reason, json: call_text::result_json, text: call_text::result_text };
+
+fn output(client: ClientId, timestamp: u64, state: &RequestState, reader: Reader) -> Output {
     let no = |state: &'static str, code: &'static str, message: &str| Output {
         ok: false,
         client: client.to_string(),
@@ -113,6 +133,7 @@ fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason
         sequence: None,
         request: None,
         results: None,
+        lines: Vec::new(),
         error: Some(ErrorBody { code, message: message.to_owned() }),
     };
     match state {
@@ -128,8 +149,8 @@ fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason
         RequestState::Executed { sequence, request, outcome } => {
             let (state, results, error) = match outcome {
                 Outcome::Executed(results) => {
-                    let no = results.each().find_map(failure_reason).map(|(code, message)| ErrorBody { code, message });
-                    ("executed", Some(results_json(results)), no)
+                    let no = results.each().find_map(reader.failure_reason).map(|(code, message)| ErrorBody { code, message });
+                    ("executed", Some(results), no)
                 }
                 Outcome::ExecutedResultGone => ("executed", None, None),
                 Outcome::Refused(refusal) => ("refused", None, Some(refused(refusal))),
@@ -141,7 +162,8 @@ fn output(client: ClientId, timestamp: u64, state: &RequestState, failure_reason
                 state,
                 sequence: Some(sequence.0),
                 request: Some(*request),
-                results,
+                results: results.map(|results| results.each().map(reader.json).collect()),
+                lines: results.map(|results| results.each().map(reader.text).collect()).unwrap_or_default(),
                 error,
             }
         }
@@ -152,18 +174,14 @@ fn refused(refusal: &RequestRefusal) -> ErrorBody {
     ErrorBody { code: refusal.name(), message: refusal.to_string() }
 }
 
-fn results_json(results: &Blobs) -> Vec<Value> {
-    results.each().map(result_json).collect()
-}
-
 fn show(output: &Output) {
     let place = output.sequence.map(|sequence| format!(" at sequence number {sequence}")).unwrap_or_default();
     print_text(&format!("{}{place}", output.state.replace('_', " ")));
-    for result in output.results.iter().flatten() {
-        print_text(&result.to_string());
+    for line in &output.lines {
+        print_text(line);
     }
     if let Some(error) = &output.error {
-        print_stderr(&format!("pbft: {}", error.message));
+        print_stderr(&format!("pbft: {}", escape(&error.message)));
     }
 }
 
@@ -171,11 +189,11 @@ fn show(output: &Output) {
 mod tests {
     use super::*;
     use pbft_crypto::PublicKey;
-    use pbft_message::{MembershipError, MembershipResult, SequenceNumber};
+    use pbft_message::{Blobs, MembershipError, MembershipResult, SequenceNumber};
     use pbft_services::kv::{KvError, KvResult};
 
     fn of(state: RequestState) -> (bool, &'static str, Option<usize>) {
-        let output = output(ClientId(PublicKey::from_bytes([7; 32])), 5, &state, kv::failure_reason);
+        let output = output(ClientId(PublicKey::from_bytes([7; 32])), 5, &state, STORE);
         (output.ok, output.state, output.results.map(|results| results.len()))
     }
 

@@ -14,6 +14,7 @@ pub(crate) enum Command {
     Request(QueuedRequest),
     Operation(Blob, Caller),
     Read(PendingRead),
+    Reserve(oneshot::Sender<Option<Timestamp>>),
     Query { query: u64, message: ClientMessage, answers: AnswerSender },
     Fetch { fetch: Fetch, replicas: Vec<ReplicaId>, answers: AnswerSender },
     Repeat(u64),

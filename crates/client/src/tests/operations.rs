@@ -1,7 +1,8 @@
 //! Coalescing of single operations into shared requests.
 
 use super::cluster::{Cluster, LONG};
-use crate::{Accepted, Client, ClientError, Executed};
+use crate::{Accepted, Answer, Client, ClientError, Executed};
+use pbft_message::call::{RESULT_TOO_LARGE, refusal};
 use pbft_message::{
     Blobs, ClientMessage, Parameters, ReplicaMessage, Request, RequestRefusal, SequenceNumber, Signed, TimeoutReport, Timestamp,
     codec,
@@ -54,6 +55,21 @@ async fn result(pending: Pending) -> Vec<u8> {
     let executed = pending.await.unwrap().unwrap();
     assert_eq!(executed.sequence, SequenceNumber(7));
     executed.result.to_vec()
+}
+
+#[tokio::test]
+async fn a_call_is_sent_again_only_if_its_result_did_not_fit() {
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
+    let call = tokio::spawn(async move { client.call("list").await });
+    let (_, first) = cluster.request().await;
+    answer(&cluster, &first, &[&refusal(RESULT_TOO_LARGE)]);
+    let mut second = first.clone();
+    while second.timestamp == first.timestamp {
+        second = next(&mut cluster, &[]).await;
+    }
+    assert_eq!(second.operations, Blobs::new(&[b"list"]));
+    answer(&cluster, &second, &[&refusal("no")]);
+    assert_eq!(call.await.unwrap().unwrap(), Answer::Refused("no".to_owned()));
 }
 
 #[tokio::test]

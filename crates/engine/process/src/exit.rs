@@ -18,6 +18,8 @@ pub enum ExitCode {
     Unknown = 5,
     /// An I/O error, or a port that cannot be opened.
     Io = 6,
+    /// The service refused a call.
+    CallRefused = 7,
     /// Interrupted by a signal.
     Interrupted = 130,
 }

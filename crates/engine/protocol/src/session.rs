@@ -197,6 +197,12 @@ impl Session {
         self.last_timestamp.0.checked_add(1).map(|next| Timestamp(next.max(wall_micros)))
     }
 
+    /// Takes the next timestamp for a request that the caller signs later.
+    pub fn reserve_timestamp(&mut self, wall_micros: u64) -> Option<Timestamp> {
+        self.last_timestamp = self.next_timestamp(wall_micros)?;
+        Some(self.last_timestamp)
+    }
+
     /// Signs a request with a timestamp of the caller's choice, for [`resubmit`](Self::resubmit).
     /// Fails with [`SubmitError::Refused`] if it exceeds the limits of every epoch so far.
     pub fn sign(&self, timestamp: Timestamp, operations: Vec<Blob>) -> Result<Signed<Request>, SubmitError> {

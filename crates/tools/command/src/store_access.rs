@@ -8,9 +8,13 @@ use pbft_process::ExitCode;
 /// Fails unless the cluster runs the key-value store, and the client is not an operator. A home may learn only from its first
 /// request that it has become an operator's, so ask again after an error.
 pub fn require_data_access(client: &Client) -> Result<(), Failure> {
-    let chain = client.chain();
-    require_store(chain.head().genesis())?;
-    if chain.head().is_operator(client.id()) {
+    require_store(client.chain().head().genesis())?;
+    require_no_operator(client)
+}
+
+/// Fails if the client is an operator, whose requests never reach the service.
+pub fn require_no_operator(client: &Client) -> Result<(), Failure> {
+    if client.chain().head().is_operator(client.id()) {
         let message = "this is an operator's home, and operators cannot read or write data: give a client's home with --home";
         return Err(Failure::new(ExitCode::Refused, "PermissionDenied", message));
     }
@@ -23,7 +27,7 @@ pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
     if service == "kv" {
         return Ok(());
     }
-    let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv)");
+    let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv): use pbft call");
     Err(Failure::new(ExitCode::Configuration, "WrongService", message))
 }
 

@@ -24,9 +24,11 @@ pub fn bytes(name: &str, text: &str, is_base64: bool) -> Result<Vec<u8>, Failure
 
 /// The bytes of a value; `-` reads them from standard input.
 pub(super) fn value_bytes(text: &str, is_base64: bool) -> Result<Vec<u8>, Failure> {
-    if text != "-" {
-        return bytes("VALUE", text, is_base64);
-    }
+    if text == "-" { read_bytes_from_stdin(is_base64) } else { bytes("VALUE", text, is_base64) }
+}
+
+/// The bytes on standard input, decoded from base64 if requested.
+pub fn read_bytes_from_stdin(is_base64: bool) -> Result<Vec<u8>, Failure> {
     let stdin = Path::new("-");
     if !is_base64 {
         return read_input(stdin, VALUE_LIMIT).map_err(|error| input_failure(stdin, &error));

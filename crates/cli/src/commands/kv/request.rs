@@ -6,23 +6,23 @@ use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_command::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use pbft_command::failure::Failure;
-use pbft_command::store_access::require_data_access;
+use pbft_command::store_access::{require_data_access, require_no_operator};
 use pbft_kv::{Retries, Store};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
 use pbft_process::ExitCode;
 use pbft_services::kv::{
-    Action, ActionResult, Command, KvResult, Operation, Refusal, Response, ResponseBody, Setback, Step, StoreError,
+    Action, ActionResult, Command, KvResult, Operation, Refusal, Response, ResponseBody, Setback, Step, StoreError, is_store,
 };
 use serde::Serialize;
 
-/// Options shared by the key-value commands.
+/// Options shared by the key-value commands and `pbft call`.
 #[derive(Clone, Debug, clap::Args)]
 pub struct RequestOptions {
     #[command(flatten)]
-    pub(super) client: ClientOptions,
+    pub client: ClientOptions,
     /// Retry the request with this timestamp; it takes effect at most once. Pass the same arguments as before.
     #[arg(long, value_name = "T")]
-    pub(super) timestamp: Option<u64>,
+    pub timestamp: Option<u64>,
     #[command(flatten)]
     pub(super) receipt: ReceiptOption,
     /// Whether an action leaves sealed values as they are stored.
@@ -32,7 +32,7 @@ pub struct RequestOptions {
 
 /// The sequence number at which a request was ordered, and the request's timestamp.
 #[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Position {
+pub struct Position {
     pub(super) sequence: u64,
     pub(super) timestamp: u64,
 }
@@ -44,10 +44,7 @@ impl RequestOptions {
     }
 
     /// Connects and runs `work`, which adds its receipts to the file if there is one.
-    pub(super) fn run<T>(
-        &self,
-        work: impl AsyncFnOnce(&Cluster, Option<&ReceiptFile>) -> Result<T, Failure>,
-    ) -> Result<T, Failure> {
+    pub fn run<T>(&self, work: impl AsyncFnOnce(&Cluster, Option<&ReceiptFile>) -> Result<T, Failure>) -> Result<T, Failure> {
         self.receipt.collect(|receipts| self.client.run(|cluster| async move { work(&cluster, receipts).await }))
     }
 
@@ -115,15 +112,15 @@ impl RequestOptions {
     }
 
     /// Sends an encoded operation as a new request, or retries the request with `timestamp`.
-    async fn send(
+    pub async fn send(
         cluster: &Cluster,
         receipts: Option<&ReceiptFile>,
         operation: Vec<u8>,
         timestamp: Option<u64>,
-        is_range: bool,
+        is_read: bool,
     ) -> Result<(Blob, Position), Failure> {
         let submitted = submit(cluster, receipts, operation, timestamp.map(Timestamp)).await;
-        require_data_access(&cluster.client)?;
+        require_no_operator(&cluster.client)?;
         let accepted = submitted.map_err(|error| {
             let mut failure = receipt_failure(&cluster.client, &error);
             let sent = match &error {
@@ -132,11 +129,13 @@ impl RequestOptions {
                 _ => None,
             };
             // A range may take several requests, and can simply be repeated.
-            if let Some(timestamp) = sent.filter(|_| !is_range) {
+            if let Some(timestamp) = sent.filter(|_| !is_read) {
                 failure.message.push_str(&format!("; to retry safely, repeat the command with `--timestamp {timestamp}`"));
             }
             if timestamp.is_some() && may_hide_earlier_attempt(&error) {
-                failure.message.push_str("; an earlier attempt may have taken effect, so read the key before you write it again");
+                let check =
+                    if is_store(&cluster.genesis) { "read the key before you write it" } else { "check that before you call" };
+                failure.message.push_str(&format!("; an earlier attempt may have taken effect, so {check} again"));
             }
             failure
         })?;

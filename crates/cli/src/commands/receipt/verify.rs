@@ -1,6 +1,7 @@
 //! `pbft receipt verify`: checks a receipt file offline against a genesis.
 
-use super::trust::TrustOptions;
+use super::trust::{Trust, TrustOptions};
+use crate::commands::call_text;
 use crate::commands::kv::RECEIPT_LIMIT;
 use crate::commands::kv::{KeyJson, ValueJson, command_result_json, describe, quote, result_json};
 use base64::Engine;
@@ -12,11 +13,12 @@ use pbft_crypto::Digest;
 use pbft_diagnosis::evidence::file::is_evidence;
 use pbft_files::{ReadError, decode_text};
 use pbft_kv::{ValueKey, sealed_values};
+use pbft_message::call::refusal_text;
 use pbft_message::{Blob, ClientId, InvalidReceipt, Receipt, Verified};
 use pbft_process::{ExitCode, escape};
 use pbft_services::kv::Invocation;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -94,7 +96,7 @@ impl Verify {
         };
         let check = |receipts: Vec<Receipt>| {
             let revealed = value_key.map(|value_key| reveal(&receipts, &value_key));
-            let receipts = trust.verify_all(receipts)?.iter().map(|receipt| Proven::new(receipt, trust.is_store())).collect();
+            let receipts = trust.verify_all(receipts)?.iter().map(|receipt| Proven::new(receipt, &trust)).collect();
             Ok(Output { ok: true, reason: None, receipts, revealed: revealed.transpose()? })
         };
         let checked = receipts.map_err(|error| error.to_string()).and_then(check);
@@ -123,11 +125,17 @@ pub fn decode(bytes: &[u8]) -> Result<Vec<Receipt>, InvalidReceipt> {
 }
 
 impl Proven {
-    fn new(receipt: &Verified<Receipt>, is_store: bool) -> Self {
+    fn new(receipt: &Verified<Receipt>, trust: &Trust) -> Self {
+        let is_store = trust.is_store();
+        let is_program = trust.known().head().genesis().service.program;
         let operation = |(operation, result): (&[u8], &[u8])| {
-            let (request, outcome) = describe(operation, result, is_store);
+            let (request, outcome) = if is_program || (!is_store && refusal_text(result).is_some()) {
+                (call_text::operation_text(operation), call_text::result_text(result))
+            } else {
+                describe(operation, result, is_store)
+            };
             let result = match Invocation::decode(operation) {
-                _ if !is_store => json!({ "base64": BASE64.encode(result) }),
+                _ if !is_store => call_text::result_json(result),
                 Some(_) => command_result_json(result),
                 None => result_json(result),
             };

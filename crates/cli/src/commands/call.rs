@@ -1,0 +1,134 @@
+//! `pbft call`: sends one operation to a service other than the store.
+
+use super::call_text::{CALL_REFUSED, answer_json};
+use super::kv::{Position, RequestOptions, argument_bytes, read_bytes_from_stdin};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_client::Answer;
+use pbft_command::client_home::Cluster;
+use pbft_command::failure::Failure;
+use pbft_command::output::{Format, print_stderr, print_text};
+use pbft_command::store_access::require_no_operator;
+use pbft_process::{ExitCode, escape};
+use pbft_services::kv::is_store;
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::io::{IsTerminal, stdin};
+
+/// Send an operation to the cluster's service, and print its result.
+///
+/// The result is accepted once f + 1 replicas agree on it. If the service refuses the call, its reason goes to standard error, and
+/// the exit code is 7. The key-value store takes no calls: use its own commands, which seal values where they must.
+#[derive(clap::Args)]
+#[command(after_help = "Examples:\
+        \n  pbft call --home net/client-0 \"pay bob 5\"\
+        \n  pbft call --read balance\
+        \n  pbft call --receipt paid.receipt \"pay bob 5\"\
+        \n  pbft call --json < order.json")]
+pub struct Call {
+    /// The operation, as one argument. If it is `-` or omitted, it is read from standard input, without a final line break.
+    operation: Option<String>,
+    /// Only read, in one round trip if the replicas agree. A program cannot write in such a call.
+    #[arg(long)]
+    read: bool,
+    /// Decode OPERATION from base64.
+    #[arg(long)]
+    base64: bool,
+    /// The same as -o json.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    options: RequestOptions,
+}
+
+#[derive(Serialize)]
+struct Output {
+    ok: bool,
+    /// `result`, `result_base64` or `refused`.
+    #[serde(flatten)]
+    fields: Value,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<Value>,
+    /// A plain read has none.
+    #[serde(flatten)]
+    position: Option<Position>,
+    #[serde(skip)]
+    answer: Answer,
+}
+
+impl Call {
+    pub fn run(self) -> ExitCode {
+        let format = if self.json { Format::Json } else { self.options.client.format };
+        let output = match self.call() {
+            Ok(output) => output,
+            Err(failure) => return format.fail(&failure),
+        };
+        let code = match &output.answer {
+            Answer::Done(_) => ExitCode::Yes,
+            Answer::Refused(reason) => {
+                print_stderr(&format!("pbft: refused: {}", escape(reason)));
+                ExitCode::CallRefused
+            }
+        };
+        format.end(Ok((output, code)), show)
+    }
+
+    fn call(&self) -> Result<Output, Failure> {
+        let operation = self.operation()?;
+        self.options.run(async |cluster, receipts| {
+            require_calls(cluster)?;
+            let (client, timestamp) = (&cluster.client, self.options.timestamp);
+            if self.read && receipts.is_none() && timestamp.is_none() {
+                let answer = client.call_read(operation).await;
+                require_no_operator(client)?;
+                return Ok(Output::new(answer.map_err(|error| cluster.failure(&error))?, None));
+            }
+            let operation = if self.read { client.as_read(&operation) } else { operation };
+            let (result, position) = RequestOptions::send(cluster, receipts, operation, timestamp, self.read).await?;
+            Ok(Output::new(result.into(), Some(position)))
+        })
+    }
+
+    fn operation(&self) -> Result<Vec<u8>, Failure> {
+        if let Some(text) = self.operation.as_deref().filter(|text| *text != "-") {
+            return argument_bytes("OPERATION", text, self.base64);
+        }
+        let is_forgotten = self.operation.is_none() && stdin().is_terminal();
+        let mut piped = if is_forgotten { Vec::new() } else { read_bytes_from_stdin(self.base64)? };
+        if !self.base64 && piped.pop_if(|last| *last == b'\n').is_some() {
+            piped.pop_if(|last| *last == b'\r');
+        }
+        if piped.is_empty() {
+            let message = r#"OPERATION is missing: give it as an argument or on standard input; "" is the empty operation"#;
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
+        Ok(piped)
+    }
+}
+
+/// A call to the store could carry a plain value for a sealed range, which the replicas would see even if they refused it.
+fn require_calls(cluster: &Cluster) -> Result<(), Failure> {
+    if is_store(&cluster.genesis) {
+        let message = "this cluster replicates the key-value store, which takes no calls: use pbft put, pbft get or pbft txn";
+        return Err(Failure::new(ExitCode::Configuration, "WrongService", message));
+    }
+    require_no_operator(&cluster.client)
+}
+
+impl Output {
+    fn new(answer: Answer, position: Option<Position>) -> Self {
+        let error = match &answer {
+            Answer::Done(_) => None,
+            Answer::Refused(reason) => Some(json!({ "code": CALL_REFUSED, "message": reason })),
+        };
+        Self { ok: error.is_none(), fields: answer_json(&answer), error, position, answer }
+    }
+}
+
+fn show(output: &Output) {
+    let Answer::Done(result) = &output.answer else { return };
+    match str::from_utf8(result) {
+        Ok(text) => print_text(text),
+        Err(_) => print_text(&format!("base64:{}", BASE64.encode(&**result))),
+    }
+}

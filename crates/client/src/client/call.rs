@@ -1,0 +1,84 @@
+//! Calls of any service: one operation, answered with a result or a refusal.
+
+use super::Client;
+use crate::ClientError;
+use crate::driver::Command;
+use pbft_message::call::{RESULT_TOO_LARGE, read_only, refusal_text};
+use pbft_message::{Blob, Timestamp};
+use std::pin::pin;
+use tokio::sync::oneshot;
+
+/// A service's answer to a call.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use = "the service may have refused the call"]
+pub enum Answer {
+    /// The result. A program's is UTF-8 text.
+    Done(Blob),
+    /// The service refused the call, for this reason.
+    Refused(String),
+}
+
+impl From<Blob> for Answer {
+    fn from(result: Blob) -> Self {
+        match refusal_text(&result) {
+            Some(reason) => Self::Refused(reason.to_owned()),
+            None => Self::Done(result),
+        }
+    }
+}
+
+impl Client {
+    /// Sends one operation to the cluster's service, and returns its answer. The operation takes effect at most once.
+    ///
+    /// Concurrent calls share requests, as [`operation`](Self::operation) describes. To retry a call whose outcome is unknown,
+    /// send it with [`call_at`](Self::call_at) from the start.
+    pub async fn call(&self, operation: impl AsRef<[u8]>) -> Result<Answer, ClientError> {
+        let operation = operation.as_ref();
+        let result = self.operation(operation.to_vec()).await?.result;
+        self.answer_alone_if_too_large(operation, result).await
+    }
+
+    /// Like [`call`](Self::call), for an operation that only reads. It is not ordered if a quorum answers alike.
+    ///
+    /// A program cannot write in such a call. A service in Rust can, if the call is ordered: see [`read`](Self::read).
+    pub async fn call_read(&self, operation: impl AsRef<[u8]>) -> Result<Answer, ClientError> {
+        let operation = self.as_read(operation.as_ref());
+        let result = self.read(operation.clone()).await?;
+        self.answer_alone_if_too_large(&operation, result).await
+    }
+
+    /// The bytes that [`call_read`](Self::call_read) sends for an operation. Use them to get a receipt for a read.
+    pub fn as_read(&self, operation: &[u8]) -> Vec<u8> {
+        let is_program = self.chain().head().genesis().service.program;
+        if is_program { read_only(operation) } else { operation.to_vec() }
+    }
+
+    /// A timestamp for [`call_at`](Self::call_at), which this client gives to no other request. Use it soon: it is too old once
+    /// the cluster's `requests_in_flight` later requests of this client have run.
+    pub async fn reserve_timestamp(&self) -> Result<Timestamp, ClientError> {
+        let (done, reserved) = oneshot::channel();
+        self.commands.send(Command::Reserve(done)).await.map_err(|_| ClientError::Closed)?;
+        reserved.await.map_err(|_| ClientError::Closed)?.ok_or(ClientError::NoTimestampLeft)
+    }
+
+    /// Sends a call in a request of its own, with this timestamp. However often that is repeated, also by a later process, the
+    /// call takes effect at most once.
+    pub async fn call_at(&self, timestamp: Timestamp, operation: impl AsRef<[u8]>) -> Result<Answer, ClientError> {
+        let operations = vec![operation.as_ref().to_vec()];
+        let accepted = self.learning_floor(self.timeout, pin!(self.retry(timestamp, operations))).await?;
+        Ok(first_answer(accepted.results))
+    }
+
+    /// The calls in one request share the room for results, so a call that was refused for lack of it may fit alone.
+    async fn answer_alone_if_too_large(&self, operation: &[u8], result: Blob) -> Result<Answer, ClientError> {
+        if refusal_text(&result) != Some(RESULT_TOO_LARGE) {
+            return Ok(result.into());
+        }
+        let accepted = Box::pin(self.request(vec![operation.to_vec()])).await?;
+        Ok(first_answer(accepted.results))
+    }
+}
+
+fn first_answer(results: Vec<Blob>) -> Answer {
+    results.into_iter().next().unwrap_or_default().into()
+}
