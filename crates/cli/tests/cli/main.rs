@@ -20,6 +20,7 @@ mod gateway;
 mod harness;
 mod homes;
 mod journal;
+mod lie;
 mod membership;
 mod offline;
 mod on_disk;

@@ -18,6 +18,7 @@ pub fn parse_command_line<P: Parser>() -> Result<P, clap::Error> {
 fn move_common_options(mut command: &Command, mut arguments: impl Iterator<Item = OsString>) -> Vec<OsString> {
     let mut moved: Vec<OsString> = arguments.next().into_iter().collect();
     let mut options = Vec::new();
+    let mut other = None;
     while command.has_subcommands()
         && let Some(argument) = arguments.next()
     {
@@ -28,16 +29,19 @@ fn move_common_options(mut command: &Command, mut arguments: impl Iterator<Item 
             options.extend(arguments.next());
         } else if COMMON_OPTIONS.contains(&name) || text.starts_with("-o") {
             options.push(argument);
-        } else {
+        } else if let Some(subcommand) = command.find_subcommand(&text) {
             moved.push(argument);
-            let Some(subcommand) = command.find_subcommand(&text) else { break };
             command = subcommand;
+        } else {
+            other = Some(argument);
+            break;
         }
     }
-    // Without a subcommand, the options would only hide clap's help or its error.
-    if !command.has_subcommands() {
+    // Without a required subcommand, the options would only hide clap's help or its error.
+    if !command.is_subcommand_required_set() {
         moved.extend(options);
     }
+    moved.extend(other);
     moved.extend(arguments);
     moved
 }

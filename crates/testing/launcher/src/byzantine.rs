@@ -1,4 +1,4 @@
-//! `pbft byzantine`: runs one replica that lies, or that a devnet's live view may tell to lie.
+//! `pbft byzantine`: runs one replica that lies, or that a devnet may tell to lie.
 
 use crate::trace::tap;
 use pbft_byzantine::{Context, Lie, Strategy};
@@ -11,11 +11,19 @@ use pbft_protocol::Outbound;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+const EXAMPLE: &str = "Example (while pbft devnet --home net runs):\
+    \n  pbft drain --home net/replica-3\
+    \n  pbft byzantine --home net/replica-3 --strategy double-vote &\
+    \n  until pbftd healthcheck --home net/replica-3; do sleep 1; done\
+    \n  pbft put --home net/client-0 colour blue\
+    \n  pbft evidence list --home net/client-0";
+
 /// Run a Byzantine replica in a test network.
 ///
-/// The genesis must be marked as a test network.
+/// The genesis must be marked as a test network. A replica that restarts is no longer the primary, so strategies that act as the
+/// primary show nothing until its turn comes. `pbft devnet lie` makes a running replica the primary first.
 #[derive(clap::Args)]
-#[command(after_help = format!("{}\n\nExample:\n  pbft byzantine --home net/replica-0 --strategy equivocate", Strategy::help()))]
+#[command(after_help = format!("{}\n\n{EXAMPLE}", Strategy::help()))]
 pub struct Byzantine {
     /// The replica's home directory.
     #[arg(long, env = "PBFT_HOME")]
@@ -25,10 +33,10 @@ pub struct Byzantine {
     strategy: Option<Lie>,
     #[command(flatten)]
     foreground: Foreground,
-    /// Take instructions from the live view of a devnet at this Unix socket, and send it traces.
+    /// Take instructions from a devnet at this Unix socket, and send it traces.
     #[arg(long, hide = true)]
     tap_socket: Option<PathBuf>,
-    /// Start without a strategy, and wait for the live view to choose one.
+    /// Start without a strategy, and wait for the devnet to choose one.
     // The conflict lifts the need for --strategy, which the usage still shows as required.
     #[arg(long, hide = true, conflicts_with = "strategy", requires = "tap_socket")]
     wait_for_strategy: bool,
@@ -45,6 +53,14 @@ fn outbound(home: &Home, lie: Option<Lie>, tap_socket: Option<&Path>) -> Result<
     if !home.genesis.test_network {
         let message = "this genesis is not marked as a test network (test_network = true), so Byzantine replicas are not allowed";
         return Err(Failure::new(ExitCode::Configuration, "NotATestNetwork", message));
+    }
+    if let Some(lie) = lie.filter(|lie| lie.strategy.leads().is_some() && tap_socket.is_none()) {
+        tracing::warn!(
+            event = "lying",
+            "the strategy {lie} acts only while this replica is the primary, and a primary that restarts resigns: \
+             in a devnet, stop this process and run `pbft devnet lie {} {lie}`",
+            home.config.replica
+        );
     }
     let chain = home.chain()?;
     let key = home.signing_key.clone();

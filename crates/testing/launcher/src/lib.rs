@@ -1,7 +1,7 @@
 //! The commands of `pbft` that launch test networks and liars. It is the only testing crate that `pbft` imports.
 //!
 //! `devnet`, `testnet`, `byzantine` and `sim` are one command each, and `demo` and `bench` come from crates of their own. `control`
-//! and `trace` add the controls and the messages of `pbft devnet --web` to the live view.
+//! injects faults into a running devnet, for `pbft devnet lie` and the live view, and `trace` connects the devnet to its replicas.
 //!
 //! This library is internal to `pbft`, and its API may change in any release.
 

@@ -33,7 +33,7 @@ pub struct Cluster {
     pub links: Option<Links>,
     /// The `pbft` program that [`start`](Self::start) runs. By default it is the current program.
     pub program: PathBuf,
-    /// The socket of the live view's collector, to which replicas connect when they start.
+    /// The socket of a devnet's collector, to which replicas connect when they start.
     pub tap_socket: Option<PathBuf>,
     /// The processes that were started and not stopped. One may have exited by itself.
     running: BTreeMap<ReplicaId, Process>,

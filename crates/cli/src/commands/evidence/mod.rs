@@ -1,5 +1,6 @@
 //! `pbft evidence`: lists, exports and verifies proofs that a replica misbehaved. Verification needs only the genesis.
 
+mod comparison;
 mod export;
 mod item;
 mod list;

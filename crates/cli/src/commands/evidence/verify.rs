@@ -1,5 +1,6 @@
 //! `pbft evidence verify`: checks an evidence file offline against a genesis.
 
+use super::comparison::Comparison;
 use pbft_ceremony::Names;
 use pbft_command::client_home::find_genesis;
 use pbft_command::failure::Failure;
@@ -41,6 +42,8 @@ struct Output {
     epoch: Option<u64>,
     accused_key: Option<PublicKey>,
     reason: String,
+    #[serde(skip)]
+    comparison: Option<Comparison>,
 }
 
 impl Verify {
@@ -67,6 +70,7 @@ fn not_evidence(cause: &str) -> Output {
         epoch: None,
         accused_key: None,
         reason: format!("not an evidence file: {cause}"),
+        comparison: None,
     }
 }
 
@@ -77,11 +81,14 @@ fn verify_bytes(names: &Names, genesis: Genesis, bytes: &[u8]) -> Output {
     };
     let cluster_id = Some(contents.cluster);
     let (accused, kind) = (Some(contents.evidence.accused().0.0), Some(contents.evidence.kind().name()));
-    let output = |ok, reason| Output { ok, cluster_id, accused, kind, epoch: None, accused_key: None, reason };
+    let output = |ok, reason| Output { ok, cluster_id, accused, kind, epoch: None, accused_key: None, reason, comparison: None };
     match contents.verify(Arc::new(genesis)) {
-        Ok(proof) => {
-            Output { epoch: Some(proof.chain.epoch().0), accused_key: proof.accused_key(), ..output(true, proof.describe(names)) }
-        }
+        Ok(proof) => Output {
+            epoch: Some(proof.chain.epoch().0),
+            accused_key: proof.accused_key(),
+            comparison: Comparison::of(&proof.evidence),
+            ..output(true, proof.describe(names))
+        },
         Err(error) => output(false, error.to_string()),
     }
 }
@@ -90,5 +97,8 @@ fn show(output: &Output) {
     match output.ok {
         true => print_text(&format!("valid: {}", output.reason)),
         false => print_text(&format!("INVALID: {}", output.reason)),
+    }
+    if let Some(comparison) = &output.comparison {
+        comparison.print();
     }
 }

@@ -1,5 +1,6 @@
 //! The body of `POST /api/control`, and its answer.
 
+use pbft_byzantine::Lie;
 use pbft_message::{ReplicaId, SequenceNumber};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -23,17 +24,44 @@ pub(crate) enum RequestAction {
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "lowercase")]
 pub(crate) enum ClusterAction {
-    Kill { replica: ReplicaId },
-    Pause { replica: ReplicaId },
-    Resume { replica: ReplicaId },
-    Restart { replica: ReplicaId },
-    Lie { replica: ReplicaId, strategy: String },
-    Cut { a: ReplicaId, b: ReplicaId },
-    Heal { a: ReplicaId, b: ReplicaId },
-    Isolate { replica: ReplicaId },
+    Kill {
+        replica: ReplicaId,
+    },
+    Pause {
+        replica: ReplicaId,
+    },
+    Resume {
+        replica: ReplicaId,
+    },
+    Restart {
+        replica: ReplicaId,
+    },
+    Lie {
+        replica: ReplicaId,
+        strategy: String,
+    },
+    Cut {
+        a: ReplicaId,
+        b: ReplicaId,
+    },
+    Heal {
+        a: ReplicaId,
+        b: ReplicaId,
+    },
+    Isolate {
+        replica: ReplicaId,
+    },
     Add,
-    Replace { replica: ReplicaId },
+    Replace {
+        replica: ReplicaId,
+    },
     Reset,
+    /// `pbft devnet lie`, which also arranges the view that the strategy needs. `None` makes the replica honest.
+    #[serde(skip)]
+    Stage {
+        replica: ReplicaId,
+        lie: Option<Lie>,
+    },
 }
 
 // An untagged enum would not name a missing field in its error.

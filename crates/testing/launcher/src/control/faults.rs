@@ -56,7 +56,7 @@ impl Testbed<'_, '_> {
     }
 
     /// Makes a replica run with a strategy, or honestly. Starts or resumes it if necessary.
-    async fn set_strategy(&self, member: Member, lie: Option<Lie>) -> Result<(), ControlError> {
+    pub(super) async fn set_strategy(&self, member: Member, lie: Option<Lie>) -> Result<(), ControlError> {
         self.revive(member, lie)?;
         let confirmed = wait_until(WAIT_TIMEOUT, async || self.collector.has_confirmed_lie(member.key).then_some(())).await;
         confirmed.ok_or_else(|| self.timed_out(member, "respond").into())
@@ -100,7 +100,9 @@ impl Testbed<'_, '_> {
     /// Removes all faults, and replaces the replicas that have stopped voting for good.
     pub(super) async fn reset(&self) -> Result<String, ControlError> {
         self.set_busy("Repairing the cluster");
-        self.requests.set_load(false);
+        if let Some(requests) = &self.requests {
+            requests.set_load(false);
+        }
         self.cluster.borrow().links.iter().for_each(|links| links.set_all(self.link));
         self.slots.borrow_mut().cut.clear();
         let members = self.members();

@@ -1,12 +1,13 @@
-//! A devnet as the live view knows it: its processes, links and keys.
+//! A devnet as its controls know it: its processes, links and keys.
 //!
 //! The [`Cluster`] and its links number replicas in order of creation. Such a *slot* differs from the replica's id once a member has
 //! been removed, so ids are translated through the signing key.
 
 use super::action::ClusterAction;
-use super::dispatch::{Job, controls};
+use super::dispatch::{Job, QUEUE_CAPACITY, controls};
 use super::logs::follow_logs;
 use super::requests::Requests;
+use super::socket::Socket;
 use crate::trace::Collector;
 use pbft_byzantine::Strategy;
 use pbft_ceremony::Names;
@@ -76,13 +77,14 @@ pub(super) struct Slots {
     pub cut: BTreeSet<(ReplicaId, ReplicaId)>,
 }
 
-/// Runs the live view of a devnet. No borrow of a cell lasts across an `await`.
+/// Runs the controls and the live view of a devnet. No borrow of a cell lasts across an `await`.
 pub struct Testbed<'a, 'c> {
     pub(super) cluster: &'a RefCell<&'c mut Cluster>,
     /// A client that bypasses the emulated links.
     pub(super) observer: Client,
     pub(super) collector: Arc<Collector>,
-    pub(super) requests: Arc<Requests>,
+    /// The page's clients. Without a page there are none, because they would use up connections of the user's keys.
+    pub(super) requests: Option<Arc<Requests>>,
     /// The properties of a link that is not cut.
     pub(super) link: Link,
     pub(super) slots: RefCell<Slots>,
@@ -97,26 +99,40 @@ impl<'a, 'c> Testbed<'a, 'c> {
         observer: Client,
         collector: Arc<Collector>,
         link: Link,
+        has_page: bool,
     ) -> Result<Self, Failure> {
         let started = cluster.borrow();
         let keys = started.replicas().zip(started.genesis.replicas.iter().map(|entry| entry.signing_key)).collect();
-        let load_client = configured_client(&started, started.client_homes.len().saturating_sub(1))?;
-        let requests = Arc::new(Requests::new(configured_client(&started, 0)?, load_client, collector.clone()));
+        let mut requests = None;
+        if has_page {
+            let load_client = configured_client(&started, started.client_homes.len().saturating_sub(1))?;
+            requests = Some(Arc::new(Requests::new(configured_client(&started, 0)?, load_client, collector.clone())));
+        }
         let slots = RefCell::new(Slots { keys, ..Slots::default() });
         Ok(Self { cluster, observer, collector, requests, link, slots, busy: RefCell::default(), hub: Hub::new() })
     }
 
-    /// Serves the page. Never returns.
-    pub async fn run(&self, server: Server) {
-        let (controls, queue) = controls(self.requests.clone());
-        let _server = AbortOnDropHandle::new(tokio::spawn(server.serve(self.hub.clone(), Some(controls))));
+    /// Serves the socket, and the page if there is one. Never returns.
+    pub async fn run(&self, socket: &Socket, server: Option<Server>) {
+        let (jobs, queue) = mpsc::channel(QUEUE_CAPACITY);
         let _collector = AbortOnDropHandle::new(tokio::spawn(self.collector.clone().run(self.hub.clone())));
+        let page = async {
+            if let Some((server, requests)) = server.zip(self.requests.as_ref()) {
+                self.serve_page(server, requests, jobs.clone()).await;
+            }
+        };
+        tokio::join!(page, socket.serve(&jobs), self.perform_jobs(queue), self.follow_epochs());
+    }
+
+    async fn serve_page(&self, server: Server, requests: &Arc<Requests>, jobs: mpsc::Sender<Job>) {
+        let controls = controls(requests.clone(), jobs);
+        let _server = AbortOnDropHandle::new(tokio::spawn(server.serve(self.hub.clone(), Some(controls))));
         let addresses = self.cluster.borrow().addresses.iter().map(SocketAddr::to_string).collect();
         let supervisor = Supervisor {
             local: &|chain| self.local(chain),
             recipients: &|signature| self.collector.recipients(signature),
             set_rate: &|rate, executed| self.collector.set_rate(rate, executed),
-            take_latencies: &|| self.requests.take_latencies(),
+            take_latencies: &|| requests.take_latencies(),
         };
         let monitor = Monitor {
             hub: &self.hub,
@@ -127,7 +143,7 @@ impl<'a, 'c> Testbed<'a, 'c> {
             supervisor: Some(supervisor),
         };
         let logs = self.hub.while_watched(|| follow_logs(&self.hub, &self.observer, || self.logs()));
-        tokio::join!(monitor.run(), logs, self.perform_jobs(queue), self.follow_epochs());
+        tokio::join!(monitor.run(), logs);
     }
 
     async fn perform_jobs(&self, mut queue: mpsc::Receiver<Job>) {
@@ -155,6 +171,7 @@ impl<'a, 'c> Testbed<'a, 'c> {
             ClusterAction::Add => self.add().await,
             ClusterAction::Replace { replica } => self.replace(self.member(replica)?).await,
             ClusterAction::Reset => self.reset().await,
+            ClusterAction::Stage { replica, lie } => self.stage(self.member(replica)?, lie).await,
         }
     }
 
@@ -213,7 +230,7 @@ impl<'a, 'c> Testbed<'a, 'c> {
         Local {
             replicas: members.iter().map(replica).collect(),
             cut: self.slots.borrow().cut.iter().filter_map(|(a, b)| id(a).zip(id(b))).collect(),
-            load: self.requests.has_load(),
+            load: self.requests.as_ref().is_some_and(|requests| requests.has_load()),
             busy: self.busy.borrow().clone(),
             strategies: Strategy::ALL.iter().map(known).collect(),
         }

@@ -2,40 +2,50 @@
 
 use super::events::{ReplicaState, ReplicaStatus};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
-use pbft_byzantine::Lie;
 use pbft_command::output::print_text;
-use pbft_message::{Configuration, Epoch, ReplicaId};
+use pbft_message::ReplicaId;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 
-/// The status lines. A terminal updates them in place; otherwise a line is printed when its role, view or peer count changes.
+/// The status lines. A terminal updates them in place; otherwise a line is printed when its summary changes.
 pub struct StatusDisplay {
-    liars: BTreeMap<ReplicaId, Lie>,
     progress: MultiProgress,
     bars: Vec<ProgressBar>,
     live: bool,
-    /// The role, view and peer count last printed for each replica; `None` if it was unreachable.
-    printed: BTreeMap<ReplicaId, Option<(String, u64, usize)>>,
+    /// The summary last printed for each replica; `None` if it was unreachable.
+    printed: BTreeMap<ReplicaId, Option<Summary>>,
+}
+
+#[derive(Clone, PartialEq)]
+struct Summary {
+    role: String,
+    view: u64,
+    peers_up: usize,
+    lie: Option<String>,
 }
 
 impl StatusDisplay {
-    /// Creates a display. The ids of `liars` are those of the genesis.
-    pub fn new(liars: &BTreeMap<ReplicaId, Lie>) -> Self {
+    pub fn new() -> Self {
         let live = std::io::stderr().is_terminal();
-        Self { liars: liars.clone(), progress: MultiProgress::new(), bars: Vec::new(), live, printed: BTreeMap::new() }
+        Self { progress: MultiProgress::new(), bars: Vec::new(), live, printed: BTreeMap::new() }
     }
 
-    /// Shows the latest status of the members of `current`.
-    pub fn show(&mut self, status: &[ReplicaStatus], current: &Configuration) {
+    /// Shows the latest status.
+    pub fn show(&mut self, status: &[ReplicaStatus]) {
         let plain = ProgressStyle::with_template("{msg}").unwrap_or_else(|_| ProgressStyle::default_bar());
         self.bars.resize_with(status.len(), || self.progress.add(ProgressBar::no_length().with_style(plain.clone())));
         for (line, bar) in status.iter().zip(&self.bars) {
-            let text = self.text(line, current);
+            let text = Self::text(line);
             if self.live {
                 bar.set_message(text);
                 continue;
             }
-            let summary = line.state.as_ref().map(|state| (role(state), state.view, state.peers_up));
+            let summary = line.state.as_ref().map(|state| Summary {
+                role: role(state),
+                view: state.view,
+                peers_up: state.peers_up,
+                lie: line.lie.clone(),
+            });
             if self.printed.insert(line.replica, summary.clone()) != Some(summary) {
                 print_text(&text);
             }
@@ -47,9 +57,8 @@ impl StatusDisplay {
         self.progress.suspend(|| print_text(text));
     }
 
-    fn text(&self, line: &ReplicaStatus, current: &Configuration) -> String {
-        let liar = self.liars.iter().find(|(liar, _)| current.current_id(Epoch(0), **liar) == Some(line.replica));
-        let lies = liar.map(|(_, lie)| format!("  ({lie})")).unwrap_or_default();
+    fn text(line: &ReplicaStatus) -> String {
+        let lies = line.lie.as_ref().map(|lie| format!("  ({lie})")).unwrap_or_default();
         let Some(state) = &line.state else { return format!("replica {}  unreachable{lies}", line.replica) };
         format!(
             "replica {}  {:<13}  view {:<3}  executed {:<7}  stable {:<7}  peers up {}  {:>6} requests/s{lies}",

@@ -1,7 +1,8 @@
 //! The events of `pbft devnet`. With `-o json`, each is printed as one line.
 
+use pbft_byzantine::Lie;
 use pbft_localnet::{Cluster, ClusterStatus};
-use pbft_message::{Genesis, ReplicaId, ReplicaReport};
+use pbft_message::{EvidenceKind, Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -33,6 +34,13 @@ pub enum Event {
         /// The exit status and the last log line.
         reason: String,
     },
+    /// A replica is proven to have lied. Printed once for each replica and kind.
+    Evidence {
+        /// The replica's current id.
+        replica: ReplicaId,
+        /// The offence.
+        kind: EvidenceKind,
+    },
     /// The replicas' status, once a second.
     Status {
         /// One entry per replica.
@@ -56,6 +64,9 @@ pub struct ReplicaStatus {
     pub replica: ReplicaId,
     /// Whether the replica responded.
     pub reachable: bool,
+    /// The replica's strategy, if it lies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lie: Option<String>,
     /// The replica's report, if it responded.
     #[serde(flatten)]
     pub state: Option<ReplicaState>,
@@ -112,7 +123,12 @@ impl Event {
 }
 
 /// Builds the entries of a `status` event, one for each current member.
-pub fn status(members: &Genesis, status: &ClusterStatus, rates: &mut Rates) -> Vec<ReplicaStatus> {
+pub fn status(
+    members: &Genesis,
+    status: &ClusterStatus,
+    liars: &BTreeMap<ReplicaId, Lie>,
+    rates: &mut Rates,
+) -> Vec<ReplicaStatus> {
     let mut state = |report: &ReplicaReport| ReplicaState {
         pid: report.pid,
         role: if members.primary(report.view) == report.replica { "primary" } else { "backup" },
@@ -125,7 +141,7 @@ pub fn status(members: &Genesis, status: &ClusterStatus, rates: &mut Rates) -> V
     };
     let line = |replica| {
         let state = status.reports.get(&replica).map(&mut state);
-        ReplicaStatus { replica, reachable: state.is_some(), state }
+        ReplicaStatus { replica, reachable: state.is_some(), lie: liars.get(&replica).map(Lie::to_string), state }
     };
     members.replica_ids().map(line).collect()
 }
@@ -143,7 +159,7 @@ fn absolute(path: &Path) -> PathBuf {
 }
 
 /// Quotes a path for the shell, if necessary.
-fn quoted(path: &Path) -> String {
+pub fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |char: char| char.is_ascii_alphanumeric() || "/._-+".contains(char);
     if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
@@ -161,7 +177,7 @@ mod tests {
 
     #[test]
     fn events_have_their_documented_shape() {
-        let line = ReplicaStatus { replica: ReplicaId(2), reachable: false, state: None };
+        let line = ReplicaStatus { replica: ReplicaId(2), reachable: false, lie: None, state: None };
         let text = serde_json::to_value(Event::Status { replicas: vec![line] }).unwrap();
         assert_eq!(text, serde_json::json!({ "event": "status", "replicas": [{ "replica": 2, "reachable": false }] }));
         let text = serde_json::to_value(Event::ReplicaExited { replica: ReplicaId(1), reason: "why".to_owned() }).unwrap();

@@ -2,27 +2,28 @@
 
 mod display;
 mod events;
+mod lie;
 mod options;
 mod ports;
 mod restart;
+mod watch;
 
 pub use options::Devnet;
 
+use crate::control::socket::Socket;
 use crate::control::{MAX_REPLICAS, Testbed};
 use crate::trace::Collector;
-use display::StatusDisplay;
-use events::{Event, Rates};
+use events::Event;
 use options::{BASE_PORT, CLIENTS, REPLICAS};
 use pbft_bench::strategies::liars;
 use pbft_byzantine::Lie;
-use pbft_client::Client;
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, print_json, print_text};
 use pbft_command::signals::exit_signal;
 use pbft_gateway::{Gateway, GatewayConfig};
 use pbft_gateway_program::bind as bind_gateway;
 use pbft_live_view::server::Server;
-use pbft_localnet::{Cluster, ClusterStatus, Link, QUERY_TIMEOUT};
+use pbft_localnet::{Cluster, Link};
 use pbft_message::{Chain, ReplicaId};
 use pbft_process::{ExitCode, escape};
 use pbft_testnet::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
@@ -33,22 +34,25 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
+use watch::watch;
 
 /// Time allowed for the replicas to start and connect to each other.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Devnet {
     pub fn run(self) -> ExitCode {
+        if let Some(command) = &self.command {
+            return command.run();
+        }
         let format = self.format.format;
         let temporary = match &self.home {
             Some(_) => None,
-            None => match tempfile::Builder::new().prefix("pbft-devnet-").tempdir() {
+            None => match tempfile::Builder::new().prefix(lie::TEMPORARY_PREFIX).tempdir() {
                 Ok(folder) => Some(folder),
                 Err(error) => return format.fail(&Failure::io(format!("cannot create a temporary directory: {error}"))),
             },
         };
-        let home = self.home.clone().or_else(|| Some(temporary.as_ref()?.path().join("network"))).unwrap_or_default();
+        let home = self.home.clone().or_else(|| Some(temporary.as_ref()?.path().join(lie::TEMPORARY_HOME))).unwrap_or_default();
         match self.run_in(&home) {
             Ok(code) => code,
             Err(failure) => format.fail(&keep_logs(temporary, failure)),
@@ -104,8 +108,9 @@ impl Devnet {
         socket: Option<Gateway>,
         server: Option<Server>,
     ) -> Result<ExitCode, Failure> {
-        let collector = server.as_ref().map(|_| attach_collector(cluster, liars)).transpose()?;
+        let collector = attach_collector(cluster, liars)?;
         let client = start_all(cluster, liars, START_TIMEOUT).await?;
+        let control = Socket::bind(&collector.socket().with_file_name("control"), cluster)?;
         let (format, etcd, web) = (self.format.format, gateway.as_ref().map(Gateway::url), server.as_ref().map(Server::url));
         let socket_url = socket.as_ref().map(Gateway::url);
         if let Some(gateway) = gateway {
@@ -120,49 +125,19 @@ impl Devnet {
             Format::Table => print_introduction(cluster, liars, etcd.as_deref(), socket_url.as_deref(), web.as_deref()),
         }
         let cluster = RefCell::new(cluster);
-        let Some((server, collector)) = server.zip(collector) else {
-            return watch(&cluster, &client, StatusDisplay::new(liars), format).await;
-        };
-        let testbed = Testbed::new(&cluster, client.clone(), collector, self.links.link().unwrap_or_default())?;
-        // The page changes the strategies, so the status lines do not name them.
-        tokio::join!(watch(&cluster, &client, StatusDisplay::new(&BTreeMap::new()), format), testbed.run(server)).0
+        let testbed = Testbed::new(&cluster, client.clone(), collector, self.links.link().unwrap_or_default(), server.is_some())?;
+        tokio::join!(watch(&cluster, &client, &testbed, format), testbed.run(&control, server)).0
     }
 }
 
-/// Opens the live view's collector, to which the cluster's replicas will connect.
+/// Opens the collector, to which the cluster's replicas will connect.
 fn attach_collector(cluster: &mut Cluster, liars: &BTreeMap<ReplicaId, Lie>) -> Result<Arc<Collector>, Failure> {
     let genesis = cluster.genesis.clone();
     let lies = liars.iter().filter_map(|(id, lie)| Some((genesis.replica(*id)?.signing_key, *lie))).collect();
     let collector = Collector::bind(Chain::new(genesis), lies)
-        .map_err(|error| Failure::io(format!("cannot open the live view's socket in the temporary directory: {error}")))?;
+        .map_err(|error| Failure::io(format!("cannot open the devnet's socket in the temporary directory: {error}")))?;
     cluster.tap_socket = Some(collector.socket());
     Ok(collector)
-}
-
-async fn watch(
-    cluster: &RefCell<&mut Cluster>,
-    client: &Client,
-    mut display: StatusDisplay,
-    format: Format,
-) -> Result<ExitCode, Failure> {
-    let mut rates = Rates::default();
-    let mut interval = tokio::time::interval(STATUS_INTERVAL);
-    loop {
-        interval.tick().await;
-        while let Some((replica, reason)) = cluster.borrow_mut().take_exited() {
-            match format {
-                Format::Json => print_json(&Event::ReplicaExited { replica, reason }),
-                Format::Table => display.print(&format!("replica {replica} {}", escape(&reason))),
-            }
-        }
-        let status = ClusterStatus::query(client, QUERY_TIMEOUT).await;
-        let chain = client.chain();
-        let status = events::status(chain.head().amended(), &status, &mut rates);
-        match format {
-            Format::Json => print_json(&Event::Status { replicas: status }),
-            Format::Table => display.show(&status, chain.head()),
-        }
-    }
 }
 
 fn gateway_config(home: &Path, address: SocketAddr) -> GatewayConfig {

@@ -1,5 +1,6 @@
 //! The options of `pbft devnet`.
 
+use super::lie::DevnetCommand;
 use crate::control::{MAX_REPLICAS, Spare};
 use pbft_bench::strategies::parse_liar;
 use pbft_byzantine::{Lie, Strategy};
@@ -25,8 +26,10 @@ pub(super) const BASE_PORT: u16 = 7100;
 /// Each replica is a separate process and logs to replica.log in its home. Ctrl-C, SIGTERM or SIGHUP stops them all.
 /// Given the same --home again, it restarts that network with its keys, ports, settings and data.
 #[derive(clap::Args)]
-#[command(after_help = after_help())]
+#[command(after_help = after_help(), args_conflicts_with_subcommands = true, disable_help_subcommand = true)]
 pub struct Devnet {
+    #[command(subcommand)]
+    pub(super) command: Option<DevnetCommand>,
     #[arg(help = format!(
         "Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones. [default: {REPLICAS}]"
     ))]
@@ -78,6 +81,7 @@ pub struct Devnet {
 fn after_help() -> String {
     let examples = "Examples:\n  pbft devnet\n  pbft devnet --web\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
                     pbft devnet --home net --base-port 9000 -o json\n  \
+                    pbft devnet lie 0 equivocate\n  \
                     pbft devnet --etcd --byzantine 0=equivocate\n  \
                     pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
                     Emulated links use N more UDP ports, after those of the replicas. --web needs them to cut links.\n\n\

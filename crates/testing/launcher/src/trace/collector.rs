@@ -7,7 +7,7 @@ use pbft_byzantine::Lie;
 use pbft_crypto::PublicKey;
 use pbft_live_view::hub::Hub;
 use pbft_live_view::{lock, now};
-use pbft_message::{Chain, ClientId, ReplicaId, codec};
+use pbft_message::{Chain, ClientId, ReplicaId, View, codec};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Permissions;
@@ -29,10 +29,14 @@ const LOAD_STRIDE: u64 = 64;
 /// The time for which the measured rate still reflects the past, after that load starts or stops.
 const SETTLING_TIME: Duration = Duration::from_millis(1500);
 
+/// A longer temporary directory leaves no room for our names in a socket's path, which has at most 103 bytes on macOS.
+const MAX_TEMPORARY_PATH: usize = 72;
+
 /// The settings of all taps.
 struct Orders {
     sampling: Option<Sampling>,
     lies: BTreeMap<PublicKey, Lie>,
+    suspect: Option<View>,
     chain: Chain,
 }
 
@@ -50,11 +54,16 @@ pub struct Collector {
 impl Collector {
     /// Opens the socket. `lies` are the strategies with which the replicas start.
     pub fn bind(chain: Chain, lies: BTreeMap<PublicKey, Lie>) -> io::Result<Arc<Self>> {
-        let folder = tempfile::Builder::new().prefix("pbft-trace-").permissions(Permissions::from_mode(0o700)).tempdir()?;
+        let mut parent = std::path::absolute(std::env::temp_dir())?;
+        if parent.as_os_str().len() > MAX_TEMPORARY_PATH {
+            parent = PathBuf::from("/tmp");
+        }
+        let folder =
+            tempfile::Builder::new().prefix("pbft-trace-").permissions(Permissions::from_mode(0o700)).tempdir_in(parent)?;
         Ok(Arc::new(Self {
             listener: UnixListener::bind(folder.path().join("socket"))?,
             folder,
-            orders: watch::Sender::new(Orders { sampling: None, lies, chain }),
+            orders: watch::Sender::new(Orders { sampling: None, lies, suspect: None, chain }),
             applied: Mutex::default(),
             timeline: Mutex::default(),
             load_switched: Mutex::default(),
@@ -121,10 +130,11 @@ impl Collector {
         let mut orders = self.orders.subscribe();
         loop {
             let settings = {
-                let Orders { sampling, lies, chain } = &*orders.borrow_and_update();
+                let Orders { sampling, lies, suspect, chain } = &*orders.borrow_and_update();
                 Settings {
                     sampling: *sampling,
                     lie: lies.get(&key).map(Lie::to_string),
+                    suspect: *suspect,
                     hand_offs: codec::encode(&chain.hand_offs()),
                 }
             };
@@ -181,6 +191,11 @@ impl Collector {
             orders.lies.remove(&key);
             orders.lies.extend(lie.map(|lie| (key, lie)));
         });
+    }
+
+    /// Makes all replicas suspect the primary of `view`. Each call repeats their messages.
+    pub(crate) fn set_suspect(&self, view: Option<View>) {
+        self.orders.send_modify(|orders| orders.suspect = view);
     }
 
     pub(crate) fn lie(&self, key: PublicKey) -> Option<Lie> {

@@ -3,7 +3,7 @@
 use super::sampling::Sampling;
 use pbft_crypto::PublicKey;
 use pbft_live_view::summary::Summary;
-use pbft_message::{ClientId, ReplicaId};
+use pbft_message::{ClientId, ReplicaId, View};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -14,6 +14,8 @@ pub struct Settings {
     pub sampling: Option<Sampling>,
     /// The name of the strategy to follow.
     pub lie: Option<String>,
+    /// A view to end. The tap sends SUSPECT for it to all peers, once for each line of settings.
+    pub suspect: Option<View>,
     /// The encoded hand-offs. A strategy needs them to sign in the current epoch.
     pub hand_offs: Vec<u8>,
 }

@@ -1,4 +1,4 @@
-//! The [`Outbound`] hook of a replica in a devnet with a live view. It applies the current strategy, then traces the result.
+//! The [`Outbound`] hook of a replica in a devnet. It applies the current strategy, then traces the result.
 //!
 //! The strategy changes while the replica runs, because a primary that restarts leaves its view (R15) and so could never lie in it.
 
@@ -9,7 +9,7 @@ use pbft_byzantine::Lie;
 use pbft_crypto::PublicKey;
 use pbft_live_view::lock;
 use pbft_live_view::summary::{Summary, signature_hex};
-use pbft_message::{Chain, HandOff, Message, NULL_DIGEST, ReplicaId, ReplicaMessage, Reply, codec};
+use pbft_message::{Chain, HandOff, Message, NULL_DIGEST, ReplicaId, ReplicaMessage, Reply, View, codec};
 use pbft_protocol::{Now, Outbound, Outgoing, Traffic};
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
 use std::os::unix::net::UnixStream;
@@ -45,6 +45,8 @@ struct Update {
     sampling: Option<Sampling>,
     /// `Some(None)` makes the replica honest.
     strategy: Option<Option<Outbound>>,
+    /// Messages to send once, whatever the strategy.
+    suspicions: Vec<Outgoing>,
 }
 
 struct Tap {
@@ -70,16 +72,18 @@ pub fn connect(
     thread::Builder::new().name("trace-write".to_owned()).spawn(move || write_records(writer, &observed))?;
     thread::Builder::new()
         .name("trace-read".to_owned())
-        .spawn(move || read_settings(reader, &mailbox, &queue, chain, lie, build))?;
+        .spawn(move || read_settings(reader, &mailbox, &queue, key, chain, lie, build))?;
     Ok(Box::new(move |now, traffic| tap.handle(now, traffic)))
 }
 
 impl Tap {
     fn handle(&mut self, now: Now, traffic: Traffic<'_>) -> Vec<Outgoing> {
+        let mut suspicions = Vec::new();
         if self.mailbox.is_full.load(Ordering::Acquire) {
             let mut update = lock(&self.mailbox.update);
             self.mailbox.is_full.store(false, Ordering::Release);
             self.sampling = update.sampling;
+            suspicions = std::mem::take(&mut update.suspicions);
             if let Some(strategy) = update.strategy.take() {
                 self.strategy = strategy;
             }
@@ -89,10 +93,11 @@ impl Tap {
         {
             self.record(Observed::Received(now.wall, *from, (*message).clone()));
         }
-        let outgoing = match &mut self.strategy {
+        let mut outgoing = match &mut self.strategy {
             Some(strategy) => strategy(now, traffic),
             None => traffic.unchanged(),
         };
+        outgoing.append(&mut suspicions);
         if let Some(sampling) = &self.sampling {
             outgoing.iter().filter_map(|one| self.observe(sampling, now.wall, one)).for_each(|observed| self.record(observed));
         }
@@ -157,6 +162,7 @@ fn read_settings(
     socket: UnixStream,
     mailbox: &Mailbox,
     queue: &SyncSender<Observed>,
+    key: PublicKey,
     mut chain: Chain,
     mut lie: Option<Lie>,
     build: impl Fn(Chain, Lie) -> Outbound,
@@ -167,8 +173,9 @@ fn read_settings(
         chain = chain.extend(&codec::decode::<Vec<HandOff>>(&settings.hand_offs).ok()?).ok()?;
         lie = settings.lie.as_deref().and_then(|name| name.parse().ok());
         let strategy = (before != (lie, chain.epoch())).then(|| lie.map(|lie| build(chain.clone(), lie)));
+        let suspicions = settings.suspect.map(|view| suspect(view, key, &chain)).unwrap_or_default();
         let mut update = lock(&mailbox.update);
-        *update = Update { sampling: settings.sampling, strategy: strategy.or(update.strategy.take()) };
+        *update = Update { sampling: settings.sampling, strategy: strategy.or(update.strategy.take()), suspicions };
         mailbox.is_full.store(true, Ordering::Release);
         drop(update);
         let applied = Applied { is_tracing: settings.sampling.is_some(), lie: settings.lie };
@@ -177,10 +184,16 @@ fn read_settings(
     None
 }
 
+/// SUSPECT for all peers. It is unsigned and expires, so unlike a VIEW-CHANGE it cannot contradict the replica's journal (R10).
+fn suspect(view: View, key: PublicKey, chain: &Chain) -> Vec<Outgoing> {
+    let own = chain.head().replica_with(key);
+    let peers = chain.head().amended().replica_ids().filter(|id| Some(*id) != own);
+    peers.map(|peer| Outgoing::Replica(peer, Message::Suspect { view })).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_message::View;
 
     #[test]
     fn the_hook_records_only_while_tracing_and_never_waits_for_its_queue() {
