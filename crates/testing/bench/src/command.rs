@@ -1,5 +1,6 @@
 //! The options and top-level flow of `pbft bench`.
 
+use crate::calls::{Calls, set_up};
 use crate::etcd::EtcdReport;
 use crate::existing_keys::check_existing_keys;
 use crate::folder::Durability;
@@ -21,6 +22,7 @@ use pbft_command::client_home::parse_time;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, by_ok, print_stderr};
 use pbft_command::progress::Progress;
+use pbft_command::store_access::require_no_operator;
 use pbft_files::paths::PathError;
 use pbft_gateway::EtcdClient;
 use pbft_localnet::{Link, Links};
@@ -32,6 +34,7 @@ use pbft_testnet::link_options::LinkOptions;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 const DEFAULT_REPLICAS: u32 = 4;
@@ -71,9 +74,17 @@ pub struct Bench {
     /// Operations per signed request. auto groups the operations that are submitted while a request is in flight.
     #[arg(long, value_name = "N|auto", default_value = "auto", value_parser = parse_grouping)]
     ops_per_request: Grouping,
-    /// The service to run: kv executes puts and gets, null does nothing.
-    #[arg(long, value_enum, default_value_t)]
-    service: Service,
+    /// The service to run: kv executes puts and gets, null does nothing. Anything else is the command of a program, which
+    /// needs --operation.
+    #[arg(long, value_name = "NAME|COMMAND", default_value = "kv")]
+    service: String,
+    /// The call to measure, for a service other than kv. Each {n} in it becomes a random number below --keys; --fill first sends
+    /// it once with each number. Refused calls count as errors.
+    #[arg(long, value_name = "TEXT", conflicts_with_all = ["payload", "reads", "ops_per_request", "etcd", "floor", "wide_area"])]
+    operation: Option<String>,
+    /// A call that each client sends once, before all others. Repeatable.
+    #[arg(long, value_name = "TEXT", requires = "operation")]
+    setup: Vec<String>,
     /// Storage for the replicas' data: on disk (in TMPDIR), or in memory (/dev/shm, Linux only), where fsync costs nothing.
     #[arg(long, value_enum, default_value_t)]
     durability: Durability,
@@ -161,6 +172,7 @@ fn after_help() -> String {
     let examples = "Examples:
   pbft bench
   pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1
+  pbft bench --service \"python3 ledger.py\" --setup open --operation \"pay user{n} 0\"
   pbft bench --clients 16 --in-flight 400 --duration 30s -o json
   pbft bench --rate 5000 --clients 8
   pbft bench --reads 90 --keys 1000
@@ -228,6 +240,9 @@ impl Bench {
             return WideArea::measure(&plan, &cases, progress).await.map(BenchResult::WideArea);
         }
         let is_own = self.home.is_empty();
+        if is_own {
+            self.workload(1).check_service(Service::named(&self.service))?;
+        }
         let folder = if is_own { Some(self.durability.folder()?) } else { None }; // must outlive the replicas
         progress.set_message(if is_own { "starting the replicas" } else { "connecting" });
         let started = match &folder {
@@ -238,6 +253,11 @@ impl Bench {
             Ok(target) => target,
             Err(failure) => return Err(keep_logs(folder, failure)),
         };
+        self.workload(1).check_service(target.service)?;
+        if self.operation.is_some() {
+            target.clients.iter().try_for_each(require_no_operator)?;
+        }
+        set_up(&target.clients, &self.setup, progress).await?;
         if let Some(client) = target.clients.first().filter(|_| !is_own && target.service == Service::Kv) {
             check_existing_keys(&Submitter::Operations(client.clone()), &self.workload(1)).await?;
         }
@@ -268,7 +288,7 @@ impl Bench {
     }
 
     fn plan(&self) -> Result<Plan, Failure> {
-        let Self { clients, service, durability, base_timeout, .. } = *self;
+        let Self { clients, durability, base_timeout, .. } = *self;
         let replicas = self.replicas.unwrap_or(DEFAULT_REPLICAS);
         let link = self.links.link().or_else(|| (self.impair == Some(Impairment::Far)).then(Link::default));
         if link.is_some() && clients as usize > Links::MAX_CLIENTS {
@@ -279,7 +299,7 @@ impl Bench {
         Ok(Plan {
             replicas,
             clients,
-            service,
+            service: self.service.clone(),
             protocol_version: self.protocol_version,
             durability,
             profile,
@@ -294,12 +314,13 @@ impl Bench {
         Workload {
             in_flight,
             grouping: self.ops_per_request,
-            payload: self.payload,
+            payload: self.operation.as_ref().map_or(self.payload, String::len),
             keys: self.keys,
             rate: self.rate,
             reads_percent: self.reads,
             fills: self.fill.unwrap_or(self.reads > 0),
             overwrites: self.overwrite,
+            calls: self.operation.clone().map(Calls::new).map(Arc::new),
         }
     }
 }

@@ -38,7 +38,7 @@ impl Fill {
         if !workload.fills {
             return Ok(None);
         }
-        let source = Arc::new(Operations::new(format, workload.payload, workload.keys, 0));
+        let source = Arc::new(Operations::new(format, workload.payload, workload.keys, 0).with_calls(workload.calls.clone()));
         let (began, next, keys) = (Instant::now(), Arc::new(AtomicU64::new(0)), workload.keys);
         let writers =
             clients.iter().flat_map(|client| std::iter::repeat_n(client.grouping_freely(), workload.in_flight.max(MIN_IN_FLIGHT)));
@@ -50,9 +50,9 @@ impl Fill {
                 Ok(None) => break,
                 Ok(Some(Ok(Ok(())))) | Err(_) => {}
                 Ok(Some(Ok(Err(error)))) => {
-                    return Err(Failure::io(format!(
-                        "cannot write the keys: {error} after about {done} of {keys}; check the quota"
-                    )));
+                    let refusal = workload.calls.as_ref().and_then(|calls| calls.first_refusal());
+                    let cause = refusal.map_or("check the quota".to_owned(), |reason| format!("the reason is {reason:?}"));
+                    return Err(Failure::io(format!("cannot write the keys: {error} after about {done} of {keys}; {cause}")));
                 }
                 Ok(Some(Err(error))) => return Err(Failure::io(error)),
             }

@@ -2,7 +2,7 @@
 //!
 //! - `command` has the options. `run` drives one measurement, and `etcd` one through etcd's API.
 //! - `target`, `folder` and `timers` start a cluster or connect to one. `impairment` gives one of its replicas a fault.
-//! - `workload` and `operations` define the load; `load`, `worker`, `submitter` and `schedule` generate it, after `fill` has
+//! - `workload`, `operations` and `calls` define the load; `load`, `worker`, `submitter` and `schedule` generate it, after `fill` has
 //!   written the keys. `existing_keys` first checks that they hold nobody's data.
 //! - `meter`, `process` and `metrics` collect data from the clients, the operating system and the replicas.
 //! - `floor`, `machine` and `quic` measure the machine's raw speed.
@@ -12,6 +12,7 @@
 //!
 //! This library is internal to `pbft`, and its API may change in any release.
 
+mod calls;
 mod command;
 mod etcd;
 mod existing_keys;

@@ -1,7 +1,9 @@
 //! Generates the operations that the benchmark's clients submit.
 
+use crate::calls::Calls;
 use crate::service::Service;
 use pbft_services::kv::{ActionResult, Command, KeyRange, KvResult, Operation, Put, Range, Response, ResponseBody, StepResult};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The start of every value, by which a later run knows that it may overwrite the key.
@@ -15,6 +17,8 @@ pub struct Operations {
     keys: u64,
     reads_percent: u8,
     count: AtomicU64,
+    /// If set, these replace the puts.
+    pub calls: Option<Arc<Calls>>,
 }
 
 /// The encoding of operations and their results.
@@ -24,7 +28,7 @@ pub enum Format {
     Command,
     /// The only format of store version 1.
     Operation,
-    /// The plain payloads of the null service.
+    /// Plain bytes, for any other service.
     Null,
 }
 
@@ -34,7 +38,7 @@ impl Format {
         match service {
             Service::Kv if version > 1 => Self::Command,
             Service::Kv => Self::Operation,
-            Service::Null => Self::Null,
+            Service::Null | Service::Other => Self::Null,
         }
     }
 }
@@ -44,6 +48,7 @@ impl Format {
 pub enum Access {
     Put(Vec<u8>, Vec<u8>),
     Get(Vec<u8>),
+    Call(Vec<u8>),
 }
 
 /// A key that a store holds, with its value.
@@ -55,7 +60,11 @@ pub struct Entry {
 impl Operations {
     /// A source of `payload`-byte values for `keys` distinct keys.
     pub const fn new(format: Format, payload: usize, keys: u64, reads_percent: u8) -> Self {
-        Self { format, payload, keys, reads_percent, count: AtomicU64::new(0) }
+        Self { format, payload, keys, reads_percent, count: AtomicU64::new(0), calls: None }
+    }
+
+    pub fn with_calls(self, calls: Option<Arc<Calls>>) -> Self {
+        Self { calls, ..self }
     }
 
     /// The next operation. Reads and writes alternate as evenly as their shares allow.
@@ -68,6 +77,9 @@ impl Operations {
 
     /// A put to the key with this number. `index` varies the value.
     pub fn put(&self, number: u64, index: u64) -> Access {
+        if let Some(calls) = &self.calls {
+            return Access::Call(calls.operation(number));
+        }
         let ([byte, ..], is_keyed) = (index.to_le_bytes(), self.format != Format::Null);
         let mut value = Vec::with_capacity(self.payload.max(MARK.len()));
         value.extend_from_slice(MARK);
@@ -81,7 +93,7 @@ impl Operations {
             (Format::Command, Access::Get(key)) => Command::from(Range::new(KeyRange::key(key))).encode(),
             (Format::Operation, Access::Put(key, value)) => Operation::put(key, value).encode(),
             (Format::Operation, Access::Get(key)) => Operation::get(key).encode(),
-            (Format::Null, Access::Put(_, payload) | Access::Get(payload)) => payload,
+            (Format::Null, Access::Put(_, payload) | Access::Get(payload)) | (_, Access::Call(payload)) => payload,
         }
     }
 

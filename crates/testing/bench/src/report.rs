@@ -29,7 +29,10 @@ pub struct Report {
     pub payload_bytes: usize,
     pub keys: u64,
     pub reads_percent: u8,
-    pub service: &'static str,
+    pub service: String,
+    /// The value of `--operation`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operation: Option<String>,
     /// The storage of the replicas' homes, if known.
     pub durability: Option<Durability>,
     /// The scheduled operations per second, with `--rate`.
@@ -78,6 +81,9 @@ pub struct Report {
     /// The number of failed operations.
     pub errors: u64,
     pub errors_by_name: BTreeMap<&'static str, u64>,
+    /// The reason for the first refusal of a call, which may have come during the warm-up.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_refusal: Option<String>,
     pub by_replica: Vec<ReplicaUsage>,
 }
 
@@ -171,7 +177,8 @@ impl Report {
             payload_bytes: workload.payload,
             keys: workload.keys,
             reads_percent: workload.reads_percent,
-            service: target.service.name(),
+            service: target.genesis.service.name.clone(),
+            operation: workload.calls.as_ref().map(|calls| calls.template.clone()),
             durability: target.durability,
             rate: workload.rate,
             base_timeout_ms: target.base_timeout.map(|time| rounded(time.as_secs_f64() * 1e3)),
@@ -201,6 +208,7 @@ impl Report {
             unanswered: workload.rate.map(|_| readings.unanswered),
             errors: readings.error_count(),
             errors_by_name: readings.errors.clone(),
+            first_refusal: workload.calls.as_ref().and_then(|calls| calls.first_refusal()),
             by_replica: by_replica.collect(),
         }
     }

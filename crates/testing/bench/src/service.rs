@@ -2,21 +2,21 @@
 
 use pbft_services::{kv, null};
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// The key-value store.
-    #[default]
     Kv,
-    /// A service that does nothing, for benchmarks.
     Null,
+    /// A service whose operations the user must give.
+    Other,
 }
 
 impl Service {
-    /// The service's name in the genesis.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Kv => kv::NAME,
-            Self::Null => null::NAME,
+    /// The service with this name in a genesis, or in `--service`.
+    pub fn named(name: &str) -> Self {
+        match name {
+            kv::NAME => Self::Kv,
+            null::NAME => Self::Null,
+            _ => Self::Other,
         }
     }
 }

@@ -24,10 +24,13 @@ impl Report {
         for (error, count) in &self.errors_by_name {
             print_text(&format!("{count} operations failed with {error}"));
         }
+        if let Some(reason) = &self.first_refusal {
+            print_text(&format!("Refused calls count as errors, not as throughput. The first reason was {reason:?}."));
+        }
         for replica in &self.unreachable {
             print_text(&format!("Replica {replica} did not answer at the end: it may have been down during the measurement."));
         }
-        if !self.ok {
+        if !self.ok && self.first_refusal.is_none() {
             print_text(
                 "No operation was answered: a third or more of the replicas are faulty, or the run was too short for this load.",
             );

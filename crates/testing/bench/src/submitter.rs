@@ -35,6 +35,11 @@ impl Submitter {
         let is_valid = match (self, first) {
             (Self::Etcd(etcd), Access::Put(key, value)) => return etcd.put(key, value).await,
             (Self::Etcd(etcd), Access::Get(key)) => Ok(etcd.get(key).await?),
+            (Self::Etcd(_), Access::Call(_)) => Ok(false),
+            (Self::Requests { client, .. } | Self::Operations(client), Access::Call(operation)) => {
+                let answer = client.call(operation).await.map_err(|error| error.name())?;
+                return source.calls.as_ref().map_or(Ok(()), |calls| calls.check(&answer));
+            }
             (Self::Requests { client, .. } | Self::Operations(client), get @ Access::Get(_)) => {
                 client.read(source.encode(get)).await.map(|result| source.is_valid_result(&result))
             }

@@ -32,7 +32,7 @@ impl Sweep {
     /// Writes the latency plot to `file`.
     pub fn plot(&mut self, file: &Path) -> Result<(), Failure> {
         let Some(first) = self.levels.first() else { return Ok(()) };
-        let (replicas, clients, payload, service) = (first.replicas, first.clients, first.payload_bytes, first.service);
+        let (replicas, clients, payload, service) = (first.replicas, first.clients, first.payload_bytes, &first.service);
         let title =
             format!("{replicas} replicas, {clients} clients, {payload} bytes, service {service}; labels: in flight per client");
         let point = |report: &Report| {

@@ -5,7 +5,6 @@ use super::impairment::Impairment;
 use super::operations::Format;
 use super::process::ResourceUsage;
 use super::service::Service;
-use clap::ValueEnum;
 use pbft_byzantine::Lie;
 use pbft_ceremony::profile::Profile;
 use pbft_client::Client;
@@ -13,7 +12,6 @@ use pbft_command::client_home::{client_failure, connect, load_client_home};
 use pbft_command::failure::Failure;
 use pbft_localnet::{Cluster, Link, Links};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport};
-use pbft_process::ExitCode;
 use pbft_testnet::cluster::{REQUEST_TIMEOUT, configured_client, free_ports, make_cluster, start_all};
 use pbft_testnet::link_options::start_links;
 use std::collections::BTreeMap;
@@ -33,7 +31,8 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Plan {
     pub replicas: u32,
     pub clients: u32,
-    pub service: Service,
+    /// The name of a built-in service, or the command of a program.
+    pub service: String,
     /// `None` chooses the newest.
     pub protocol_version: Option<u16>,
     pub durability: Durability,
@@ -79,7 +78,7 @@ impl Target {
         let addresses = free_ports(plan.replicas)?;
         let links = plan.link.map(|link| start_links(&addresses, &free_ports(plan.replicas)?, link)).transpose()?;
         let tuning = plan.profile.tuning().with_base_timeout(timeout);
-        let mut cluster = make_cluster(folder, addresses, links, plan.clients, plan.service.name(), plan.protocol_version, tuning)?;
+        let mut cluster = make_cluster(folder, addresses, links, plan.clients, &plan.service, plan.protocol_version, tuning)?;
         let direct = start_all(&mut cluster, &plan.liars, START_TIMEOUT).await?;
         let clients =
             (0..plan.clients as usize).map(|number| configured_client(&cluster, number)).collect::<Result<Vec<_>, _>>()?;
@@ -91,7 +90,7 @@ impl Target {
         }
         Ok(Self {
             genesis: cluster.genesis.clone(),
-            service: plan.service,
+            service: Service::named(&cluster.genesis.service.name),
             durability: Some(plan.durability),
             base_timeout: Some(timeout),
             profile: Some(plan.profile),
@@ -118,11 +117,7 @@ impl Target {
         if homes.iter().any(|home| home.config.genesis != genesis) {
             return Err(Failure::configuration("the client home directories belong to different clusters"));
         }
-        let service = Service::from_str(&genesis.service.name, false).map_err(|_| {
-            let name = &genesis.service.name;
-            let message = format!("this cluster replicates the service {name:?}: only kv and null can be measured");
-            Failure::new(ExitCode::Configuration, "WrongService", message)
-        })?;
+        let service = Service::named(&genesis.service.name);
         wait_for_quorum(&clients).await?;
         // The store may have been upgraded since the home was last used.
         status_client.refresh_chain(STATUS_TIMEOUT).await;

@@ -1,16 +1,18 @@
 //! The parameters of the benchmark's load, and their validation against the cluster's limits.
 
+use crate::calls::Calls;
 use crate::service::Service;
 use pbft_command::failure::Failure;
 use pbft_message::Genesis;
 use pbft_process::ExitCode;
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 
 /// An upper bound on the encoding overhead of one operation, and on that of one request, in bytes.
 const OVERHEAD: usize = 128;
 
 /// The load that each client generates.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Workload {
     /// Operations in flight per client. With a rate, this is an upper limit.
     pub in_flight: usize,
@@ -27,6 +29,8 @@ pub struct Workload {
     pub fills: bool,
     /// Whether keys may be written that hold other data than a benchmark's.
     pub overwrites: bool,
+    /// The operation that the user gave, if any.
+    pub calls: Option<Arc<Calls>>,
 }
 
 /// The grouping of operations into signed requests.
@@ -39,6 +43,16 @@ pub enum Grouping {
 }
 
 impl Workload {
+    /// Fails unless the user gave an operation for exactly the services that need one.
+    pub fn check_service(&self, service: Service) -> Result<(), Failure> {
+        let message = match (service, &self.calls) {
+            (Service::Kv, Some(_)) => "the service kv takes no --operation: give your own service with --service or --home",
+            (Service::Other, None) => "a service other than kv and null needs --operation, such as --operation \"pay user{n} 0\"",
+            _ => return Ok(()),
+        };
+        Err(Failure::new(ExitCode::Usage, "Usage", message))
+    }
+
     /// Fails if the requests would exceed the cluster's limits.
     pub fn check(&self, genesis: &Genesis, service: Service) -> Result<(), Failure> {
         let reject = |message: String| Err(Failure::new(ExitCode::Usage, "Usage", message));
@@ -46,8 +60,8 @@ impl Workload {
         if self.reads_percent > 0 && (service != Service::Kv || operations > 1) {
             return reject("--reads needs the service kv, and --ops-per-request 1 or auto".to_owned());
         }
-        if self.fills && service != Service::Kv {
-            return reject("--fill needs the service kv".to_owned());
+        if self.fills && service != Service::Kv && self.calls.is_none() {
+            return reject("--fill needs the service kv, or --operation".to_owned());
         }
         if operations > limits.max_operations {
             return reject(format!("--ops-per-request can be {} at most in this cluster", limits.max_operations));
@@ -99,6 +113,7 @@ mod tests {
             reads_percent: 0,
             fills: false,
             overwrites: false,
+            calls: None,
         };
         let fixed = |operations| Grouping::Fixed(NonZeroUsize::new(operations).unwrap());
         assert_eq!(workload(256, fixed(1)).workers(), (256, 1));
