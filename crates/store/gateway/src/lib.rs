@@ -1,4 +1,5 @@
-//! The etcd v3 API, over gRPC and JSON, for a cluster that runs the key-value store.
+//! The etcd v3 API, over gRPC and JSON, for a cluster that runs the key-value store. For any other service, `calls`
+//! serves `POST /v1/call` instead.
 //!
 //! A gateway is a client of the cluster. It passes on only results and events that f + 1 replicas have stated alike, and holds
 //! none of the store's data.
@@ -18,6 +19,7 @@
 //! then check. [`import`] works the other way round, as a client of etcd.
 
 mod api;
+mod calls;
 mod compaction;
 mod database;
 mod errors;

@@ -29,6 +29,14 @@ pub const MAX_WAITING_PASSWORDS: usize = MAX_CONNECTIONS;
 pub const MAX_ACTIVE_TOKENS: usize = 65_536;
 /// The time for which a token is valid after its issue, or after its last use at this gateway.
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(300);
+/// The size of a call's idempotency key.
+pub const MAX_IDEMPOTENCY_KEY_BYTES: usize = 255;
+/// The latest idempotency keys that are always remembered. Up to as many older ones are too.
+pub const IDEMPOTENCY_KEYS: usize = 250_000;
+/// No idempotency key is forgotten sooner. New keys are refused instead.
+pub const MIN_IDEMPOTENCY_KEY_LIFETIME: Duration = Duration::from_secs(600);
+/// The size of a response that is kept with its idempotency key. For a larger one, a retry asks the replicas.
+pub const MAX_REMEMBERED_ANSWER_BYTES: usize = 256;
 
 /// The size of a request as protobuf, unless it is configured. This is etcd's default.
 pub const MAX_REQUEST_BYTES: usize = 1536 << 10;

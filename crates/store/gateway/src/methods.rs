@@ -9,6 +9,8 @@ pub const AUTH: &str = "etcdserverpb.Auth";
 pub const LOCK: &str = "v3lockpb.Lock";
 pub const ELECTION: &str = "v3electionpb.Election";
 pub const HEALTH: &str = "grpc.health.v1.Health";
+/// The calls of a service other than the store, which have only a JSON path.
+pub const CALLS: &str = "pbft.Calls";
 
 /// The prefixes of the JSON paths. Older clients use the last two.
 const JSON_PREFIXES: [&str; 3] = ["/v3/", "/v3beta/", "/v3alpha/"];
@@ -41,6 +43,8 @@ const fn method(service: &'static str, name: &'static str, kind: Kind, json_path
 
 /// Stands for any request that names no method.
 pub static OTHER: Method = method("Other", "Other", Kind::Read, &[]);
+
+static CALL: Method = method(CALLS, "Call", Kind::Write, &[]);
 
 /// The most frequent come first.
 static METHODS: &[Method] = &[
@@ -105,6 +109,9 @@ pub fn at_grpc_path(path: &str) -> Option<&'static Method> {
 
 /// The method at a JSON path.
 pub fn at_json_path(path: &str) -> Option<&'static Method> {
+    if path == "/v1/call" {
+        return Some(&CALL);
+    }
     let path = JSON_PREFIXES.iter().find_map(|prefix| path.strip_prefix(prefix))?;
     METHODS.iter().find(|method| method.json_paths.contains(&path))
 }

@@ -34,7 +34,7 @@ fn lacks_home(error: &clap::Error) -> bool {
 fn wants_json(arguments: impl Iterator<Item = String>) -> bool {
     let mut follows_option = false;
     for argument in arguments {
-        let joined = matches!(argument.as_str(), "-ojson" | "-o=json" | "--format=json");
+        let joined = matches!(argument.as_str(), "--json" | "-ojson" | "-o=json" | "--format=json");
         if joined || (follows_option && argument == "json") {
             return true;
         }

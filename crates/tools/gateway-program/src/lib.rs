@@ -11,9 +11,10 @@ use pbft_client::{Client, ClientHome};
 use pbft_command::client_home::{ClientOptions, connect, load_client_home, parse_time};
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, print_json, print_text};
-use pbft_command::store_access::{require_data_access, require_store};
+use pbft_command::store_access::require_no_operator;
 use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
 use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
+use pbft_services::kv::is_store;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -41,6 +42,8 @@ pub struct Arguments {
 /// The gateway speaks gRPC and JSON on one port, and passes on only results and events that f + 1 replicas agree on. Everyone who
 /// can use it acts as the client in --home, until `etcdctl auth enable` makes its account require users.
 /// Give each gateway a client of its own. SIGTERM or Ctrl-C stops it.
+///
+/// If the cluster's service is not the key-value store, the gateway serves its calls instead, as JSON at POST /v1/call.
 ///
 /// It opens sealed values only for callers with a client certificate or a login, or on a Unix socket that keeps other users out.
 ///
@@ -138,7 +141,6 @@ impl Gateway {
             return Err(Failure::new(ExitCode::Usage, "Usage", message));
         }
         let home = load_client_home(&self.client.home)?;
-        require_store(&home.config.genesis)?;
         let stop = stop_on_signals().map_err(Failure::io)?;
         let advice = "give --cert-file, --key-file and --trusted-ca-file, or --allow-unauthenticated";
         let has_urls = !self.listen_client_urls.is_empty() || !self.listen_metrics_urls.is_empty();
@@ -147,7 +149,7 @@ impl Gateway {
             tracing::warn!(event = "state_not_writable", "{error}");
         }
         let client = connect(&home, self.client.timeout)?;
-        require_data_access(&client)?;
+        require_no_operator(&client)?;
         self.tuning.check_cluster(&client).await?;
         let tls = self.cert_file.is_some();
         tracing::info!(
@@ -158,7 +160,8 @@ impl Gateway {
         );
         match self.client.format {
             Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": gateway.url() })),
-            Format::Table => print_text(&format!("Serving the etcd v3 API at {}", gateway.url())),
+            Format::Table if is_store(&home.config.genesis) => print_text(&format!("Serving the etcd v3 API at {}", gateway.url())),
+            Format::Table => print_text(&format!("Serving calls at {}/v1/call", gateway.url())),
         }
         let monitor = tokio::spawn(log_cluster_state(client.clone(), self.client.timeout));
         let saver = tokio::spawn(retry_saving_hand_offs(home.clone(), client.clone()));

@@ -7,7 +7,7 @@ use pbft_files::{duration, size};
 use pbft_gateway::{AutoCompaction, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};
 use pbft_kv::Store;
 use pbft_process::ExitCode;
-use pbft_services::kv::max_command_value_bytes;
+use pbft_services::kv::{is_store, max_command_value_bytes};
 use std::time::Duration;
 
 /// The most puts that fit into the work of one command, with keys of up to 1 KiB.
@@ -52,9 +52,15 @@ impl Tuning {
 
     /// Refuses a size that the cluster would not accept.
     pub async fn check_cluster(&self, client: &Client) -> Result<(), Failure> {
+        let genesis = client.chain().head().genesis().clone();
+        if !is_store(&genesis) && retention(self.auto_compaction_mode, &self.auto_compaction_retention) != Ok(None) {
+            return Err(Failure::new(ExitCode::Usage, "Usage", "--auto-compaction-retention needs the key-value store"));
+        }
         let Some(wanted) = self.max_request_bytes else { return Ok(()) };
         let allowed = || client.chain().head().amended().parameters.max_request_bytes.saturating_sub(REQUEST_OVERHEAD_BYTES);
-        if wanted > allowed() {
+        if wanted > allowed() && !is_store(&genesis) {
+            client.refresh_chain(client.timeout()).await;
+        } else if wanted > allowed() {
             // Any request tells the client of a change that has raised the limit.
             let _ = Store::new(client.clone()).revision().await;
         }
@@ -66,7 +72,7 @@ impl Tuning {
             )));
         }
         let limit = max_command_value_bytes(&client.chain().head().amended().service);
-        if wanted > limit {
+        if wanted > limit && is_store(&genesis) {
             tracing::warn!(event = "value_limit", limit, "a single value stays limited by service.max_value_bytes in the genesis");
         }
         Ok(())

@@ -27,7 +27,8 @@ use crate::mutex::lock;
 use crate::proto::ResponseHeader;
 use pbft_client::Client;
 use pbft_kv::{Error, Retries, Store};
-use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError, Zones};
+use pbft_message::call::read_only;
+use pbft_services::kv::{Command, KeySet, Response, ResponseBody, Rights, Setback, StoreError, Zones, is_store};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -48,6 +49,7 @@ pub struct Api {
 
 /// The state that all calls share.
 struct Common {
+    is_store: bool,
     logins: Logins,
     cluster_id: u64,
     member_id: u64,
@@ -96,6 +98,7 @@ impl Api {
     pub fn new(client: Client, secret_file: Option<PathBuf>) -> Self {
         let cluster = *client.chain().cluster_id().as_bytes();
         let common = Common {
+            is_store: is_store(client.chain().head().genesis()),
             logins: Logins::new(secret_file, cluster),
             cluster_id: short_id(&cluster),
             member_id: short_id(client.id().0.as_bytes()),
@@ -153,7 +156,28 @@ impl Api {
         client.connected().len() >= client.chain().head().amended().quorum()
     }
 
+    /// Whether the cluster's service is the key-value store.
+    pub fn is_store(&self) -> bool {
+        self.common.is_store
+    }
+
+    /// Fails unless a cluster with another service is available. No operation is known to be harmless to a service in Rust.
+    async fn probe(&self) -> Result<(), Status> {
+        let client = self.store.client();
+        let result = if client.chain().head().genesis().service.program {
+            // This is not UTF-8, so the replicas order and refuse it without asking the program.
+            client.operation(read_only(b"\xff")).await.map(drop)
+        } else {
+            client.wait_for_quorum(client.timeout()).await
+        };
+        result.map_err(|error| to_status(error.into()))
+    }
+
+    /// For another service than the store, all figures are 0.
     pub async fn store_status(&self) -> Result<StoreStatus, Status> {
+        if !self.is_store() {
+            return Box::pin(self.probe()).await.map(|()| StoreStatus::default());
+        }
         match self.store.execute(&Command::Status).await.map_err(to_status)? {
             Response { revision, body: ResponseBody::Status { compacted, keys, usage, .. } } => Ok(StoreStatus {
                 revision,

@@ -2,6 +2,7 @@
 
 use super::config::GatewayConfig;
 use crate::api::Api;
+use crate::calls::Calls;
 use crate::errors::EtcdError;
 use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
 use crate::methods::{KV, Kind, LEASE, Method};
@@ -32,6 +33,7 @@ pub struct Shared {
     pub api: Arc<Api>,
     /// The calls of callers that are not authenticated.
     pub anonymous: Arc<Api>,
+    pub calls: Arc<Calls>,
     pub hub: Arc<Hub>,
     pub metrics: Arc<Metrics>,
     /// A permit for each open stream or waiting call of the kind.

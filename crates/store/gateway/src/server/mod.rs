@@ -16,6 +16,7 @@ pub use config::{BindError, GatewayConfig};
 pub use url::ListenUrl;
 
 use crate::api::Api;
+use crate::calls::Calls;
 use crate::compaction;
 use crate::limits::{
     MAX_CONTENDERS, MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, SMALL_RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES,
@@ -84,6 +85,7 @@ impl Gateway {
         let (api, metrics) = (Arc::new(Api::new(client, self.config.secret_file.clone())), Arc::new(Metrics::new()));
         let shared = Arc::new(Shared {
             hub: Hub::new(api.store().clone(), metrics.clone()),
+            calls: Calls::new(api.store().client().clone()),
             contenders: Semaphore::new(MAX_CONTENDERS),
             other_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
             keep_alive_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
@@ -97,7 +99,8 @@ impl Gateway {
             api,
             metrics,
         });
-        let compaction = shared.config.auto_compaction.map(|retention| compaction::run(shared.api.store().clone(), retention));
+        let retention = shared.config.auto_compaction.filter(|_| shared.api.is_store());
+        let compaction = retention.map(|retention| compaction::run(shared.api.store().clone(), retention));
         Box::pin(async move {
             let _compacting = compaction.map(|compaction| AbortOnDropHandle::new(tokio::spawn(compaction)));
             connections::serve(self.listeners, shared, stop.cancelled_owned()).await;
