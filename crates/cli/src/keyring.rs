@@ -1,4 +1,4 @@
-//! Lets the ceremony's library use every kind of signing key that `pbft` accepts.
+//! Lets the operating libraries use every kind of signing key that `pbft` accepts.
 
 use pbft_ceremony::CallerError;
 use pbft_ceremony::keyring::{HomeKey, Keyring};

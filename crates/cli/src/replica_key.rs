@@ -14,14 +14,9 @@ pub struct ReplicaKey {
 }
 
 impl ReplicaKey {
-    /// The key that the option names, once it has shown that it can sign.
-    pub fn given(&self) -> Result<Option<SecretKey>, KeyError> {
-        self.replica_key.as_deref().map(agent_key).transpose()
-    }
-
-    /// That key, or else a new one for a file.
+    /// The key that the option names, once it has shown that it can sign, or else a new one for a file.
     pub fn given_or_new(&self) -> Result<SecretKey, KeyError> {
-        self.given()?.map_or_else(random_key, Ok)
+        self.replica_key.as_deref().map_or_else(random_key, agent_key)
     }
 }
 
@@ -29,7 +24,7 @@ impl ReplicaKey {
 #[derive(Clone, clap::Args)]
 pub struct NextReplicaKey {
     #[command(flatten)]
-    pub key: ReplicaKey,
+    key: ReplicaKey,
     /// Create the new signing key as a file, although ssh-agent holds the present one.
     #[arg(long, conflicts_with = "replica_key")]
     leave_agent: bool,

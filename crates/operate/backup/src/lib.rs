@@ -34,5 +34,5 @@ pub use manifest::Description;
 pub use metrics::with_metrics;
 pub use repository::Repository;
 pub use retention::Retention;
-pub use staging::{STAGING_DIRECTORY, Staged, Staging};
+pub use staging::{Staged, Staging};
 pub use store::Stored;

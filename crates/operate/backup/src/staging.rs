@@ -12,8 +12,6 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The default staging directory, in the replica's home.
-pub const STAGING_DIRECTORY: &str = "backup-staging";
 /// The space that must stay free, because the replica's journal is usually on the same disk.
 const MARGIN_BYTES: u64 = 512 << 20;
 

@@ -6,6 +6,7 @@ use crate::caller_error::CallerError;
 use crate::card::PublicKeys;
 use crate::keys::{KeyError, read_key};
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, key_path};
+use pbft_message::{Approval, ClientId};
 use std::path::Path;
 
 /// The public facts about a home's signing key.
@@ -18,12 +19,17 @@ pub struct HomeKey {
 }
 
 /// Reads the signing keys of homes, and signs with them.
-pub trait Keyring {
+pub trait Keyring: Sync {
     /// Reads a home's key, without asking for a passphrase.
     fn key(&self, home: &Path) -> Result<HomeKey, CallerError>;
 
     /// Signs with a home's key.
     fn sign(&self, home: &Path, digest: &Digest) -> Result<Signature, CallerError>;
+
+    /// Signs a digest in the name of a home's operator or client.
+    fn approve(&self, home: &Path, digest: &Digest) -> Result<Approval, CallerError> {
+        Ok(Approval { operator: ClientId(self.key(home)?.public), signature: self.sign(home, digest)? })
+    }
 }
 
 /// The keyring for the plain key files that this library creates.

@@ -77,6 +77,11 @@ impl CodedError for KeyError {
     }
 }
 
+/// A running replica holds the lock of this data directory.
+#[derive(Debug, thiserror::Error)]
+#[error("{} is in use: stop the replica, or give a copy of the directory", .0.display())]
+pub struct DataInUse(pub PathBuf);
+
 /// Generates a secret key.
 pub fn random_key() -> Result<SecretKey, KeyError> {
     SecretKey::generate().map_err(KeyError::Random)

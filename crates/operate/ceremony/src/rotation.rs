@@ -96,6 +96,11 @@ pub enum NextSigningKey<'a> {
 }
 
 impl NextSigningKey<'_> {
+    /// The key in ssh-agent, if one is chosen, once it has shown that it can sign.
+    pub fn given(self) -> Result<Option<SecretKey>, KeyError> {
+        if let Self::Agent(path) = self { agent_key(path).map(Some) } else { Ok(None) }
+    }
+
     /// Refuses to follow a key that cannot be copied with one that can, unless that is asked for.
     pub fn check_protection(self, home: &Path) -> Result<(), RotationError> {
         let is_external = read_signing_key(&home.join(SIGNING_KEY)).is_ok_and(|present| present.is_external());
@@ -122,7 +127,7 @@ pub fn next_replica_keys(
     if !signing.exists() {
         choice.check_protection(home)?;
     }
-    let given = if let NextSigningKey::Agent(path) = choice { Some(agent_key(path)?) } else { None };
+    let given = choice.given()?;
     if let Some(key) = &given {
         let is_in = |file: &Path| read_signing_key(file).is_ok_and(|found| found == *key);
         if signing.exists() {

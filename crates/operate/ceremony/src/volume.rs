@@ -8,7 +8,7 @@ use crate::cluster_file::ClusterFile;
 use crate::codes::{CONFIGURATION, IO};
 use crate::document::{InvalidFile, read_config};
 use crate::keyring::{HomeKey, Keyring};
-use crate::keys::{KeyError, create_journal, random_key, read_key};
+use crate::keys::{DataInUse, KeyError, create_journal, random_key, read_key};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::{Digest, PublicKey, key_path};
@@ -75,8 +75,8 @@ pub enum VolumeError {
     )]
     UsedJournal(PathBuf),
     /// A replica holds the lock of this data directory.
-    #[error("{} is in use: stop the replica, or give a copy of the directory", .0.display())]
-    Locked(PathBuf),
+    #[error(transparent)]
+    Locked(DataInUse),
     /// The data directory cannot be opened.
     #[error(transparent)]
     Data(LockError),
@@ -246,7 +246,7 @@ fn give_up_journal(home: &Path, key: HomeKey, moved: &Path) -> Result<(), Volume
         check_pairing(home, transport_key(home)?).map_err(VolumeError::Pairing)?;
     }
     let locked = FileDisk::open_to_read(&data).map_err(|error| match error {
-        LockError::Locked { directory } => VolumeError::Locked(directory),
+        LockError::Locked { directory } => VolumeError::Locked(DataInUse(directory)),
         error => VolumeError::Data(error),
     })?;
     let journal = Journal::read(locked.share(), |_, _| {}).map_err(VolumeError::Journal)?;

@@ -1,6 +1,7 @@
 //! The reasons why a change cannot be built, read or made.
 
 use crate::proposal::format::FormatError;
+use pbft_ceremony::CallerError;
 use pbft_client::ClientError;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_diagnosis::doctor::observation::name_replicas;
@@ -8,14 +9,11 @@ use pbft_files::paths::PathError;
 use pbft_files::{ReadError, size};
 use pbft_message::{ChainError, ChangeError, ClientId, GenesisError, MembershipError, PolicyRefusal, ReplicaId, WithdrawalError};
 use pbft_process::{CodedError, ExitCode};
-use pbft_services::kv::{Interval, PolicyError, SecretId, StoreError};
+use pbft_services::kv::{Interval, NotTheStore, PolicyError, SecretId, StoreError};
 use std::path::PathBuf;
 
 const UNCHANGED: &str = "Nothing was changed";
 const REPEATABLE: &str = "it is safe to repeat this command";
-
-/// The error of a caller's signing function.
-pub type SigningError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A failed step that needs the cluster.
 ///
@@ -34,9 +32,9 @@ pub enum ClusterError {
     /// The store has refused a command, or a change of its policy.
     #[error(transparent)]
     Store(pbft_kv::Error),
-    /// The signing function has failed.
-    #[error("{0}")]
-    Signing(SigningError),
+    /// The keyring has failed.
+    #[error(transparent)]
+    Signing(CallerError),
     /// This client was added, but naming it has failed.
     #[error("client {0} is authorised, but not named (see pbft client name): {1}")]
     NotNamed(ClientId, Box<Self>),
@@ -296,8 +294,8 @@ pub enum Error {
 
     // The store's policy.
     /// The cluster runs this service, which has no policy.
-    #[error("this cluster replicates the service {0:?}, not the key-value store (kv)")]
-    NoStore(String),
+    #[error(transparent)]
+    NoStore(NotTheStore),
     /// An edit needs a later version of the store.
     #[error("{}. {UNCHANGED}", StoreError::Unsupported)]
     UnsupportedEdit,

@@ -1,6 +1,7 @@
 //! Opens a replica's data directory.
 
 use crate::error::Error;
+use pbft_ceremony::keys::DataInUse;
 use pbft_storage::{ChunkFiles, FileDisk, LockError};
 use std::path::{Path, PathBuf};
 
@@ -13,7 +14,7 @@ pub fn data_directory(given: &Path) -> PathBuf {
 /// Opens the data directory of a stopped replica read-only.
 pub fn open_to_read(given: &Path) -> Result<FileDisk, Error> {
     FileDisk::open_to_read(&data_directory(given)).map_err(|error| match error {
-        LockError::Locked { directory } => Error::Running(directory),
+        LockError::Locked { directory } => Error::Running(DataInUse(directory)),
         error => error.into(),
     })
 }

@@ -1,6 +1,7 @@
 //! The errors of this library, and their codes.
 
 use pbft_ceremony::draft::DraftError;
+use pbft_ceremony::keys::DataInUse;
 use pbft_ceremony::{ClusterFileError, InvalidFile};
 use pbft_files::paths::PathError;
 use pbft_message::{ChainError, ChangeError, Epoch, GenesisError};
@@ -27,8 +28,8 @@ pub enum Error {
     #[error(transparent)]
     Home(#[from] HomeError),
     /// The replica that owns this data directory is running.
-    #[error("{} is in use: stop the replica, or give a copy of the directory", .0.display())]
-    Running(PathBuf),
+    #[error(transparent)]
+    Running(DataInUse),
     /// The data of the replica that is being saved cannot be used.
     #[error("{}: {error}", directory.display())]
     Data {

@@ -79,7 +79,7 @@ fn a_journal_is_checked_only_while_its_replica_is_stopped() {
 
     let data = cluster.homes[0].join("data");
     let _running = FileDisk::open(&data).unwrap();
-    assert!(matches!(journal::verify(&cluster.homes[0]), Err(Error::Running(directory)) if directory == data));
+    assert!(matches!(journal::verify(&cluster.homes[0]), Err(Error::Running(in_use)) if in_use.0 == data));
 }
 
 #[test]

@@ -11,6 +11,16 @@ pub fn is_store(genesis: &Genesis) -> bool {
     genesis.service.name == NAME
 }
 
+/// A cluster replicates the service of this name instead of the store.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this cluster replicates the service {0:?}, not the key-value store (kv)")]
+pub struct NotTheStore(pub String);
+
+/// Fails unless the cluster of this genesis replicates the store.
+pub fn check_is_store(genesis: &Genesis) -> Result<(), NotTheStore> {
+    if is_store(genesis) { Ok(()) } else { Err(NotTheStore(genesis.service.name.clone())) }
+}
+
 /// Describes each doubtful setting of the store in a sentence that names it. The genesis of another service has none.
 pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
     let (value, request) = (genesis.service.max_value_bytes, genesis.parameters.max_request_bytes);

@@ -75,7 +75,7 @@ pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
 pub use fetch::{EventsQuestion, FetchQuestion, Outline, RangeEvents, Rank};
 pub use founders::Founders;
-pub use genesis::{NAME, genesis_warnings, is_store};
+pub use genesis::{NAME, NotTheStore, check_is_store, genesis_warnings, is_store};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
 pub use leases::MIN_TTL;

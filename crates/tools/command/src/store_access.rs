@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use pbft_client::Client;
 use pbft_message::Genesis;
 use pbft_process::ExitCode;
+use pbft_services::kv::check_is_store;
 
 /// Fails unless the cluster runs the key-value store, and the client is not an operator. A home may learn only from its first
 /// request that it has become an operator's, so ask again after an error.
@@ -23,12 +24,8 @@ pub fn require_no_operator(client: &Client) -> Result<(), Failure> {
 
 /// Fails unless the cluster runs the key-value store.
 pub fn require_store(genesis: &Genesis) -> Result<(), Failure> {
-    let service = &genesis.service.name;
-    if service == "kv" {
-        return Ok(());
-    }
-    let message = format!("this cluster replicates the service {service:?}, not the key-value store (kv): use pbft call");
-    Err(Failure::new(ExitCode::Configuration, "WrongService", message))
+    check_is_store(genesis)
+        .map_err(|error| Failure::new(ExitCode::Configuration, "WrongService", format!("{error}: use pbft call")))
 }
 
 /// Whether the store accepts commands, as far as the client knows. Version 1 accepts only operations.

@@ -3,12 +3,14 @@
 //! They are not in `pbft-command`, because the gateway links that crate and must not import the daemon. This library is internal, and
 //! its API may change in any release.
 
+mod changes;
 mod names;
 mod observer;
 mod profile;
 mod role;
 mod service;
 
+pub use changes::submit_failure;
 pub use names::{find_names, home_names};
 pub use observer::{ObserverOptions, load_replica, observer_failure, seen_by_note};
 pub use profile::profile_parser;

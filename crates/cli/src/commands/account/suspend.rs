@@ -1,6 +1,6 @@
 //! `pbft account suspend`: shuts out a stolen client key without the other organisations (R28).
 
-use crate::session::{signer, with_session};
+use crate::session::with_session;
 use pbft_ceremony::Names;
 use pbft_command::client_home::ClientOptions;
 use pbft_command::output::print_text;
@@ -32,8 +32,8 @@ pub struct Suspend {
 impl Suspend {
     pub fn run(self) -> ExitCode {
         let key = self.key;
-        let sign = signer(self.signed_by.as_ref().unwrap_or(&self.client.home));
-        let done = with_session(&self.client, Names::default(), async |session| session.suspend(ClientId(key), &sign).await);
+        let signed_by = self.signed_by.as_ref().unwrap_or(&self.client.home);
+        let done = with_session(&self.client, Names::default(), async |session| session.suspend(ClientId(key), signed_by).await);
         self.client.format.end(done.map(|()| (json!({ "ok": true, "client": key }), ExitCode::Yes)), |_| {
             print_text(&format!("Client {key} is shut out. Next, revoke it with pbft account revoke ACCOUNT --key {key} --post."));
         })

@@ -2,7 +2,8 @@
 
 use crate::commands::snapshot::{built_in_service, replica_in};
 use indicatif::HumanBytes;
-use pbft_backup::{Description, Recipient, Repository, Retention, STAGING_DIRECTORY, Staging, Stored, with_metrics};
+use pbft_backup::{Description, Recipient, Repository, Retention, Staging, Stored, with_metrics};
+use pbft_ceremony::home::STAGING_DIRECTORY;
 use pbft_command::client_home::run_until_interrupted;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, print_text, print_warning};

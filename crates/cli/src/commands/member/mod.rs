@@ -2,8 +2,6 @@
 
 mod arguments;
 mod list;
-mod mounted;
-mod new_home;
 mod restore;
 
 pub use arguments::parse_address;

@@ -1,20 +1,21 @@
 //! `pbft member restore`: gives a replica that has lost its disk a new home, and proposes its new keys.
 
 use super::arguments::{Place, parse_replica};
-use super::new_home::{NewHome, earlier_proposal};
-use crate::commands::join::current_cluster_file;
+use crate::commands::join::{current_cluster_file, print_set_aside};
+use crate::keyring::AnyKeys;
 use crate::propose::ProposeOptions;
 use crate::replica_key::NextReplicaKey;
 use pbft_ceremony::{ClusterFile, Names};
+use pbft_changes::restore::{NewHome, Notice};
 use pbft_changes::{Error, Intent, Target};
+use pbft_command::client_home::known_chain;
 use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr};
+use pbft_command::output::{escape_path, print_stderr, print_warning};
 use pbft_command::signing_key::SigningKey;
-use pbft_command::signing_key::random_key;
 use pbft_crypto::PublicKey;
 use pbft_diagnosis::doctor::observation::is_voting;
 use pbft_files::parent_directory;
-use pbft_message::{Amendment, Change, ChangeError, ClientId, ReplicaId};
+use pbft_message::{ChangeError, ClientId, ReplicaId};
 use pbft_process::ExitCode;
 use std::path::{Path, PathBuf};
 
@@ -104,22 +105,19 @@ impl Restore {
             return Err(Failure::new(ExitCode::Refused, "StillVoting", message));
         }
         let address = self.place.address(chain.head(), &file.addresses.for_replicas, Some(replica))?;
-        let new_home = NewHome { path: home, file, replica, address };
-        let given_key = self.signing_key.key.given()?;
-        if let Some(Change { epoch, amendment: Amendment::ReplaceReplica { replica: then, keys, address }, .. }) =
-            earlier_proposal(home, chain)
-        {
-            let meant = chain.head().replica_with(keys.signing_key).or_else(|| chain.head().current_id(epoch, then));
-            if meant.is_some_and(|meant| meant != replica) {
-                return Err(new_home.not_its_home());
-            }
-            let has_same_key = given_key.as_ref().is_none_or(|key| key.public() == keys.signing_key);
-            if meant.is_some() && has_same_key && (new_home.address.is_none() || new_home.address == address) {
-                return Ok(Intent::of(Amendment::ReplaceReplica { replica, keys, address }, chain));
-            }
+        let old_cluster = known_chain(None, Some(home)).ok().map(|its| its.cluster_id());
+        let new_home = NewHome { path: home, old_cluster, file, replica, address, keyring: &AnyKeys, notify: &print_notice };
+        Ok(new_home.prepare(self.signing_key.choice())?)
+    }
+}
+
+fn print_notice(notice: Notice) {
+    match notice {
+        Notice::SettingsLost(error) => print_warning(&format!("the new home cannot take over the old settings: {error}")),
+        Notice::HomeSetAside(old) => print_set_aside(&old),
+        Notice::ContentsSetAside { folder, old } => {
+            print_stderr(&format!("The old contents of {} are now in {}.", escape_path(&folder), escape_path(&old)));
         }
-        self.signing_key.choice().check_protection(home)?;
-        new_home.create(given_key.map_or_else(random_key, Ok)?).map(Intent::Make)
     }
 }
 

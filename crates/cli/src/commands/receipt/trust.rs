@@ -4,6 +4,7 @@ use pbft_command::client_home::{find_genesis, local_chain};
 use pbft_command::failure::Failure;
 use pbft_files::parent_directory;
 use pbft_message::{Chain, Epoch, InvalidReceipt, Receipt, Verified};
+use pbft_services::kv::is_store;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -53,7 +54,7 @@ impl Trust {
 
     /// Whether the cluster's service is the key-value store.
     pub fn is_store(&self) -> bool {
-        self.known.head().genesis().service.name == "kv"
+        is_store(self.known.head().genesis())
     }
 
     /// Verifies the receipts of a file, or says why one is invalid.

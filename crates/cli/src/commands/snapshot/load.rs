@@ -21,7 +21,7 @@ use pbft_replica::replay_backup;
 use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, Interval, Invocation, KeyRange, KeyValueStore, KvResult, Login,
     Operand, Operation, Put, RangeEnd, Relation, Response, ResponseBody, Setback, Step, StepResult, StoreError, Target,
-    Transaction,
+    Transaction, is_store,
 };
 use pbft_storage::ChunkFiles;
 use serde::Serialize;
@@ -103,7 +103,7 @@ impl Load {
     }
 
     async fn copy(&self, cluster: Cluster, mut store: KeyValueStore, lost: &ServiceParameters) -> Result<Output, Failure> {
-        if cluster.genesis.service.name != "kv" {
+        if !is_store(&cluster.genesis) {
             return Err(wrong_service(&cluster.genesis.service.name));
         }
         // A change may have lowered the limits of the genesis.
@@ -152,7 +152,7 @@ impl Load {
     /// Verifies the backup, and returns the store as it was after the backup's last batch. Its large chunks go to `files`.
     fn store(&self, trust: &Trust, files: Option<&ChunkFiles>) -> Result<KeyValueStore, Failure> {
         let lost = trust.known().head().genesis();
-        if lost.service.name != "kv" {
+        if !is_store(lost) {
             return Err(wrong_service(&lost.service.name));
         }
         let backup = self.fetch.local(&self.file, lost.cluster_id(), &std::env::temp_dir())?;

@@ -1,11 +1,10 @@
 //! Replaces the contents of a home that cannot be renamed, because it or its `data/` is on a disk of its own.
 
+use super::error::RestoreError;
+use super::notice::Notice;
 use pbft_ceremony::keys::{check_stopped, create_journal_for};
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr};
 use pbft_crypto::SecretKey;
-use pbft_files::paths::make_folder;
-use pbft_files::paths::{PathError, copy_file, rename, temporary_directory};
+use pbft_files::paths::{PathError, copy_file, make_folder, rename, temporary_directory};
 use pbft_files::{Kind, TEMPORARY_PREFIX, parent_directory};
 use procfs_core::{FromRead, MountEntry};
 use std::ffi::OsStr;
@@ -40,7 +39,7 @@ pub fn is_ignored(name: &OsStr) -> bool {
 }
 
 /// Moves the files in `new` into the home, with a new journal. If this is interrupted, the command can be repeated.
-pub fn replace_contents(home: &Path, new: &Path, keys: [&SecretKey; 2]) -> Result<(), Failure> {
+pub fn replace_contents(home: &Path, new: &Path, keys: [&SecretKey; 2], notify: &dyn Fn(Notice)) -> Result<(), RestoreError> {
     check_stopped(home)?;
     let data = home.join("data");
     if !data.exists() {
@@ -51,15 +50,15 @@ pub fn replace_contents(home: &Path, new: &Path, keys: [&SecretKey; 2]) -> Resul
     create_journal_for(journal.path(), keys)?;
 
     // The old keys leave before their journal.
-    set_aside(home, &["data"])?;
-    set_aside(&data, &[])?;
+    set_aside(home, &["data"], notify)?;
+    set_aside(&data, &[], notify)?;
     move_into(&data, &entries(&journal.path().join("data"), &[])?)?;
     move_into(home, &entries(new, &[ADMISSION_FILE])?)?;
     // A repeated command takes this file to mean that the home is complete.
-    move_into(home, &[new.join(ADMISSION_FILE)])
+    Ok(move_into(home, &[new.join(ADMISSION_FILE)])?)
 }
 
-fn set_aside(folder: &Path, except: &[&str]) -> Result<(), Failure> {
+fn set_aside(folder: &Path, except: &[&str], notify: &dyn Fn(Notice)) -> Result<(), PathError> {
     let mut remains = entries(folder, except)?;
     if remains.is_empty() {
         return Ok(());
@@ -78,11 +77,11 @@ fn set_aside(folder: &Path, except: &[&str]) -> Result<(), Failure> {
             rename(&path, &target)?;
         }
     }
-    print_stderr(&format!("The old contents of {} are now in {}.", escape_path(folder), escape_path(&old)));
+    notify(Notice::ContentsSetAside { folder: folder.to_owned(), old });
     Ok(())
 }
 
-fn entries(folder: &Path, except: &[&str]) -> Result<Vec<PathBuf>, Failure> {
+fn entries(folder: &Path, except: &[&str]) -> Result<Vec<PathBuf>, PathError> {
     let unreadable = |error: std::io::Error| PathError::new("list", folder, error);
     let mut paths = Vec::new();
     for entry in folder.read_dir().map_err(unreadable)? {
@@ -94,6 +93,6 @@ fn entries(folder: &Path, except: &[&str]) -> Result<Vec<PathBuf>, Failure> {
     Ok(paths)
 }
 
-fn move_into(folder: &Path, paths: &[PathBuf]) -> Result<(), Failure> {
-    Ok(paths.iter().try_for_each(|path| rename(path, &folder.join(path.file_name().unwrap_or_default())))?)
+fn move_into(folder: &Path, paths: &[PathBuf]) -> Result<(), PathError> {
+    paths.iter().try_for_each(|path| rename(path, &folder.join(path.file_name().unwrap_or_default())))
 }

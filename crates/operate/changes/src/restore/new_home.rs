@@ -1,26 +1,24 @@
 //! Creates the home of a restored replica, in the place of what is left of its old one.
 
+use super::error::RestoreError;
 use super::mounted::{self, ADMISSION_FILE};
-use crate::commands::join::print_set_aside;
-use pbft_backup::STAGING_DIRECTORY;
-use pbft_ceremony::ClusterFile;
+use super::notice::Notice;
+use crate::amend::repeat::Intent;
+use crate::error::Error;
+use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::draft::finalised;
+use pbft_ceremony::home::STAGING_DIRECTORY;
 use pbft_ceremony::join::HomeFiles;
-use pbft_ceremony::keys::{KeyError, create_journal_for, set_replica_aside, write_keys};
+use pbft_ceremony::keyring::Keyring;
+use pbft_ceremony::keys::{KeyError, create_journal_for, random_key, set_replica_aside, write_keys};
+use pbft_ceremony::rotation::NextSigningKey;
 use pbft_ceremony::settings::{listen_settings, settings};
 use pbft_ceremony::volume::is_unused_journal;
-use pbft_changes::{Error, Proposal, Subject};
-use pbft_command::client_home::{known_chain, read_toml};
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
-use pbft_command::signing_key::SigningKey;
-use pbft_command::signing_key::random_key;
+use pbft_ceremony::{ClusterFile, InvalidFile};
 use pbft_crypto::{Digest, SecretKey};
-use pbft_files::paths::make_folder;
-use pbft_files::paths::{PathError, rename, temporary_directory};
-use pbft_files::{Limit, parent_directory};
+use pbft_files::paths::{PathError, make_folder, rename, temporary_directory};
+use pbft_files::{Limit, parent_directory, read_toml};
 use pbft_message::{Address, Amendment, Chain, Change, ChangeError, ReplicaEntry, ReplicaId};
-use pbft_process::ExitCode;
 use pbft_replica::{INITIAL_STATE_FILE, read_hand_offs};
 use pbft_storage::FileDisk;
 use std::ffi::OsStr;
@@ -42,16 +40,26 @@ const CONTENTS: [&str; 10] = [
     STAGING_DIRECTORY,
 ];
 
+/// The home that a restored replica is to get.
 pub struct NewHome<'a> {
+    /// Its directory, which may hold the remains of the old home.
     pub path: &'a Path,
+    /// The cluster that those remains belong to, or `None` if they do not tell. The home of another cluster is never replaced.
+    pub old_cluster: Option<Digest>,
+    /// The cluster file, with the newest hand-offs.
     pub file: &'a ClusterFile,
+    /// The replica's present id.
     pub replica: ReplicaId,
     /// `None` if the replica keeps its address.
     pub address: Option<Address>,
+    /// Reads the signing key in the remains.
+    pub keyring: &'a dyn Keyring,
+    /// Receives the notices as they arise.
+    pub notify: &'a dyn Fn(Notice),
 }
 
 /// The change for which a home was created, if the home has never run. A first start binds the journal to the cluster.
-pub fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
+fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
     let Subject::Change(change) = Proposal::read(&home.join(ADMISSION_FILE)).ok()?.subject else { return None };
     let (journal, _) = read_hand_offs(FileDisk::open_unlocked_to_read(&home.join("data")).ok()?).ok()?;
     // A copy of a home that was admitted long ago has probably run.
@@ -60,8 +68,28 @@ pub fn earlier_proposal(home: &Path, chain: &Chain) -> Option<Change> {
 }
 
 impl NewHome<'_> {
+    /// Creates the home unless an earlier call has, and returns the change that admits it.
+    pub fn prepare(&self, choice: NextSigningKey<'_>) -> Result<Intent, RestoreError> {
+        let chain = &self.file.chain;
+        let given_key = choice.given()?;
+        if let Some(Change { epoch, amendment: Amendment::ReplaceReplica { replica: then, keys, address }, .. }) =
+            earlier_proposal(self.path, chain)
+        {
+            let meant = chain.head().replica_with(keys.signing_key).or_else(|| chain.head().current_id(epoch, then));
+            if meant.is_some_and(|meant| meant != self.replica) {
+                return Err(self.not_its_home());
+            }
+            let has_same_key = given_key.as_ref().is_none_or(|key| key.public() == keys.signing_key);
+            if meant.is_some() && has_same_key && (self.address.is_none() || self.address == address) {
+                return Ok(Intent::of(Amendment::ReplaceReplica { replica: self.replica, keys, address }, chain));
+            }
+        }
+        choice.check_protection(self.path)?;
+        self.create(given_key.map_or_else(random_key, Ok)?).map(Intent::Make)
+    }
+
     /// Returns the amendment that admits the home. Unless it has a disk of its own, it appears whole or not at all.
-    pub fn create(&self, signing: SecretKey) -> Result<Amendment, Failure> {
+    fn create(&self, signing: SecretKey) -> Result<Amendment, RestoreError> {
         let old_settings = self.old_settings();
         self.check_remains(old_settings.as_ref())?;
         let files = self.files(old_settings)?;
@@ -81,39 +109,35 @@ impl NewHome<'_> {
         files.write(unfinished.path())?;
         proposal.create(&unfinished.path().join(ADMISSION_FILE))?;
         if stays_in_place {
-            mounted::replace_contents(self.path, unfinished.path(), [&signing, &transport])?;
+            mounted::replace_contents(self.path, unfinished.path(), [&signing, &transport], self.notify)?;
             return Ok(amendment);
         }
         create_journal_for(unfinished.path(), [&signing, &transport])?;
         if let Some(old) = set_replica_aside(self.path)? {
-            print_set_aside(&old);
+            (self.notify)(Notice::HomeSetAside(old));
         }
         rename(unfinished.path(), self.path)?;
         Ok(amendment)
     }
 
-    pub fn not_its_home(&self) -> Failure {
-        self.occupied(&format!("is not the home of replica {}: choose another --output", self.replica))
-    }
-
-    fn occupied(&self, problem: &str) -> Failure {
-        Failure::new(ExitCode::Io, "Exists", format!("{} {problem}. Nothing was changed", self.path.display()))
+    fn not_its_home(&self) -> RestoreError {
+        RestoreError::NotItsHome(self.path.to_owned(), self.replica)
     }
 
     fn old_settings(&self) -> Option<Table> {
         let path = self.path.join("config.toml");
         match read_toml::<Table>(&path, Limit::CONFIG) {
             Ok(config) => Some(config).filter(|config| !config.is_empty()),
-            Err(failure) => {
+            Err(error) => {
                 if path.exists() {
-                    print_warning(&format!("the new home cannot take over the old settings: {}", failure.message));
+                    (self.notify)(Notice::SettingsLost(InvalidFile::new(&path, error)));
                 }
                 None
             }
         }
     }
 
-    fn files(&self, old_settings: Option<Table>) -> Result<HomeFiles, Failure> {
+    fn files(&self, old_settings: Option<Table>) -> Result<HomeFiles, RestoreError> {
         let Self { file, replica, .. } = *self;
         let old = file.chain.head().amended().replica(replica).ok_or(Error::Refused(ChangeError::UnknownReplica(replica)))?;
         let mut config = old_settings.unwrap_or_else(|| {
@@ -126,7 +150,7 @@ impl NewHome<'_> {
             config.extend(listen_settings([replicas, clients]));
         }
         Ok(HomeFiles {
-            genesis: finalised(file.genesis()).map_err(Failure::configuration)?.into(),
+            genesis: finalised(file.genesis())?.into(),
             config,
             chain: file.chain.clone(),
             cluster_file: Some(file.text()?),
@@ -134,7 +158,7 @@ impl NewHome<'_> {
     }
 
     /// Refuses to rename anything but the remains of this replica's home.
-    fn check_remains(&self, old_settings: Option<&Table>) -> Result<(), Failure> {
+    fn check_remains(&self, old_settings: Option<&Table>) -> Result<(), RestoreError> {
         let entries = match self.path.read_dir() {
             Ok(entries) => entries,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
@@ -143,15 +167,15 @@ impl NewHome<'_> {
         };
         let data = self.path.join("data");
         if data.is_symlink() && !data.exists() {
-            return Err(self.occupied("links to a data directory that is missing: mount its disk, and create the directory"));
+            return Err(RestoreError::MissingDisk(self.path.to_owned()));
         }
         let is_replicas = match old_settings {
             Some(config) => config.contains_key("listen") && config.contains_key("replicas"),
             None => entries.flatten().all(|entry| belongs_in_home(&entry.file_name())),
         };
         let chain = &self.file.chain;
-        let is_foreign = known_chain(None, Some(self.path)).is_ok_and(|its| its.cluster_id() != chain.cluster_id());
-        let key = SigningKey::of_home(self.path).ok().map(|key| key.public());
+        let is_foreign = self.old_cluster.is_some_and(|its| its != chain.cluster_id());
+        let key = self.keyring.key(self.path).ok().map(|key| key.public);
         let is_member = self.file.members().any(|(_, keys)| Some(keys.signing_key) == key);
         let is_anothers = is_member && key.and_then(|key| chain.head().replica_with(key)) != Some(self.replica);
         if is_replicas && !is_foreign && !is_anothers { Ok(()) } else { Err(self.not_its_home()) }

@@ -17,7 +17,7 @@ impl Session {
     pub(super) async fn add_approval(&self, change: PostedChange, offline: &[Approval]) -> Result<Approved, ClusterError> {
         let configuration = self.client.chain().head().clone();
         let digest = change.digest();
-        let own = (self.sign)(&digest).map_err(ClusterError::Signing)?;
+        let own = self.sign(&digest)?;
         let mut approvals = vec![own];
         approvals.extend(offline.iter().filter(|other| other.operator != own.operator));
         match configuration.check_approvals(&digest, &approvals) {

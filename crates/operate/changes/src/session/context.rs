@@ -1,9 +1,10 @@
 //! The connection, the key and the callbacks that the steps of a change share.
 
 use crate::amend::repeat::Removals;
-use crate::error::{ClusterError, SigningError};
+use crate::error::ClusterError;
 use crate::explain::describe::Description;
 use pbft_ceremony::Names;
+use pbft_ceremony::keyring::Keyring;
 use pbft_client::Client;
 use pbft_crypto::Digest;
 use pbft_kv::Store;
@@ -11,8 +12,6 @@ use pbft_message::{Approval, Chain};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Signs a digest with an operator's or a client's key.
-pub type Sign = dyn Fn(&Digest) -> Result<Approval, SigningError> + Send + Sync;
 type Notify = dyn Fn(&str) + Send + Sync;
 
 /// A client through which changes are proposed, listed, approved, withdrawn and made.
@@ -21,8 +20,10 @@ pub struct Session {
     pub client: Client,
     /// The time limit of each step.
     pub timeout: Duration,
-    /// Signs with the client's own signing key.
-    pub sign: Box<Sign>,
+    /// The home that holds the client's own signing key.
+    pub home: PathBuf,
+    /// Reads a home's key, and only when a signature is needed.
+    pub keyring: &'static dyn Keyring,
     /// The organisations' names, for descriptions and for telling who has agreed.
     pub names: Names,
     /// The record of the removals that this client has submitted.
@@ -68,6 +69,10 @@ impl Session {
             Route::File(_) => true,
             Route::Automatic => chain.head().threshold() != 1 || !chain.head().is_operator(self.client.id()),
         }
+    }
+
+    pub(super) fn sign(&self, digest: &Digest) -> Result<Approval, ClusterError> {
+        self.keyring.approve(&self.home, digest).map_err(ClusterError::Signing)
     }
 
     pub(super) fn store(&self) -> Store {

@@ -13,7 +13,7 @@ use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::Names;
 use pbft_ceremony::summary::first_policy;
 use pbft_message::{Chain, Configuration, PolicyChange, codec};
-use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, is_store};
+use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, check_is_store, is_store};
 use std::path::Path;
 
 /// The edits that an operator asks for.
@@ -138,6 +138,5 @@ impl CurrentPolicy {
 
 /// Keeps the store's commands from reaching another service.
 pub(super) fn require_store(configuration: &Configuration) -> Result<(), Error> {
-    let genesis = configuration.genesis();
-    if is_store(genesis) { Ok(()) } else { Err(Error::NoStore(genesis.service.name.clone())) }
+    check_is_store(configuration.genesis()).map_err(Error::NoStore)
 }

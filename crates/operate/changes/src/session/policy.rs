@@ -5,13 +5,14 @@ use super::context::{Route, Session};
 use super::current_policy::{CurrentPolicy, PolicyRequest};
 use super::outcome::{Outcome, State};
 use super::secret_reuse::past_seals;
+use super::submit::is_unconfirmed;
 use crate::error::{ClusterError, Error};
 use crate::explain::describe::Description;
 use crate::explain::policy_text::{edit_text, edits_of};
 use crate::explain::signers::Signers;
 use crate::proposal::file::operators_of;
 use crate::proposal::format::Proposal;
-use pbft_client::ClientError;
+use pbft_client::{Client, ClientError};
 use pbft_crypto::Digest;
 use pbft_kv::SEALING_DELAY;
 use pbft_message::{Approval, PolicyChange, PolicyRefusal, PostedChange};
@@ -66,7 +67,7 @@ impl Session {
             result
         };
         match approve.await {
-            Err(error) if is_refusal(&error) => self.registered(change.digest()).await.ok_or(error),
+            Err(error) if is_refusal(&error, &self.client) => self.registered(change.digest()).await.ok_or(error),
             result => result,
         }
     }
@@ -143,10 +144,14 @@ async fn wait_for_seals(edits: &[PolicyEdit]) {
 }
 
 /// Whether the replicas answer but refuse, which they also do if the change has just taken effect.
-fn is_refusal(error: &ClusterError) -> bool {
+fn is_refusal(error: &ClusterError, client: &Client) -> bool {
     match error {
         ClusterError::Change(error) => error.codes().0 == ExitCode::Refused,
-        ClusterError::Client(error) => matches!(error, ClientError::Refused(_) | ClientError::ResultGone(_)),
+        ClusterError::Client(error @ ClientError::NoQuorum { .. }) => !is_unconfirmed(error, client),
+        ClusterError::Client(error) => matches!(
+            error,
+            ClientError::Refused(_) | ClientError::ResultGone(_) | ClientError::AlreadyInFlight(_) | ClientError::NoTimestampLeft
+        ),
         ClusterError::Store(_) => true,
         _ => false,
     }

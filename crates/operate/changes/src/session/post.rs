@@ -23,7 +23,7 @@ impl Session {
     /// Posts a change with these approvals, and waits until a quorum has saved it. Returns the replicas' last answers.
     pub(super) async fn post(&self, change: PostedChange, approvals: Vec<Approval>) -> Result<Postings, ClusterError> {
         let configuration = self.client.chain().head().clone();
-        let posting = Posting::new(change, approvals, wall_clock(), &self.sign).map_err(ClusterError::Signing)?;
+        let posting = Posting::new(change, approvals, wall_clock(), |digest| self.sign(digest))?;
         check(&posting, &configuration)?;
         let quorum = configuration.amended().quorum();
         let began = Instant::now();

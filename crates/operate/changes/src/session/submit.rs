@@ -54,7 +54,7 @@ pub async fn submit_change(
 }
 
 /// Whether a request has failed for lack of answers, so that repeating it can help.
-fn is_unconfirmed(error: &ClientError, client: &Client) -> bool {
+pub(super) fn is_unconfirmed(error: &ClientError, client: &Client) -> bool {
     match error {
         ClientError::NoQuorum { timestamp, .. } => timestamp.is_some() || !client.is_locked_out(),
         _ => matches!(error, ClientError::NotSent | ClientError::OutcomeUnknown { .. } | ClientError::NoAgreement),

@@ -2,7 +2,7 @@
 //!
 //! The replicas list a suspended client as revoked, but only a revocation takes a key out of its account.
 
-use super::context::{Session, Sign};
+use super::context::Session;
 use super::current_policy::{CurrentPolicy, require_store};
 use crate::error::{ClusterError, Error};
 use crate::explain::policy_warnings::is_strict;
@@ -10,14 +10,15 @@ use pbft_client::Client;
 use pbft_message::{ClientId, ClusterOperation};
 use pbft_services::kv::{Account, REGISTER_STORE_VERSION};
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Session {
-    /// Suspends a client. `sign` must use the key of that client, or of one in its account that is bound to no user.
-    pub async fn suspend(&self, client: ClientId, sign: &Sign) -> Result<(), ClusterError> {
+    /// Suspends a client. `signed_by` must be the home of that client, or of one in its account that is bound to no user.
+    pub async fn suspend(&self, client: ClientId, signed_by: &Path) -> Result<(), ClusterError> {
         require_store(self.client.chain().head())?;
         let chain = self.current_chain().await?;
         if !is_strict(chain.head()) {
@@ -31,7 +32,7 @@ impl Session {
         }
         let report = self.store().policy().await?;
         let digest = ClusterOperation::suspension_digest(chain.cluster_id(), report.policy.revision, client);
-        let signed = sign(&digest).map_err(ClusterError::Signing)?;
+        let signed = self.keyring.approve(signed_by, &digest).map_err(ClusterError::Signing)?;
         let accepted = tokio::select! {
             answer = self.client.request(vec![ClusterOperation::Suspend { client, signed }.encode()]) => answer?,
             // A client that suspends itself is disconnected instead of answered.

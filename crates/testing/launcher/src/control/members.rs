@@ -10,6 +10,7 @@ use pbft_files::Limit;
 use pbft_live_view::server::ControlError;
 use pbft_localnet::{Keys, write_replica_home};
 use pbft_message::{Address, Amendment, ReplicaId, SignedChange};
+use pbft_options::submit_failure;
 use pbft_testnet::cluster::start_replica;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -72,7 +73,7 @@ impl Testbed<'_, '_> {
             // All replicas run this build, so a quorum's READY suffices.
             submit_change(&operator, signed, true, STEP_TIMEOUT, |step| self.set_busy(&format!("Changing the members: {step}")))
                 .await
-                .map_err(Failure::io)
+                .map_err(|error| submit_failure(&operator, error))
         };
         let (result, epoch) = (change.await, operator.chain().epoch());
         tokio::spawn(operator.close());

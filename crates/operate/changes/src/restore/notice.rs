@@ -1,0 +1,21 @@
+//! The facts that the owner of a restored home should learn, also if a later step fails.
+
+use pbft_ceremony::InvalidFile;
+use pbft_files::ReadError;
+use std::path::PathBuf;
+
+/// An event during the creation of a home.
+#[derive(Debug)]
+pub enum Notice {
+    /// The old settings are unreadable, so the new home gets those of the cluster file.
+    SettingsLost(InvalidFile<ReadError>),
+    /// The old home has been renamed to this path.
+    HomeSetAside(PathBuf),
+    /// The old contents of a directory that stays in place have been moved.
+    ContentsSetAside {
+        /// The directory.
+        folder: PathBuf,
+        /// The directory that holds the contents now.
+        old: PathBuf,
+    },
+}
