@@ -13,7 +13,7 @@
 //! use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 //! use std::sync::Arc;
 //!
-//! //! Adds up the lengths of all operations.
+//! /// Adds up the lengths of all operations.
 //! #[derive(Default)]
 //! struct Total(u64);
 //!

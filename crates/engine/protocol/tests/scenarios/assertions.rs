@@ -44,7 +44,7 @@ fn r07_an_executor_that_reports_a_batch_too_early_trips_an_assertion() {
 }
 
 #[test]
-fn r09_a_forged_checkpoint_before_the_last_sequence_number_trips_no_assertion() {
+fn r09_a_forged_checkpoint_before_the_last_sequence_number_ends_the_proposals() {
     let mut cluster = Cluster::new(4);
     let (sequence, digest) = (SequenceNumber(u64::MAX - 1), other_digest());
     let sign = |id: u32| {
@@ -70,5 +70,5 @@ fn r09_a_forged_checkpoint_before_the_last_sequence_number_trips_no_assertion() 
             }
         }
     }
-    assert_eq!(proposed, [u64::MAX; 2], "the counter of proposals saturates");
+    assert_eq!(proposed, [0; 0], "a second proposal would get the same number");
 }

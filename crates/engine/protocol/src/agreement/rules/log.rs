@@ -5,9 +5,6 @@ use pbft_invariant::invariant;
 use pbft_message::{Commit, PrePrepare, Prepare, PreparedCertificate, ReplicaId, SequenceNumber, Signed, Verified, View};
 use std::collections::BTreeMap;
 
-/// The counter of proposals saturates here, so this number can be used twice. Only a certificate that a quorum has forged leads to it.
-pub(super) const LAST_SEQUENCE: SequenceNumber = SequenceNumber(u64::MAX);
-
 /// The slots for the sequence numbers in (h, H] (R4).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Log {

@@ -1,7 +1,7 @@
 //! The first phase: the primary gives a batch a sequence number, and a backup accepts at most one batch for it (R4).
 
 use super::Rules;
-use super::log::{Header, LAST_SEQUENCE};
+use super::log::Header;
 use crate::agreement::alarm::Alarm;
 use crate::agreement::effects::{Action, Deferred, Event};
 use crate::agreement::record::Record;
@@ -39,7 +39,9 @@ impl Rules<'_> {
     /// Whether the next sequence number can be used. A later view may have committed it without this primary (R6).
     pub fn may_propose(&self) -> bool {
         let sequence = self.voter.next_sequence;
-        self.is_leading() && self.log.contains(sequence) && self.ordering.committed(sequence).is_none()
+        // The counter saturates, so the last number would be proposed again and again.
+        let is_last = sequence == sequence.next();
+        !is_last && self.is_leading() && self.log.contains(sequence) && self.ordering.committed(sequence).is_none()
     }
 
     /// Sends PRE-PREPARE for a batch, or for the null request, at the next sequence number.
@@ -50,9 +52,9 @@ impl Rules<'_> {
             return;
         }
         let sequence = self.voter.next_sequence;
-        invariant!(sequence > self.view_changes.reproposed_through || sequence == LAST_SEQUENCE, "new proposals are above O (R12)");
+        invariant!(sequence > self.view_changes.reproposed_through, "new proposals are above O (R12)");
         invariant!(
-            self.log.slot(sequence).is_none_or(|slot| slot.header.is_none()) || sequence == LAST_SEQUENCE,
+            self.log.slot(sequence).is_none_or(|slot| slot.header.is_none()),
             "the primary proposes once at each sequence number (R4)"
         );
         self.voter.next_sequence = sequence.next();

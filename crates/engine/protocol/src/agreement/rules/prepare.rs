@@ -3,7 +3,6 @@
 //! A batch is *prepared* once a quorum backs it. No other batch can then be prepared at that sequence number in the same view.
 
 use super::Rules;
-use super::log::LAST_SEQUENCE;
 use crate::agreement::effects::{Action, Deferred};
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
@@ -21,7 +20,7 @@ impl Rules<'_> {
         }
         let Some(header) = self.proposal_to_vote_for(sequence) else { return };
         invariant!(
-            self.log.slot(sequence).is_some_and(|slot| !slot.has_vote_against(header)) || sequence == LAST_SEQUENCE,
+            self.log.slot(sequence).is_some_and(|slot| !slot.has_vote_against(header)),
             "a PREPARE contradicts no earlier one (R5)"
         );
         let PrePrepare { view, digest, .. } = ***header;
