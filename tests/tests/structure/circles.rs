@@ -1,4 +1,5 @@
-//! No two files of a crate import each other, directly or through others.
+//! No two files of a crate import each other, directly or through others. A re-export counts as an import, and a call of a method
+//! does not.
 
 use crate::imports::Crate;
 use crate::tree::{checkout_with, file_name, root, targets};
@@ -61,7 +62,9 @@ fn a_circle_is_found_in_every_form_of_import() {
     ] {
         assert_eq!(with_last_file(import), ["a.rs imports b/mod.rs", "b/c.rs imports a.rs", "b/mod.rs imports b/c.rs"], "{import}");
     }
-    assert_eq!(with_last_file("use super::B;"), ["b/c.rs imports b/mod.rs", "b/mod.rs imports b/c.rs"]);
+    for import in ["use super::B;", "use super::*;"] {
+        assert_eq!(with_last_file(import), ["b/c.rs imports b/mod.rs", "b/mod.rs imports b/c.rs"], "{import}");
+    }
 }
 
 #[test]

@@ -124,7 +124,10 @@ impl Module {
                 path.push(rename.ident.to_string());
                 self.aliases.insert(rename.rename.to_string(), path);
             }
-            UseTree::Glob(_) => self.globs.push(path),
+            UseTree::Glob(_) => {
+                self.paths.push(path.clone());
+                self.globs.push(path);
+            }
             UseTree::Group(group) => {
                 for tree in &group.items {
                     self.declare(path.clone(), tree);

@@ -28,6 +28,25 @@ fn imports_run_only_downwards() {
     assert_eq!(upward_imports(&root()), [LAUNCHER]);
 }
 
+/// A dependency is built and linked even if no file imports it.
+#[test]
+fn manifests_depend_only_downwards() {
+    let targets = targets(&root());
+    let layers =
+        |package: &str| targets.iter().filter(|target| target.package == package).map(|target| target.layer).collect::<Vec<_>>();
+    let mut upward = BTreeSet::new();
+    for target in &targets {
+        let manifest = std::fs::read_to_string(target.root.ancestors().nth(2).unwrap().join("Cargo.toml")).unwrap();
+        let manifest: toml::Table = manifest.parse().unwrap();
+        let dependencies = manifest.get("dependencies").and_then(toml::Value::as_table).into_iter().flat_map(toml::Table::keys);
+        // A library shares its manifest with the program beside it.
+        let highest = layers(&target.package).into_iter().max();
+        let above = dependencies.filter(|dependency| layers(dependency).into_iter().min() > highest);
+        upward.extend(above.map(|dependency| format!("{} depends on {dependency}", target.package)));
+    }
+    assert_eq!(Vec::from_iter(upward), ["pbft-cli depends on pbft-launcher"]);
+}
+
 #[test]
 fn every_crate_is_in_a_layer() {
     let workspace: toml::Table = std::fs::read_to_string(root().join("Cargo.toml")).unwrap().parse().unwrap();

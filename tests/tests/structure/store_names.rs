@@ -6,13 +6,18 @@ use std::path::Path;
 
 /// Stored genesis files depend on the store's name, so one place in the engine spells it.
 const STORED_NAME: &str = "engine/message/src/genesis.rs has \"kv\"";
+/// The first bytes of the store's commands, of those with a login, and of its first policy.
+const PREFIXES: [&str; 3] = [r"\xfe\xff\xff\xff", r"\xfd\xff\xff\xff", "pbft founders"];
 
-/// Whether an identifier or a literal has the store's name, one of its versions, or the first bytes of its commands.
+/// Whether an identifier or a literal has the store's name, one of its versions, or one of its prefixes.
 fn names_store(word: &str) -> bool {
     let lower = word.to_lowercase();
     let has_name = lower.split(|char: char| !char.is_alphanumeric()).any(|part| part == "kv") || word.contains("Kv");
     let letters = lower.replace(['_', '-', ' '], "");
-    has_name || letters.contains("keyvalue") || word.contains("STORE_VERSION") || lower.contains(r"\xfe\xff\xff\xff")
+    has_name
+        || letters.contains("keyvalue")
+        || word.contains("STORE_VERSION")
+        || PREFIXES.iter().any(|prefix| word.contains(prefix))
 }
 
 fn mentions(checkout: &Path) -> Vec<String> {
