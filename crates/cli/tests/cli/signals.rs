@@ -18,7 +18,7 @@ impl SilentCluster {
         let folder = tempfile::tempdir().unwrap();
         let shell = Shell::new(folder.path());
         let addresses = consecutive_ports(4);
-        shell.succeed(&format!("testnet --output net --base-port {}", addresses[0].port()));
+        shell.succeed(&format!("testnet --replicas 4 --output net --base-port {}", addresses[0].port()));
         shell.script("mkdir receipts");
         let sockets = addresses.iter().map(|address| UdpSocket::bind(address).unwrap()).collect();
         Self { shell, sockets, folder }

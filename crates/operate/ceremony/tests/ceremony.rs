@@ -55,7 +55,7 @@ fn four_cards_become_complete_homes() {
     let folder = tempfile::tempdir().unwrap();
     let file = ClusterFile::parse(&found(folder.path()).text().unwrap()).unwrap();
     let summary = Summary::of(&file, &[pbft_services::kv::NAME]);
-    assert_eq!(summary.description[0], "Cluster \"registry\" has 4 replicas (f = 1, a quorum is 3).");
+    assert_eq!(summary.description[0], "Cluster \"registry (with accounts)\" has 4 replicas (f = 1, a quorum is 3).");
     assert_eq!(summary.members.len(), 12);
     assert!(summary.has_words(&file.words().join(", ").to_uppercase()));
     assert!(!summary.has_words(&file.words()[1..].join(" ")));
