@@ -34,10 +34,10 @@ class Service:
             request["time"] = self.time
         done = run_calls(Stored(self._answer), self._execute, None, request, read=read)
         if "too_large" in done:
-            raise Refused("the call's result and writes are too large")
+            raise Refused("the result and the writes are too large")
         [result] = done["results"]
         if result is None:
-            raise Refused("the call is not a read")
+            raise Refused("the operation is not a read")
         if "refused" in result:
             raise Refused(result["refused"])
         for key, value in done.get("writes", {}).items():

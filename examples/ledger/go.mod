@@ -1,0 +1,7 @@
+module ledger
+
+go 1.19
+
+require pbft v0.0.0
+
+replace pbft => ../../libraries/go

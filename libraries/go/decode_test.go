@@ -1,0 +1,26 @@
+package pbft
+
+import (
+	"reflect"
+	"testing"
+)
+
+func TestTheShortcutDecodesAsEncodingJSONDoes(t *testing.T) {
+	for _, line := range []string{
+		`{"execute":{"version":2,"time":5,"forget":true,"calls":[{"client":"a","operation":"},{"},{"client":"b","operation":""}]}}`,
+		`{"read":{"version":1,"calls":[{"client":"a","operation":"é}]}}"}]}}`,
+		`{"read":{"calls":[{"client":"a","operation":"\"calls\":[\\\n"}]}}`,
+		`{"read":{"calls":[{"client":"a","operation":"x"}],"forget":true}}`,
+		`{"read":{"calls":[{"client":"a","operation":"x"},{"operation":"y","client":"b"}]}}`,
+		`{"read":{"calls":[{"client":"a","operation":"x","new":"y"}]}}`,
+		`{"read":{"calls":[{"client":"a","new":"y","operation":"x"}]}}`,
+		`{"read": {"calls": [{"client": "a", "operation": "x"}]}}`,
+		`{"read":{"calls":[]}}`,
+	} {
+		var expected work
+		decode(line, &expected)
+		if found := decodeWork(line + "\n"); !reflect.DeepEqual(found, expected) {
+			t.Errorf("%s gave %+v and %+v", line, found.Execute, found.Read)
+		}
+	}
+}

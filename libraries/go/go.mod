@@ -1,0 +1,3 @@
+module pbft
+
+go 1.19

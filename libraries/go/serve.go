@@ -1,0 +1,108 @@
+// Package pbft turns one function into a replicated service for pbftd. Pass the function to Serve, and test it with a Tester.
+// The manual is docs/use/programs.md.
+package pbft
+
+import (
+	"bufio"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+)
+
+const protocol = 1
+
+// Service describes a service program.
+type Service struct {
+	// Name is the service's name in the cluster's genesis.
+	Name string
+	// Version is the highest version that Execute implements. Zero means 1.
+	Version uint64
+	// Execute runs one call.
+	Execute Execute
+	// Prefetch, if set, names the keys that a call will read, so that those of many calls are fetched together.
+	Prefetch func(*Call) []string
+}
+
+// Serve answers the replica that started this process, and exits when the replica does.
+// From now on, os.Stdout is standard error, and os.Stdin is empty.
+func Serve(service Service) {
+	replica := newPipes(os.Stdin, os.Stdout)
+	os.Stdout = os.Stderr
+	// If the open fails, the nil file fails every read, which protects the dialogue just as well.
+	os.Stdin, _ = os.Open(os.DevNull)
+
+	if service.Version == 0 {
+		service.Version = 1
+	}
+	replica.send(map[string]any{"hello": map[string]any{"protocol": protocol, "service": service.Name, "version": service.Version}})
+	stored := newStored(replica)
+	for {
+		message := decodeWork(replica.receive())
+		switch {
+		case message.Execute != nil:
+			replica.send(map[string]done{"done": runCalls(stored, service, message.Execute, false)})
+		case message.Read != nil:
+			replica.send(map[string]done{"done": runCalls(stored, service, message.Read, true)})
+		default:
+			leave(errors.New("expected execute or read"))
+		}
+	}
+}
+
+// pipes is the replica at the other end of standard input and output.
+type pipes struct {
+	// Unlike a bufio.Scanner, a Reader does not limit the length of a line.
+	input  *bufio.Reader
+	output *json.Encoder
+}
+
+func newPipes(input io.Reader, output io.Writer) *pipes {
+	encoder := json.NewEncoder(output)
+	encoder.SetEscapeHTML(false)
+	return &pipes{input: bufio.NewReaderSize(input, 1<<16), output: encoder}
+}
+
+func (p *pipes) send(message any) {
+	if err := p.output.Encode(message); err != nil {
+		leave(err)
+	}
+}
+
+func (p *pipes) receive() string {
+	line, err := p.input.ReadString('\n')
+	if err != nil {
+		leave(err)
+	}
+	return line
+}
+
+func decode(line string, message any) {
+	if err := json.Unmarshal([]byte(line), message); err != nil {
+		leave(err)
+	}
+}
+
+func (p *pipes) values(keys []string) []*string {
+	var answer struct{ Values []*string }
+	p.send(map[string][]string{"get": keys})
+	decode(p.receive(), &answer)
+	return answer.Values
+}
+
+func (p *pipes) entries(query rangeQuery) page {
+	var answer page
+	p.send(map[string]rangeQuery{"range": query})
+	decode(p.receive(), &answer)
+	return answer
+}
+
+// leave exits instead of panicking, because the service's function could recover and continue.
+func leave(cause error) {
+	if errors.Is(cause, io.EOF) {
+		os.Exit(0)
+	}
+	fmt.Fprintln(os.Stderr, "the dialogue with the replica failed:", cause)
+	os.Exit(1)
+}

@@ -1,0 +1,69 @@
+"""A service whose operations are steps, separated by semicolons. go/scripted.go is the same in Go."""
+
+import sys
+from contextlib import suppress
+
+from pbft import Refused, serve
+
+
+def execute(state, call):
+    if call.operation == "wrong result":
+        return 7
+    if call.operation == "invalid result":
+        return "\ud800"
+    return ",".join(run(state, call, step.split(" ")) for step in call.operation.split(";"))
+
+
+def run(state, call, words):
+    match words:
+        case ["get", key]:
+            return state.get(key, "absent")
+        case ["set", key, value]:
+            state[key] = value
+        case ["delete", key]:
+            state.pop(key, None)
+        case ["range", start, stop]:
+            return " ".join(f"{key}={value}" for key, value in state.range(start, stop or None))
+        case ["grow"]:
+            for key, value in state.range():
+                state[key + "+"] = value
+        case ["fill", count, size]:
+            state.update((str(number), "x" * int(size)) for number in range(int(count)))
+        case ["call"]:
+            return f"{call.client} {call.version}"
+        case ["time"]:
+            return str(call.time)
+        case ["print"]:
+            print("printed" + sys.stdin.read())
+        case ["refuse"]:
+            raise Refused("no")
+        case ["fail"]:
+            raise ValueError("local detail")
+        case ["abort"]:
+            sys.exit(3)
+        case ["invalid", "key"]:
+            state.get("\ud800")
+        case ["invalid", "value"]:
+            state["key"] = "\ud800"
+        case ["invalid", "bound"]:
+            state.range("\ud800")
+        case ["invalid", "reason"]:
+            raise Refused("\ud800")
+        case ["swallow", *step]:
+            with suppress(BaseException):
+                run(state, call, step)
+        case ["wrong", "value"]:
+            state["key"] = b"bytes"
+        case ["recurse", depth]:
+            state.get(depth)
+            run(state, call, ["recurse", str(int(depth) + 1)])
+    return ""
+
+
+def prefetch(call):
+    if call.operation == "fail":
+        raise ValueError
+    return call.operation.split(";")[0].split(" ")[1:] if call.operation.startswith("hint ") else []
+
+
+serve("scripted", execute, version=2, prefetch=prefetch)

@@ -1,0 +1,188 @@
+"""The same tests for both libraries and all ledgers, as processes beside a mock of the replica."""
+
+import json
+import random
+import re
+import tempfile
+import unittest
+
+from mock_replica import CHECKOUT, TIME, Replica, go_program, python_program
+
+MIB = 1 << 20
+FAILED = {"refused": "the program failed on this call"}
+NOT_UTF8 = {"refused": "the text is not valid UTF-8"}
+
+
+def ok(*texts):
+    return [{"ok": text} for text in texts]
+
+
+class WithReplica:
+    @classmethod
+    def setUpClass(cls):
+        folder = tempfile.TemporaryDirectory()
+        cls.addClassCleanup(folder.cleanup)
+        cls.command = python_program(cls.path) if cls.path.endswith(".py") else go_program(cls.path, folder.name)
+
+    def setUp(self):
+        self.replica = Replica(self.command)
+
+    def tearDown(self):
+        self.assertEqual(self.replica.stop(), 0)
+
+
+class Library(WithReplica):
+    def test_the_hello_and_the_fields_of_a_call(self):
+        self.assertEqual(self.replica.hello, {"hello": {"protocol": 1, "service": "scripted", "version": 2}})
+        self.assertEqual(self.replica.execute("call", "time", "", version=2, unknown=[]), {"results": ok("a1 2", str(TIME), "")})
+
+    def test_a_call_sees_pending_writes(self):
+        self.replica.state = {"old": "1"}
+        done = self.replica.execute("set a 2;get a", "delete old;get a;get old", "get old")
+        self.assertEqual(done, {"results": ok(",2", ",2,absent", "absent"), "writes": {"a": "2", "old": None}})
+
+    def test_a_call_that_does_not_succeed_is_undone(self):
+        done = self.replica.execute("set a 1", "set a 2;refuse", "delete a;fail", "set b 3;abort", "fail", "get a;get b")
+        results = [*ok(""), {"refused": "no"}, FAILED, FAILED, FAILED, *ok("1,absent")]
+        self.assertEqual(done, {"results": results, "writes": {"a": "1"}})
+        self.assertIn("local detail", self.replica.logged())
+
+    def test_invalid_text_is_refused(self):
+        operations = [f"set a 1;invalid {place}" for place in ("key", "value", "bound", "reason")]
+        done = self.replica.execute(*operations, "invalid result", "swallow invalid value")
+        self.assertEqual(done, {"results": [NOT_UTF8] * 5 + ok("")})
+
+    def test_a_read_that_writes_or_uses_the_time_is_null(self):
+        done = self.replica.read("set a 1", "swallow set a 1", "set a 1;refuse", "time", "swallow time", "get a", "refuse")
+        self.assertEqual(done, {"results": [None] * 5 + ok("absent") + [{"refused": "no"}]})
+
+    def test_the_function_cannot_disturb_the_dialogue(self):
+        self.assertEqual(self.replica.execute("print"), {"results": ok("")})
+        self.assertEqual(self.replica.logged(), "printed\n")
+
+    def test_ranges_agree_with_a_model(self):
+        generator = random.Random(1)
+        # In UTF-16, the last two would be in the opposite order.
+        letters = ["\0", "\n", "a", "b", "\u00e9", "\u2028", "\uffff", "\U00010000"]
+        model = {}
+        for number in range(150):
+            self.replica.answer_length = generator.choice([1, 3, 1024])
+            operations, results = [], []
+            for _ in range(4):
+                key, gone, start, stop = ("".join(generator.choices(letters, k=generator.randint(1, 2))) for _ in range(4))
+                start, stop = generator.choice([(start, stop), ("", stop), (start, "")])
+                model[key] = str(number)
+                model.pop(gone, None)
+                inside = [key for key in model if start.encode() <= key.encode() and (not stop or key.encode() < stop.encode())]
+                operations.append(f"set {key} {number};delete {gone};range {start} {stop}")
+                results.append(",," + " ".join(f"{key}={model[key]}" for key in sorted(inside, key=str.encode)))
+            self.assertEqual(self.replica.execute(*operations)["results"], ok(*results))
+        self.assertEqual(self.replica.state, model)
+
+    def test_a_range_does_not_see_writes_made_during_it(self):
+        self.replica.state = {"a": "1", "b": "2"}
+        self.replica.answer_length = 1
+        self.assertEqual(self.replica.execute("set c 3", "grow")["writes"], {"c": "3", "a+": "1", "b+": "2", "c+": "3"})
+
+    def test_reads_and_writes_are_cached_until_forget(self):
+        self.replica.execute("set a 1;get b")
+        self.assertEqual((self.replica.read("get a;get b"), self.replica.questions), ({"results": ok("1,absent")}, []))
+        self.replica.state = {"b": "2"}
+        self.assertEqual(self.replica.read("get a;get b", forget=True), {"results": ok("absent,2")})
+
+    def test_the_cache_is_bounded(self):
+        self.replica.execute("set first 1")
+        for number in range(65):
+            self.replica.read(f"get {number:02}" + "k" * (MIB - 2))
+        self.replica.read("get first")
+        self.assertEqual(self.replica.questions, [{"get": ["first"]}])
+
+    def test_hinted_keys_are_fetched_together(self):
+        self.replica.state = {"a": "1", "c": "3"}
+        self.replica.answer_length = 2
+        self.assertEqual(self.replica.execute("hint a b;get a;get b", "hint b c;get c"), {"results": ok(",1,absent", ",3")})
+        self.assertEqual(self.replica.questions, [{"get": ["a", "b", "c"]}, {"get": ["c"]}])
+        self.replica.execute("hint a " + " ".join(map(str, range(1025))))
+        self.assertEqual([len(question["get"]) for question in self.replica.questions], [1024, 1])
+
+    def test_long_keys_and_bounds_stay_within_a_line(self):
+        longest = "k" * MIB
+        self.replica.state = {longest: "1"}
+        self.assertEqual(self.replica.read(f"get {longest}k;get "), {"results": ok("absent,absent")})
+        self.assertEqual(self.replica.questions, [])
+        bound = longest + "\u00e9" * MIB
+        self.assertEqual(self.replica.read(f"range {bound} ", f"range  {bound}"), {"results": ok("", f"{longest}=1")})
+        self.assertEqual(len(self.replica.questions[0]["range"]["from"]), MIB + 1)
+
+    def test_too_much_has_no_effect(self):
+        self.assertEqual(self.replica.execute("fill 65537 0"), {"too_large": True})
+        self.assertEqual(self.replica.execute(f"fill 1 {8 * MIB}"), {"too_large": True})
+        self.assertEqual(self.replica.execute("get 0"), {"results": ok("absent")})
+        self.assertEqual(len(self.replica.execute("fill 65536 0")["writes"]), 65536)
+        self.assertEqual(self.replica.execute(*[f"fill 1 {8 * MIB - 1}"] * 2)["results"], ok("", ""))
+        self.assertEqual(self.replica.read("get 0", "get 0"), {"too_large": True})
+
+
+class PythonLibrary(Library, unittest.TestCase):
+    path = "libraries/tests/scripted.py"
+
+    def test_a_wrong_type_fails_the_call(self):
+        self.assertEqual(self.replica.execute("wrong result", "wrong value"), {"results": [FAILED, FAILED]})
+
+    def test_endless_recursion_leaves_the_dialogue_in_step(self):
+        self.replica.state = {"a": "1"}
+        self.assertEqual(self.replica.execute("recurse 0", "get a"), {"results": [FAILED, *ok("1")]})
+
+
+class GoLibrary(Library, unittest.TestCase):
+    path = "libraries/tests/go"
+
+
+class Ledger(WithReplica):
+    def test_no_operation_creates_money(self):
+        unknown, insufficient = {"refused": "unknown operation"}, {"refused": "insufficient funds"}
+        expected = [
+            ("open", *ok("1000")),
+            ("pay bob 5", *ok("paid")),
+            ("open", *ok("995")),
+            ("pay a1 900", *ok("paid")),
+            ("pay bob 996", insufficient),
+            (f"pay bob {2**64 + 1}", insufficient),
+            ("pay bob -1", unknown),
+            ("pay bob \u00b2", unknown),
+            ("burn 1", unknown),
+            ("", unknown),
+            ("balance", *ok("995")),
+            ("balance bob", *ok("5")),
+            ("balance nobody", *ok("0")),
+            ("total", *ok("1000")),
+        ]
+        operations, results = zip(*expected, strict=True)
+        self.assertEqual(self.replica.execute(*operations), {"results": list(results), "writes": {"a1": "995", "bob": "5"}})
+
+
+class PythonLedger(Ledger, unittest.TestCase):
+    path = "examples/ledger/ledger.py"
+
+    def test_the_readme_shows_it(self):
+        source = (CHECKOUT / self.path).read_text()
+        self.assertIn(f"```python\n{source}```", (CHECKOUT / "README.md").read_text())
+        self.assertLessEqual(source.count("\n"), 20)
+
+    def test_it_holds_the_dialogue_of_the_reference(self):
+        page = (CHECKOUT / "docs/reference/program-protocol.md").read_text()
+        [(_, hello), *lines] = re.findall(r"^(program|replica): (.*)", page, re.MULTILINE)
+        self.assertEqual(self.replica.hello, json.loads(hello))
+        for sender, line in lines:
+            if sender == "replica":
+                self.replica.send(json.loads(line))
+            else:
+                self.assertEqual(self.replica.receive(), json.loads(line))
+
+
+class SecondLedger(Ledger, unittest.TestCase):
+    path = "examples/ledger/ledger_v2.py"
+
+
+class GoLedger(Ledger, unittest.TestCase):
+    path = "examples/ledger"
