@@ -1,8 +1,9 @@
 import unittest
 
-from ledger_v2 import execute
 from pbft import Refused
 from pbft.testing import Service
+
+from ledger_v2 import execute
 
 
 class Ledger(unittest.TestCase):
