@@ -91,6 +91,7 @@ impl RunError {
             | RecoveryError::Fetched(source)
             | RecoveryError::Snapshot(SnapshotError::Disk(source)) => Self::Disk { path, source },
             RecoveryError::Journal(source) => Self::Journal { path, source },
+            RecoveryError::Service(cause) => Self::Execution(ExecutionError::Service(cause)),
             source => Self::Recovery { path, source },
         }
     }

@@ -10,6 +10,9 @@ pub enum Error {
     /// The chunks were read correctly, but a map did not write them.
     #[error("the chunks are not the state of a map: {0}")]
     Malformed(&'static str),
+    /// The service that owns the map has failed, for a reason other than its storage. A map never returns this.
+    #[error("{0}")]
+    Service(String),
     /// A write was refused, and changed nothing.
     #[error("the {field} is longer than {maximum} bytes")]
     TooLarge {

@@ -60,6 +60,7 @@
 //! | [`Quota`] | a limit on the state's size that the operators set |
 //! | [`OnDisk`] | a state that need not fit in memory |
 //! | [`GenesisSettings`] | a first version other than 1 |
+//! | [`Groups`] | several requests in one call |
 
 mod access_control;
 mod capability;
@@ -67,6 +68,7 @@ mod clients;
 mod clock;
 mod context;
 mod genesis_settings;
+mod groups;
 mod lookup;
 mod macros;
 mod on_disk;
@@ -82,6 +84,7 @@ pub use clients::{Clients, PreauthorisedClients};
 pub use clock::{Clock, ClockReading, ClockReports};
 pub use context::Context;
 pub use genesis_settings::GenesisSettings;
+pub use groups::{GroupedRequest, Groups};
 pub use lookup::Capabilities;
 pub use on_disk::OnDisk;
 pub use queries::{FetchProgress, FetchStep, Queries};

@@ -2,7 +2,7 @@
 
 use crate::epoch_log::{EpochCursor, carry_over, extend_chain, hand_off_in, hand_off_records, late_records, replay_ended_epochs};
 use crate::needed_snapshot::NeededSnapshot;
-use crate::service_storage::check_service;
+use crate::service_storage::{ServiceFailure, check_service};
 use crate::snapshots::choose_snapshot;
 use pbft_message::{Authenticator, Chain, Epoch, Invalid, SequenceNumber, Signer, codec};
 use pbft_protocol::Now;
@@ -61,6 +61,18 @@ pub enum RecoveryError {
         /// The installation error.
         source: InstallError,
     },
+    /// The service itself has failed (R40).
+    #[error("{0}")]
+    Service(String),
+}
+
+impl From<ServiceFailure> for RecoveryError {
+    fn from(failure: ServiceFailure) -> Self {
+        match failure {
+            ServiceFailure::Disk(error) => Self::Snapshot(SnapshotError::Disk(error)),
+            ServiceFailure::Service(cause) => Self::Service(cause),
+        }
+    }
 }
 
 /// The location of a record in the journal.
@@ -206,7 +218,7 @@ fn resume<D: Disk, S: Service>(
     check_files()?;
     if diverged.is_some() {
         // A state that cannot be read differs too, but needs another remedy.
-        check_service(&executor).map_err(SnapshotError::Disk)?;
+        check_service(&executor)?;
     }
     executor.enter_epoch(epoch);
     for position in late_records(&records, &config.authenticator).into_iter().rev() {

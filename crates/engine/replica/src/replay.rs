@@ -3,7 +3,7 @@
 //! Certificates prove which batches ran, but not that this program executes them as the replicas did.
 
 use crate::commit_log::CommitLog;
-use crate::service_storage::check_service;
+use crate::service_storage::{ServiceFailure, check_service};
 use pbft_crypto::Digest;
 use pbft_message::{Authenticator, ChangeError, SequenceNumber, StableCertificate, Verified};
 use pbft_protocol::execution::{BatchExecutor, Ordered, OutOfOrder};
@@ -42,6 +42,18 @@ pub enum ReplayError {
     /// The service could not read its state.
     #[error(transparent)]
     Disk(#[from] DiskError),
+    /// The service itself has failed (R40).
+    #[error("cannot replay the batches: {0}")]
+    Service(String),
+}
+
+impl From<ServiceFailure> for ReplayError {
+    fn from(failure: ServiceFailure) -> Self {
+        match failure {
+            ServiceFailure::Disk(error) => Self::Disk(error),
+            ServiceFailure::Service(cause) => Self::Service(cause),
+        }
+    }
 }
 
 /// Executes the next batch. Fails if `log`, which is of the authenticator's epoch, proves that the cluster reached another state.

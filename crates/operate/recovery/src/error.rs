@@ -202,7 +202,7 @@ fn backup_codes(error: &BackupError) -> (ExitCode, &'static str) {
         BackupError::Replay(ReplayError::Differs(_) | ReplayError::Uncommitted(_) | ReplayError::Forked(_)) => {
             (ExitCode::No, "ReplayDiffers")
         }
-        BackupError::Replay(ReplayError::Version(_)) => (ExitCode::Configuration, "Configuration"),
+        BackupError::Replay(ReplayError::Version(_) | ReplayError::Service(_)) => (ExitCode::Configuration, "Configuration"),
         BackupError::NothingStable => (ExitCode::No, "NothingStable"),
         BackupError::NotNewer { .. } => (ExitCode::No, "NotNewer"),
         BackupError::Halted(_) | BackupError::Diverged(_) => (ExitCode::No, "Halted"),

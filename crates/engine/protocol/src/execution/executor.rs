@@ -3,6 +3,7 @@
 mod access;
 mod clock;
 mod epochs;
+mod groups;
 mod policy_clients;
 mod reads;
 
@@ -27,7 +28,7 @@ use pbft_message::{
     FetchState, Genesis, MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed,
     StableCertificate, StateReply, Timestamp, Verified, View,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// The maximum size of the results in one batch's replies, so that small requests with large results cannot exhaust memory.
@@ -212,8 +213,12 @@ impl<S: Service> BatchExecutor<S> {
         }
         let mut budget = MAX_REPLY_BYTES;
         let mut replies = Vec::with_capacity(batch.requests().len());
-        for (index, request) in (0..).zip(batch.requests()) {
-            let reply = self.execute_request(ordered, index, request);
+        let mut grouped = VecDeque::new();
+        for (index, request) in (0_u32..).zip(batch.requests()) {
+            if grouped.is_empty() {
+                grouped = self.run_group(ordered.sequence, batch.requests().get(index as usize..).unwrap_or_default());
+            }
+            let reply = self.execute_request(ordered, index, request, grouped.pop_front());
             if let Outcome::Executed(results) = &reply.outcome {
                 let size = size_of_results(results);
                 if size > budget.max(SMALL_REPLY_BYTES) {
@@ -226,7 +231,8 @@ impl<S: Service> BatchExecutor<S> {
         replies
     }
 
-    fn execute_request(&mut self, ordered: &Ordered, index: u32, request: &Signed<Request>) -> Reply {
+    /// `grouped` has the results of a request that has already run in a group.
+    fn execute_request(&mut self, ordered: &Ordered, index: u32, request: &Signed<Request>, grouped: Option<Blobs>) -> Reply {
         let digest = request.digest(&self.domain);
         self.admit_reporter(request.client);
         let (sequence, outcome) = match self.clients.decide(request.client, request.timestamp, &digest) {
@@ -235,7 +241,11 @@ impl<S: Service> BatchExecutor<S> {
             Decision::Execute => {
                 let is_report = self.clients.is_replica(request.client);
                 let may_run = !is_report && self.may_run(request);
-                let results = if may_run { self.run(ordered.sequence, request) } else { Remembered::refused() };
+                let results = match grouped {
+                    Some(results) => results,
+                    None if may_run => self.run(ordered.sequence, request),
+                    None => Remembered::refused(),
+                };
                 let executed = Remembered { request: digest, sequence: ordered.sequence, index, results: Some(results) };
                 let outcome = executed.outcome();
                 self.clients.remember(request.client, request.timestamp, executed);

@@ -3,6 +3,7 @@
 use super::access_control::AccessControl;
 use super::clock::Clock;
 use super::genesis_settings::GenesisSettings;
+use super::groups::Groups;
 use super::on_disk::OnDisk;
 use super::queries::Queries;
 use super::quota::Quota;
@@ -26,6 +27,8 @@ pub enum Capability {
     OnDisk,
     /// See [`GenesisSettings`].
     GenesisSettings,
+    /// See [`Groups`].
+    Groups,
 }
 
 /// A shared borrow of one capability.
@@ -45,6 +48,8 @@ pub enum CapabilityRef<'a> {
     OnDisk(&'a dyn OnDisk),
     /// See [`GenesisSettings`].
     GenesisSettings(&'a dyn GenesisSettings),
+    /// See [`Groups`].
+    Groups(&'a dyn Groups),
 }
 
 /// An exclusive borrow of one capability.
@@ -64,4 +69,6 @@ pub enum CapabilityMut<'a> {
     OnDisk(&'a mut dyn OnDisk),
     /// See [`GenesisSettings`].
     GenesisSettings(&'a mut dyn GenesisSettings),
+    /// See [`Groups`].
+    Groups(&'a mut dyn Groups),
 }

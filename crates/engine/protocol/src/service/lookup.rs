@@ -3,6 +3,7 @@
 use super::access_control::AccessControl;
 use super::capability::{Capability, CapabilityMut, CapabilityRef};
 use super::clock::Clock;
+use super::groups::Groups;
 use super::on_disk::OnDisk;
 use super::queries::Queries;
 use super::quota::Quota;
@@ -76,6 +77,12 @@ pub trait Capabilities: Service {
     /// The service's [`OnDisk`], to change it.
     fn as_on_disk_mut(&mut self) -> Option<&mut dyn OnDisk> {
         let CapabilityMut::OnDisk(found) = self.capability_mut(Capability::OnDisk)? else { return None };
+        Some(found)
+    }
+
+    /// The service's [`Groups`].
+    fn as_groups_mut(&mut self) -> Option<&mut dyn Groups> {
+        let CapabilityMut::Groups(found) = self.capability_mut(Capability::Groups)? else { return None };
         Some(found)
     }
 

@@ -17,7 +17,7 @@ pub trait OnDisk {
     fn restore_stored(&mut self, chunks: Vec<Chunk>) -> Result<(), RestoreError>;
 
     /// The first failure to read a stored chunk since the last restore. From then on the service's results and state are
-    /// meaningless, and the replica discards them.
+    /// meaningless, and the replica discards them. A service that fails for another reason returns [`StorageError::Service`].
     fn storage_failure(&self) -> Option<StorageError>;
 
     /// Announces the operations that are executed next, so that their reads can start together.

@@ -1,5 +1,6 @@
 //! The commands that the execution stage takes, and the reports, effects and errors that it gives.
 
+use crate::service_storage::ServiceFailure;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     ClientId, FetchState, HandOff, Message, ReplicaId, Reply, SequenceNumber, StableCertificate, StateReply, Timestamp, Verified,
@@ -180,4 +181,16 @@ pub enum ExecutionError {
     /// A chunk of the state, or of one that is being fetched, could not be stored or read.
     #[error("cannot store or read the state: {0}")]
     Disk(#[from] DiskError),
+    /// The service itself has failed (R40).
+    #[error("{0}")]
+    Service(String),
+}
+
+impl From<ServiceFailure> for ExecutionError {
+    fn from(failure: ServiceFailure) -> Self {
+        match failure {
+            ServiceFailure::Disk(error) => Self::Disk(error),
+            ServiceFailure::Service(cause) => Self::Service(cause),
+        }
+    }
 }

@@ -8,6 +8,7 @@ mod client_table;
 mod clock;
 mod executor;
 mod fixture;
+mod groups;
 mod membership;
 mod merkle;
 mod safeguards;

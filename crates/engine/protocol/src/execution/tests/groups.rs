@@ -1,0 +1,73 @@
+//! Tests that a service which takes groups gets each new request once, and gives the same replies (R40).
+
+use super::fixture::{Fixture, Map, request};
+use crate::capabilities;
+use crate::execution::BatchExecutor;
+use crate::service::{Context, GroupedRequest, Groups, RestoreError, Service, Snapshot};
+use pbft_message::{Request, Signed};
+use std::sync::Arc;
+
+/// Records the size of each group.
+#[derive(Default)]
+struct Grouping {
+    map: Map,
+    sizes: Vec<usize>,
+}
+
+impl Groups for Grouping {
+    fn execute_group(&mut self, requests: &[GroupedRequest<'_>]) -> Vec<Vec<Vec<u8>>> {
+        self.sizes.push(requests.len());
+        let run = |request: &GroupedRequest<'_>| {
+            request.operations.each().map(|operation| self.map.execute(&request.context, operation)).collect()
+        };
+        requests.iter().map(run).collect()
+    }
+}
+
+impl Service for Grouping {
+    capabilities!(Groups, ..map);
+
+    fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
+        self.map.execute(context, operation)
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        self.map.snapshot()
+    }
+
+    fn restore(&mut self, chunks: Vec<Vec<u8>>) -> Result<(), RestoreError> {
+        self.map.restore(chunks)
+    }
+}
+
+/// The sizes of a batch's groups, after checking that they change neither the replies nor the state.
+fn group_sizes(requests: Vec<Signed<Request>>) -> Vec<usize> {
+    let fixture = Fixture::new();
+    let ordered = fixture.ordered(1, requests);
+    let mut plain = BatchExecutor::new(fixture.genesis.clone(), Map::default());
+    let mut grouping = BatchExecutor::new(fixture.genesis.clone(), Grouping::default());
+    assert_eq!(grouping.execute(&ordered), plain.execute(&ordered));
+    let Grouping { map, sizes } = grouping.into_service();
+    assert_eq!(map, plain.into_service());
+    sizes
+}
+
+fn append(client: u64, timestamp: u64) -> Signed<Request> {
+    request(client, timestamp, &[&format!("append k {client}.{timestamp},")])
+}
+
+#[test]
+fn r40_a_batch_of_new_requests_is_one_group() {
+    assert_eq!(group_sizes(vec![append(1, 1), append(2, 1), append(1, 2)]), [3]);
+}
+
+#[test]
+fn r40_a_request_that_must_not_run_is_in_no_group() {
+    assert_eq!(group_sizes(vec![append(1, 1), append(2, 1), append(1, 1), append(2, 2)]), [2, 1], "a duplicate");
+    assert_eq!(group_sizes(vec![append(1, 1), request(1, 1, &["time"]), append(1, 2)]), [1, 1], "a reused timestamp");
+    assert_eq!(group_sizes(vec![append(1, 1), append(999, 1), append(1, 2)]), [1, 1], "an unknown client");
+    let window = Fixture::new().genesis.parameters.requests_in_flight;
+    let mut requests: Vec<_> = (2..).take(window).map(|timestamp| append(1, timestamp)).collect();
+    requests.push(append(1, 1));
+    assert_eq!(group_sizes(requests), [window], "a request that the group makes too old");
+}

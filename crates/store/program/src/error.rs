@@ -1,0 +1,89 @@
+//! The ways in which a program fails.
+
+use pbft_process::escape;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The number of characters that an error quotes from a text of the program.
+const EXCERPT_CHARS: usize = 200;
+
+/// The reason why a program cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ProgramError {
+    /// The command has no words.
+    #[error("the program's command is empty")]
+    EmptyCommand,
+    /// The shell that starts the program could not run.
+    #[error("cannot start the program through /bin/sh in the directory {directory}: {source}")]
+    Start {
+        /// The program's working directory.
+        directory: PathBuf,
+        /// The operating system's error.
+        source: io::Error,
+    },
+    /// The first line did not come in time.
+    #[error("the program sent no hello within {} s: most likely it does not flush its standard output after each line", .0.as_secs())]
+    NoHello(Duration),
+    /// The program speaks another version of the protocol.
+    #[error("the program speaks protocol {found}, but this build speaks protocol {expected}")]
+    OtherProtocol {
+        /// The version in the hello.
+        found: u32,
+        /// The version of this build.
+        expected: u32,
+    },
+    /// The program implements another service.
+    #[error("the program is the service \"{found}\", but the genesis names \"{expected}\"")]
+    OtherService {
+        /// The name in the hello.
+        found: String,
+        /// The name in the genesis.
+        expected: String,
+    },
+    /// The program has ended, in the way that the text gives.
+    #[error("the program ended ({0})")]
+    Ended(String),
+    /// A line is not a message of the protocol.
+    #[error("the line `{line}` is not a message of the protocol ({reason}): a program must print all else to standard error")]
+    Malformed {
+        /// The start of the line.
+        line: String,
+        /// The parser's complaint.
+        reason: String,
+    },
+    /// A line exceeds this number of bytes.
+    #[error("the program sent a line of more than {0} bytes")]
+    LineTooLong(usize),
+    /// The program sent a message that it may not send at this point.
+    #[error("the program broke the protocol: {0}")]
+    Protocol(&'static str),
+    /// The program wrote while it was the replica's turn.
+    #[error("the program wrote `{0}` when it should have read its input")]
+    OutOfTurn(String),
+    /// A pipe to the program failed.
+    #[error("cannot talk to the program: {0}")]
+    Pipe(#[from] io::Error),
+    /// Another error, with the line that often explains it.
+    #[error("{cause}; its last line of standard error: {line}")]
+    WithErrorLine {
+        /// The other error.
+        cause: Box<Self>,
+        /// The program's last line of standard error.
+        line: String,
+    },
+}
+
+impl ProgramError {
+    pub(crate) fn malformed(line: &str, reason: &impl ToString) -> Self {
+        Self::Malformed { line: excerpt(line), reason: excerpt(&reason.to_string()) }
+    }
+}
+
+/// The start of a program's text, safe to show.
+pub(crate) fn excerpt(text: &str) -> String {
+    let start: String = text.chars().take(EXCERPT_CHARS).collect();
+    let rest = if start.len() < text.len() { "..." } else { "" };
+    format!("{}{rest}", escape(&start))
+}

@@ -1,0 +1,27 @@
+//! Runs a program in any language as a replicated service, and keeps its state (R40).
+//!
+//! | item | job |
+//! |---|---|
+//! | [`lines`] | the messages between a replica and its program |
+//! | [`Program`] | sends and receives those lines |
+//! | [`ProgramCommand`], [`ChildProgram`] | a program in a child process: the only part that uses the operating system |
+//! | [`ProgramService`] | the adapter, which makes a [`Service`](pbft_protocol::service::Service) of a program |
+
+mod child;
+mod error;
+mod limits;
+pub mod lines;
+mod program;
+mod queue;
+mod service;
+mod session;
+mod state;
+#[cfg(test)]
+#[allow(clippy::arithmetic_side_effects)]
+mod tests;
+
+pub use child::{ChildProgram, ProgramCommand};
+pub use error::ProgramError;
+pub use lines::Hello;
+pub use program::Program;
+pub use service::ProgramService;

@@ -1,0 +1,162 @@
+//! A program's replicated state: an ordered map of text, and its size.
+//!
+//! | chunk | contents |
+//! |---|---|
+//! | 0 | the format as 4 bytes, and the used bytes as 8, both little-endian |
+//! | from 1 | the chunks of a [`ChunkMap`] with separating sizes, whose entries have no metadata |
+
+use crate::lines::{MAX_TEXT_BYTES, Range, ToProgram};
+use pbft_chunkmap::{Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, MemoryChunks, Sizes};
+use pbft_protocol::service::{RestoreError, Snapshot, read_chunk};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The number of the layout of the chunks. It also covers the moments of the map's upkeep, and the bytes that an entry counts for.
+const FORMAT: u32 = 1;
+/// The bytes that an entry counts for in addition to its key and value.
+const ENTRY_OVERHEAD_BYTES: u64 = 64;
+
+/// New values by key. `None` removes the key.
+pub(crate) type Writes = BTreeMap<String, Option<String>>;
+
+pub(crate) struct State {
+    map: ChunkMap,
+    store: Arc<dyn ChunkStore>,
+    used_bytes: u64,
+}
+
+impl State {
+    pub fn new(sizes: Sizes) -> Self {
+        let store = Arc::new(MemoryChunks);
+        let mut map = ChunkMap::new(sizes, store.clone());
+        map.start_separating();
+        Self { map, store, used_bytes: 0 }
+    }
+
+    pub fn attach_storage(&mut self, store: Arc<dyn ChunkStore>) {
+        self.map.set_store(store.clone());
+        self.store = store;
+    }
+
+    pub fn restore(&mut self, chunks: &[Chunk]) -> Result<(), RestoreError> {
+        let foreign = || RestoreError { chunk: 0, reason: format!("it is not the state of a program in format {FORMAT}") };
+        let (header, map) = chunks.split_first().ok_or_else(foreign)?;
+        let header = read_chunk(0, header.clone())?;
+        let used_bytes = header.strip_prefix(&FORMAT.to_le_bytes()).and_then(|rest| rest.try_into().ok()).ok_or_else(foreign)?;
+        let opened = ChunkMap::open(*self.map.sizes(), self.store.clone(), map);
+        self.map = opened.map_err(|error| RestoreError { chunk: 1, reason: error.to_string() })?;
+        self.used_bytes = u64::from_le_bytes(used_bytes);
+        Ok(())
+    }
+
+    /// The bytes that count towards the quota.
+    pub const fn used_bytes(&self) -> u64 {
+        self.used_bytes
+    }
+
+    /// The answer to a `get`.
+    pub fn values(&self, keys: &[String]) -> Result<ToProgram, Error> {
+        let mut values = Vec::with_capacity(keys.len());
+        let mut bytes = 0_usize;
+        for key in keys {
+            let entry = self.map.get(key.as_bytes())?;
+            bytes = bytes.saturating_add(entry.as_ref().map_or(0, Entry::value_len));
+            if bytes > MAX_TEXT_BYTES && !values.is_empty() {
+                break;
+            }
+            values.push(entry.map(|entry| text(&entry.value()?)).transpose()?);
+        }
+        Ok(ToProgram::Values(values))
+    }
+
+    /// The answer to a `range`.
+    pub fn range(&self, range: Range, max_entries: usize) -> Result<ToProgram, Error> {
+        let limit = usize::try_from(range.limit).unwrap_or(usize::MAX).min(max_entries);
+        let mut entries = Vec::new();
+        let mut bytes = 0_usize;
+        for scanned in self.map.scan(range.from.as_bytes(), range.to.map(String::into_bytes))? {
+            let Some(entry) = scanned?.entry else { continue };
+            bytes = bytes.saturating_add(entry.key().len()).saturating_add(entry.value_len());
+            if (entries.len() >= limit || bytes > MAX_TEXT_BYTES) && !entries.is_empty() {
+                return Ok(ToProgram::Entries { entries, more: true });
+            }
+            entries.push(key_and_value(&entry)?);
+        }
+        Ok(ToProgram::Entries { entries, more: false })
+    }
+
+    pub fn entries(&self) -> Result<Vec<(String, String)>, Error> {
+        let live = self.map.scan(&[], None)?.filter_map(|scanned| scanned.map(|scanned| scanned.entry).transpose());
+        live.map(|entry| key_and_value(&entry?)).collect()
+    }
+
+    /// The used bytes that the state would have after these writes.
+    pub fn used_bytes_after(&self, writes: &Writes) -> Result<u64, Error> {
+        let mut used_bytes = self.used_bytes;
+        for (key, value) in writes {
+            let old = self.map.get(key.as_bytes())?.map_or(0, |entry| entry_bytes(key, entry.value_len()));
+            let new = value.as_ref().map_or(0, |value| entry_bytes(key, value.len()));
+            used_bytes = used_bytes.saturating_add(new).saturating_sub(old);
+        }
+        Ok(used_bytes)
+    }
+
+    /// Applies writes in the order of their keys. `used_bytes` is the result of [`used_bytes_after`](Self::used_bytes_after).
+    pub fn apply(&mut self, writes: &Writes, used_bytes: u64) -> Result<(), Error> {
+        for (key, value) in writes {
+            match value {
+                Some(value) => self.map.put(key.as_bytes(), &[], value.as_bytes())?,
+                None => self.map.remove(key.as_bytes())?,
+            }
+        }
+        self.used_bytes = used_bytes;
+        if !writes.is_empty() && self.map.needs_maintenance() {
+            self.map.maintain()?;
+        }
+        Ok(())
+    }
+
+    pub fn snapshot(&self) -> Arc<dyn Snapshot> {
+        Arc::new(FrozenState { used_bytes: self.used_bytes, map: self.map.freeze().ok() })
+    }
+
+    pub fn changed_chunks(&mut self) -> Vec<u32> {
+        let of_map = self.map.changed_chunks().into_iter().map(|index| index.saturating_add(1));
+        std::iter::once(0).chain(of_map).collect()
+    }
+}
+
+fn entry_bytes(key: &str, value_len: usize) -> u64 {
+    ENTRY_OVERHEAD_BYTES.saturating_add(key.len() as u64).saturating_add(value_len as u64)
+}
+
+fn key_and_value(entry: &Entry<'_>) -> Result<(String, String), Error> {
+    Ok((text(entry.key())?, text(&entry.value()?)?))
+}
+
+fn text(bytes: &[u8]) -> Result<String, Error> {
+    str::from_utf8(bytes).map(str::to_owned).or(Err(Error::Malformed("a key or a value is not UTF-8")))
+}
+
+struct FrozenState {
+    used_bytes: u64,
+    /// `None` after a failed write. The replica then discards the snapshot.
+    map: Option<FrozenMap>,
+}
+
+impl Snapshot for FrozenState {
+    fn chunk_count(&self) -> u32 {
+        self.map.as_ref().map_or(0, FrozenMap::chunk_count).saturating_add(1)
+    }
+
+    fn chunk(&self, index: u32) -> Vec<u8> {
+        if index == 0 {
+            return [&FORMAT.to_le_bytes()[..], &self.used_bytes.to_le_bytes()].concat();
+        }
+        self.stored_chunk(index).and_then(|chunk| chunk.read_all().ok()).map(Vec::from).unwrap_or_default()
+    }
+
+    fn stored_chunk(&self, index: u32) -> Option<Chunk> {
+        Some(self.map.as_ref()?.chunk(index.checked_sub(1)?))
+    }
+}

@@ -1,0 +1,123 @@
+//! Tests of the child process and its failures, with shell scripts (R40).
+
+use super::fixture::{HELLO, parameters, run};
+use crate::{Program, ProgramCommand, ProgramService};
+use pbft_protocol::service::OnDisk;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+const DONE: &str = r#"{"done":{"results":[{"ok":"fine"}]}}"#;
+
+fn command(arguments: &[&str]) -> ProgramCommand {
+    ProgramCommand { arguments: arguments.iter().map(|word| (*word).to_owned()).collect(), directory: "/".into() }
+}
+
+fn script(text: &str) -> ProgramCommand {
+    command(&["sh", "-c", text])
+}
+
+/// The failure of a program that runs a script after its hello, and gets two calls.
+fn failure(after_hello: &str, operation: &str) -> String {
+    let mut service = ProgramService::start(&script(&format!("echo '{HELLO}'; {after_hello}")), &parameters()).unwrap();
+    run(&mut service, &[operation]);
+    run(&mut service, &[operation]);
+    service.storage_failure().unwrap().to_string().strip_prefix("at sequence number 7, ").unwrap().to_owned()
+}
+
+#[test]
+fn r40_a_script_answers_calls_larger_than_a_pipe() {
+    let program = script(&format!("echo '{HELLO}'; head -n 1 >/dev/null; echo '{DONE}'"));
+    let mut service = ProgramService::start(&program, &parameters()).unwrap();
+    assert_eq!(run(&mut service, &["x".repeat(1 << 18)]), ["fine"]);
+}
+
+#[test]
+fn r40_a_program_that_cannot_start_is_explained() {
+    let error = |command: ProgramCommand| ProgramService::start(&command, &parameters()).unwrap_err().to_string();
+    let hello = |from, to| script(&format!("echo '{}'", HELLO.replace(from, to)));
+    assert_eq!(error(command(&[])), "the program's command is empty");
+    assert_eq!(error(hello("test", "other")), r#"the program is the service "other", but the genesis names "test""#);
+    assert_eq!(error(hello("1", "9")), "the program speaks protocol 9, but this build speaks protocol 1");
+    assert_eq!(error(hello("2", "0")), "the program broke the protocol: its version must be at least 1");
+    let missing = error(command(&["no-such-program"]));
+    assert!(missing.starts_with("the program ended (exit status: 127); its last line of standard error: "), "{missing}");
+    assert!(missing.ends_with("no-such-program: not found"), "{missing}");
+    assert_eq!(
+        error(ProgramCommand { directory: "/no/such".into(), ..script("") }),
+        "cannot start the program through /bin/sh in the directory /no/such: No such file or directory (os error 2)"
+    );
+}
+
+#[test]
+fn r40_a_missing_hello_names_the_likely_cause() {
+    let mut program = script("sleep 60").spawn().unwrap();
+    program.timeout = Some(Duration::ZERO);
+    assert_eq!(
+        program.receive().unwrap_err().to_string(),
+        "the program sent no hello within 0 s: most likely it does not flush its standard output after each line"
+    );
+}
+
+#[test]
+fn r40_an_exit_is_reported_with_the_last_line_of_standard_error() {
+    let expected = "the program ended (exit status: 3); its last line of standard error: out of luck";
+    let exit = r"read -r line; printf 'first\nout of luck\n\n' >&2; exit 3";
+    assert_eq!(failure(exit, "call"), expected);
+    assert_eq!(failure(&format!("sleep 60 & {exit}"), "call"), expected, "another process holds the pipes");
+}
+
+#[test]
+fn r40_standard_error_is_escaped_and_bounded() {
+    let escaped = failure(r"read -r line; printf 'a\033b' >&2", "call");
+    assert_eq!(escaped.rsplit_once(": ").unwrap().1, r"a\u{1b}b");
+    let long = failure("read -r line; printf '%09000d' 0 >&2", "call");
+    assert_eq!(long.rsplit_once(": ").unwrap().1, "0".repeat(2048));
+}
+
+#[test]
+fn r40_rubbish_is_quoted() {
+    assert_eq!(
+        failure("read -r line; echo debugging; sleep 60", "call"),
+        "the line `debugging` is not a message of the protocol (expected value at line 1 column 1): a program must print all else \
+         to standard error"
+    );
+}
+
+#[test]
+fn r40_an_endless_line_is_cut_off() {
+    assert_eq!(failure("read -r line; cat /dev/zero", "call"), "the program sent a line of more than 67108864 bytes");
+}
+
+#[test]
+fn r40_a_surplus_line_is_not_taken_for_the_next_answer() {
+    let twice = format!(r"read -r line; printf '%s\n%s\n' '{DONE}' '{DONE}'; sleep 60");
+    assert_eq!(failure(&twice, "call"), format!("the program wrote `{DONE}` when it should have read its input"));
+}
+
+#[test]
+fn r40_a_program_that_writes_without_reading_causes_no_deadlock() {
+    assert_eq!(failure("sleep 0.2; yes", &"x".repeat(1 << 20)), "the program wrote `y` when it should have read its input");
+}
+
+#[test]
+fn r40_the_environment_is_cleared() {
+    assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
+    let mut program = script(r#"echo "${CARGO_MANIFEST_DIR-unset} $PATH""#).spawn().unwrap();
+    assert_eq!(program.receive().unwrap(), format!("unset {}", std::env::var("PATH").unwrap()));
+}
+
+#[test]
+fn r40_dropping_a_program_ends_the_processes_that_it_started() {
+    let mut program = script("trap '' TERM; sleep 60 & echo $!; wait").spawn().unwrap();
+    let id = program.receive().unwrap();
+    let is_running = || {
+        let state = Command::new("ps").args(["-o", "stat=", "-p", &id]).output().unwrap().stdout;
+        !matches!(state.trim_ascii().first(), None | Some(b'Z'))
+    };
+    assert!(is_running());
+    drop(program);
+    let began = Instant::now();
+    while is_running() {
+        assert!(began.elapsed() < Duration::from_secs(3));
+    }
+}
