@@ -64,6 +64,7 @@ Prove what happened:
 Test and measure:
   testnet      Create the files of a test network
   byzantine    Run a lying replica in a test network
+  service      Find the mistakes in a service program
   sim          Play a scripted trace on simulated replicas
   bench        Measure throughput, latency and cost
 

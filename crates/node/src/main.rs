@@ -23,7 +23,8 @@ fn main() -> std::process::ExitCode {
     let arguments = parsed.unwrap_or_else(|error| error.exit());
     let outcome = match arguments.command {
         Command::Start { home, rejoin, log_format } => start(&home, rejoin, log_format),
-        Command::Repair { home, from_certificate: _ } => run_repair(&home),
+        Command::Repair { home, replay: true, .. } => run_replay(&home),
+        Command::Repair { home, .. } => run_repair(&home),
         Command::Healthcheck { home } => run_healthcheck(&home),
         Command::Check { home } => check(&home),
     };
@@ -104,6 +105,12 @@ fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
     let (is_ready, body) = healthcheck(address).map_err(failed)?;
     print(&body)?;
     Ok(if is_ready { ExitCode::Yes } else { ExitCode::No })
+}
+
+fn run_replay(arguments: &HomeArguments) -> Outcome {
+    pbft_node::withdraw_checkpoints(&load(arguments)?).map_err(|error| (error.to_string(), error.exit_code()))?;
+    print("the next start executes the journal's batches again, and signs the checkpoints that are not stable anew")?;
+    Ok(ExitCode::Yes)
 }
 
 fn run_repair(arguments: &HomeArguments) -> Outcome {

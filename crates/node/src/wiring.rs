@@ -26,6 +26,7 @@ use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::{SnapshotParts, SnapshotWriter};
+use crate::pipeline::transcripts::TranscriptWriter;
 use crate::setup::home::Home;
 use crate::shared::handles::{Publishers, Readers};
 use crate::shared::postings::Postings;
@@ -158,6 +159,7 @@ impl Wiring<'_> {
             snapshots,
             forensics: journal.disk_mut().share(),
             owner: identity,
+            transcripts: TranscriptWriter::new(home.data()),
             access: network.access.clone(),
             state: publishers.executor,
             meters: readers.meters.clone(),
@@ -231,6 +233,7 @@ impl Wiring<'_> {
             leaves,
             policy: SnapshotPolicy::new(journal_bytes, roster.own, roster.members().replica_count()),
             reclaim: ReclaimPolicy::new(journal_bytes, executor.usage()),
+            saves_when_idle: self.home.genesis.service.program,
             core: queues.core_executor.sender.clone(),
             executor: queues.executor_queries.sender.clone(),
             state,

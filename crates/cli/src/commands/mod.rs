@@ -28,6 +28,7 @@ pub mod recover;
 pub mod replica;
 pub mod request;
 pub mod secret;
+pub mod service;
 pub mod snapshot;
 pub mod status;
 pub mod top;

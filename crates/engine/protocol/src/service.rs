@@ -77,6 +77,7 @@ mod quota;
 mod reads;
 mod snapshot;
 mod state_machine;
+mod write_log;
 
 pub use access_control::{AccessControl, AccountMetrics, PolicyRules, PolicySummary, ResultFilter};
 pub use capability::{Capability, CapabilityMut, CapabilityRef};
@@ -92,3 +93,4 @@ pub use quota::{Quota, Usage};
 pub use reads::{Readout, Reads};
 pub use snapshot::{RestoreError, Snapshot, read_chunk};
 pub use state_machine::Service;
+pub use write_log::WriteLog;

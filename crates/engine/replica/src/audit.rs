@@ -49,7 +49,7 @@ impl Audit {
                 self.accuse(evidence);
             }
             Record::Opened(_) | Record::Body(_) | Record::Halted(_) | Record::Learner | Record::Repair | Record::Repaired => {}
-            Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath => {}
+            Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath | Record::Withdrawn(_) => {}
         }
     }
 

@@ -15,7 +15,7 @@ use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    ClientId, Message, ReplicaId, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp, Verified,
+    ClientId, Message, ReplicaId, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp, Transcript, Verified,
 };
 use pbft_protocol::Bandwidth;
 use pbft_protocol::execution::{BatchExecutor, FileRepair, InstallError, Poison, RequestWindow, Transfer};
@@ -234,6 +234,11 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     pub fn release_older_states(&mut self, now: Duration) {
         self.state_server.prune(now, &mut self.executor);
         self.executor.release_older_states();
+    }
+
+    /// The [transcript](BatchExecutor::take_transcript) of the last batch.
+    pub const fn take_transcript(&mut self) -> Option<Transcript> {
+        self.executor.take_transcript()
     }
 
     /// The last executed sequence number.

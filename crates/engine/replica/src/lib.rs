@@ -55,7 +55,7 @@ pub use fetches::{Fetches, MAX_WAITING_FETCHES};
 pub use forensics::keep_for_forensics;
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use needed_snapshot::NeededSnapshot;
-pub use operator::{RejoinError, RepairError, create_learner, repair};
+pub use operator::{RejoinError, RepairError, create_learner, repair, withdraw_checkpoints};
 pub use reads::{ArrivedRead, MAX_WAITING_READS, Reads};
 pub use reclaim::ReclaimPolicy;
 pub use recovery::{RecordLocation, Recovered, RecoveryError, recover, recover_successor};

@@ -13,6 +13,7 @@ use crate::pipeline::sender::MessageSender;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::{SnapshotWriter, StableState};
 use crate::pipeline::time_slice::{QuestionTurns, TimeSlice};
+use crate::pipeline::transcripts::TranscriptWriter;
 use crate::shared::executor_state::ExecutorState;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::publisher::Publisher;
@@ -53,6 +54,7 @@ pub struct ExecutionThread {
     pub forensics: FileDisk,
     /// The identity recorded in a saved diverged state.
     pub owner: Identity,
+    pub transcripts: TranscriptWriter,
     pub access: Arc<AccessList>,
     pub state: Publisher<ExecutorState>,
     pub meters: Arc<Meters>,
@@ -190,6 +192,9 @@ impl ExecutionThread {
             self.meters.add_cpu_time(Stage::Execute, cpu.lap());
         }
         effects.into_iter().for_each(|effect| self.apply(effect));
+        if let Some(transcript) = self.execution.take_transcript() {
+            self.transcripts.append(&transcript);
+        }
         self.meters.add_cpu_time(Stage::Codec, cpu.lap());
         Ok(())
     }

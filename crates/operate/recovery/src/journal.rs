@@ -110,6 +110,6 @@ fn view(record: &Record) -> Option<View> {
         Record::NewView(new_view) => Some(new_view.view),
         Record::Body(_) | Record::Checkpoint(_) | Record::Stable(_) | Record::Evidence(_) => None,
         Record::Halted(_) | Record::FastPath | Record::Learner | Record::Repair | Record::Repaired => None,
-        Record::HandOff(_) | Record::PastEvidence(..) => None,
+        Record::HandOff(_) | Record::PastEvidence(..) | Record::Withdrawn(_) => None,
     }
 }

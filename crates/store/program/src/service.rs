@@ -14,6 +14,7 @@ use pbft_message::{Blobs, ClientId, DEFAULT_QUOTA_BYTES, ServiceParameters};
 use pbft_protocol::capabilities;
 use pbft_protocol::service::{
     Context, GenesisSettings, GroupedRequest, Groups, OnDisk, Quota, Readout, Reads, RestoreError, Service, Snapshot, Usage,
+    WriteLog,
 };
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
@@ -29,6 +30,7 @@ pub struct ProgramService {
     limits: ServiceParameters,
     max_version: u32,
     quota: u64,
+    written: WriteLog,
     failure: OnceCell<StorageError>,
 }
 
@@ -64,6 +66,7 @@ impl ProgramService {
             limits: parameters.clone(),
             max_version: hello.version,
             quota: DEFAULT_QUOTA_BYTES,
+            written: WriteLog::default(),
             failure: OnceCell::new(),
         })
     }
@@ -129,6 +132,7 @@ impl ProgramService {
     /// Gives an outcome its effect. The state changes nowhere else.
     fn accept(&mut self, calls: &[Queued<'_>], outcome: Outcome, results: &mut Results) -> Result<(), StorageError> {
         self.state.apply(&outcome.writes, outcome.used_bytes)?;
+        self.written.record(&outcome.writes);
         for (call, result) in calls.iter().zip(outcome.results) {
             results.push(call, result);
         }
@@ -185,6 +189,10 @@ impl Groups for ProgramService {
             self.fail(fault, &format!("at sequence number {}", context.sequence));
         }
         results.finish()
+    }
+
+    fn take_writes(&mut self) -> WriteLog {
+        std::mem::take(&mut self.written)
     }
 }
 

@@ -59,6 +59,7 @@ fn fields(record: &Record) -> (&'static str, Value) {
         Record::Halted(alarm) => ("halted", json!({ "reason": alarm.to_string() })),
         Record::Learner => ("learner", json!({})),
         Record::Repair => ("repair", json!({})),
+        Record::Withdrawn(last) => ("withdrawn", json!({ "sequence": last.0 })),
         Record::Repaired => ("repaired", json!({})),
         Record::HandOff(hand_off) => {
             let (epoch, sequence) = (hand_off.epoch().0, hand_off.end().0);

@@ -3,7 +3,7 @@
 use crate::agreement::alarm::Alarm;
 use pbft_message::{
     Authenticator, Batch, Blob, Checkpoint, Commit, CommitCertificate, Epoch, Evidence, HandOff, Invalid, NewView, PrePrepare,
-    Prepare, PreparedCertificate, Proposal, Signed, StableCertificate, Verified, View, ViewChange,
+    Prepare, PreparedCertificate, Proposal, SequenceNumber, Signed, StableCertificate, Verified, View, ViewChange,
 };
 use serde::{Deserialize, Serialize};
 
@@ -49,6 +49,8 @@ pub enum Record {
     /// The epoch has the fast path (R31). An earlier build's `pbft recover` would skip its votes and fast certificates, and lose their
     /// batches without a word. It cannot decode this record, so it refuses the journal instead.
     FastPath,
+    /// The operator corrected the service, and withdrew this replica's earlier checkpoints up to this sequence number (R9).
+    Withdrawn(SequenceNumber),
 }
 
 /// A record whose signatures have been verified again, ready for recovery.
@@ -76,6 +78,7 @@ pub(super) enum Checked {
     HandOff,
     PastEvidence(Epoch, Verified<Evidence>),
     FastPath,
+    Withdrawn(SequenceNumber),
 }
 
 impl Record {
@@ -103,6 +106,7 @@ impl Record {
             Self::Repair => Checked::Repair,
             Self::FastPath => Checked::FastPath,
             Self::Repaired => Checked::Repaired,
+            Self::Withdrawn(sequence) => Checked::Withdrawn(sequence),
             // The authenticator must be that of the epoch after the last hand-off.
             Self::HandOff(hand_off) if hand_off.epoch() < authenticator.domain().epoch => Checked::HandOff,
             Self::HandOff(_) => return Err(invalid(Invalid::BadCertificate)),

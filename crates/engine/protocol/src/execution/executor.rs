@@ -6,6 +6,7 @@ mod epochs;
 mod groups;
 mod policy_clients;
 mod reads;
+mod recording;
 
 use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;
@@ -15,6 +16,7 @@ use super::cluster_state::ClusterState;
 use super::frozen::FrozenState;
 use super::installed::{InstalledState, Part};
 use super::merkle::MerkleTree;
+use super::recent_batches::RecentBatches;
 use super::server::Server;
 use super::service_setup::{configure, set_first_policy};
 use super::window::RequestWindow;
@@ -24,9 +26,9 @@ use crate::service::{
 use pbft_chunkmap::{Chunk, Error as StorageError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientQuestion, ClientRole, ClientStatus, Domain, Epoch,
-    FetchState, Genesis, MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber, Signed,
-    StableCertificate, StateReply, Timestamp, Verified, View,
+    BATCHES_QUESTION, Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientQuestion, ClientRole, ClientStatus,
+    Domain, Epoch, FetchState, Genesis, MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber,
+    Signed, StableCertificate, StateReply, Timestamp, Transcript, Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -73,6 +75,8 @@ pub struct BatchExecutor<S> {
     local: FrozenState,
     checkpoints: Checkpoints,
     server: Server,
+    recent: RecentBatches,
+    transcript: Option<Transcript>,
 }
 
 /// A committed batch, ready for execution.
@@ -179,6 +183,8 @@ impl<S: Service> BatchExecutor<S> {
             local,
             checkpoints,
             server,
+            recent: RecentBatches::default(),
+            transcript: None,
         }
     }
 
@@ -196,6 +202,9 @@ impl<S: Service> BatchExecutor<S> {
             return Err(OutOfOrder { asked: ordered.sequence, expected });
         }
         let replies = ordered.body.as_ref().map(|batch| self.execute_batch(ordered, batch)).unwrap_or_default();
+        if let Some(batch) = &ordered.body {
+            self.record_batch(ordered.sequence, batch, &replies);
+        }
         self.executed = ordered.sequence;
         let interval = self.genesis.parameters.checkpoint_interval;
         let is_due = |interval: u64| ordered.sequence.0.checked_rem(interval) == Some(0);
@@ -361,6 +370,7 @@ impl<S: Service> BatchExecutor<S> {
         // The leaves were checked against the certificate, so nothing is hashed again.
         self.service_tree = MerkleTree::new(leaves);
         self.unhashed.clear();
+        self.recent = RecentBatches::default();
         self.clients_tree = MerkleTree::new(clients.leaves);
         self.clients = table;
         self.cluster = cluster;
@@ -419,6 +429,7 @@ impl<S: Service> BatchExecutor<S> {
         !self.genesis.operators.iter().any(has_key)
             || self.service.as_queries().is_some_and(|queries| queries.is_open_to_operators(question))
             || ClientQuestion::decode(question).is_some()
+            || question == BATCHES_QUESTION
     }
 
     /// The service's [total of costly work](Quota::extra_replay_bytes).

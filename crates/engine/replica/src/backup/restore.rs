@@ -124,16 +124,20 @@ fn restored_records<D: Disk>(disk: &mut D, identity: &Identity) -> Result<Vec<Re
 
 /// Refuses a replica that has halted, or that signed another state at the backup's checkpoint.
 fn check_compatible(records: &[Record], contents: &BackupContents) -> Result<(), BackupError> {
-    let mut halted = None;
+    let (mut halted, mut diverged) = (None, None);
     for record in records {
         match (record, contents.certificate()) {
             (Record::Halted(alarm), _) => halted = Some(*alarm),
             (Record::Repaired, _) => halted = None,
             (Record::Checkpoint(own), Some(stable)) if own.sequence == stable.sequence && own.digest != stable.digest => {
-                return Err(BackupError::Diverged(stable.sequence));
+                diverged = Some(stable.sequence);
             }
+            (Record::Withdrawn(last), _) => diverged = diverged.filter(|sequence| sequence > last),
             _ => {}
         }
+    }
+    if let Some(sequence) = diverged {
+        return Err(BackupError::Diverged(sequence));
     }
     halted.map_or(Ok(()), |alarm| Err(BackupError::Halted(alarm)))
 }

@@ -38,6 +38,7 @@ pub struct SnapshotWriter {
     last_size: Arc<AtomicU64>,
     policy: SnapshotPolicy,
     reclaim: ReclaimPolicy,
+    saves_when_idle: bool,
     /// The newest stable state, unless the thread has taken it. The executor holds the same state, so it costs no memory.
     unsaved: Option<StableState>,
     last_saved: LastSaved,
@@ -58,6 +59,8 @@ pub struct SnapshotParts {
     pub leaves: Arc<Vec<Digest>>,
     pub policy: SnapshotPolicy,
     pub reclaim: ReclaimPolicy,
+    /// Whether an idle replica always saves its newest stable state. A corrected program then replays only the batches after it.
+    pub saves_when_idle: bool,
     pub core: Sender<ExecutorReport>,
     pub executor: Sender<ExecutorMessage>,
     pub state: Publisher<SnapshotState>,
@@ -106,6 +109,7 @@ impl SnapshotWriter {
             last_size,
             policy: parts.policy,
             reclaim: parts.reclaim,
+            saves_when_idle: parts.saves_when_idle,
             unsaved: None,
             last_saved: LastSaved { leaves: parts.leaves, ..LastSaved::default() },
             work: 0,
@@ -148,6 +152,9 @@ impl SnapshotWriter {
     /// Reconsiders the newest stable state while no later checkpoint is coming. A snapshot now delays no request, so it is also
     /// written just to shorten the journal.
     pub fn consider_when_idle(&mut self, executed: SequenceNumber) {
+        if self.saves_when_idle {
+            return self.offer();
+        }
         // The batches after the state would only be copied within the journal. The primary is about to pad them to a checkpoint.
         if self.unsaved.as_ref().is_none_or(|stable| stable.certificate.sequence < executed) {
             return;

@@ -22,6 +22,10 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
 }
 
 fn client_ahead(observed: &Observation, median: u64) -> Option<Finding> {
+    // Only the store has leases.
+    if observed.genesis.service.program {
+        return None;
+    }
     let lead = observed.own_clock.checked_sub(median).filter(|lead| *lead > MAX_CLIENT_LEAD && observed.uses_data)?;
     let seconds = lead / 1_000_000;
     let message =

@@ -2,6 +2,7 @@
 
 mod access;
 mod availability;
+mod batches;
 mod clocks;
 mod epochs;
 mod evidence;
@@ -75,11 +76,12 @@ pub async fn examine(observer: &Observer, names: &Names) -> Examination {
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     // The replicas read their clocks after this, so a slow answer cannot make this one seem ahead.
     let own_clock = wall_clock();
-    let (reports, links, raised_timeouts, pending_proposals) = tokio::join!(
+    let (reports, links, raised_timeouts, pending_proposals, batches) = tokio::join!(
         observer.reports(),
         observer.link_reports(link_timeout),
         observer.raised_timeouts(link_timeout),
-        observer.pending_proposals(link_timeout)
+        observer.pending_proposals(link_timeout),
+        observer.batch_digests(link_timeout)
     );
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
@@ -126,6 +128,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         accounts,
         uses_data: observer.uses_data(),
         pending_proposals,
+        batches,
         own_clock,
         epoch: observer.chain().epoch(),
         store_version: observer.chain().head().service_version(),
@@ -136,6 +139,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
 
 fn findings(observed: &Observation) -> Vec<Finding> {
     let groups = [
+        batches::find,
         availability::find,
         epochs::find,
         progress::find,

@@ -3,7 +3,9 @@
 use super::paths::Path;
 use crate::observer::{EarlierLiar, MAX_SILENCE_MS, RaisedTimeouts, accused};
 use pbft_crypto::Digest;
-use pbft_message::{Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber};
+use pbft_message::{
+    BatchDigests, Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber,
+};
 use pbft_network::DialProblem;
 use pbft_services::kv::AccountStatus;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,6 +39,8 @@ pub struct Observation {
     pub(crate) uses_data: bool,
     /// The ids of the posted proposals.
     pub(crate) pending_proposals: Vec<Digest>,
+    /// The digests of the latest batches, according to each replica that answered.
+    pub(crate) batches: BTreeMap<ReplicaId, Vec<BatchDigests>>,
     /// This machine's clock, in microseconds since 1970.
     pub(crate) own_clock: u64,
     pub(crate) epoch: Epoch,

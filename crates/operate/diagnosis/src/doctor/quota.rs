@@ -12,9 +12,13 @@ pub(super) const CRITICAL_PERCENT: u64 = 95;
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let Some((bytes, quota)) = observed.supported(&observed.used_bytes).zip(observed.quota) else { return Vec::new() };
     let percent = bytes.saturating_mul(100).checked_div(quota).unwrap_or(0);
-    let message = format!("the store uses {percent}% of its quota of {} ({bytes} bytes)", size::display(quota));
+    let (subject, shrink) = match observed.genesis.service.program {
+        true => ("the program's state", "Send calls that delete keys"),
+        false => ("the store", "Delete keys"),
+    };
+    let message = format!("{subject} uses {percent}% of its quota of {} ({bytes} bytes)", size::display(quota));
     let force = if observed.missing().next().is_some() { " (with --force while a replica is down)" } else { "" };
-    let action = observed.advise_change(&format!("Delete keys, or raise the quota with pbft change quota{force}"));
+    let action = observed.advise_change(&format!("{shrink}, or raise the quota with pbft change quota{force}"));
     match percent {
         ..WARNING_PERCENT => Vec::new(),
         WARNING_PERCENT..CRITICAL_PERCENT => {

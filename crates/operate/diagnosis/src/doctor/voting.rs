@@ -7,10 +7,28 @@ use pbft_message::ReplicaReport;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let current = observed.reports.values().filter(|report| !observed.outdated.contains(&report.replica) || report.alarm.is_some());
-    current.flat_map(|report| stalled(report).into_iter().chain(finding(observed, report))).collect()
+    current.flat_map(|report| stalled(observed, report).into_iter().chain(finding(observed, report))).collect()
 }
 
-fn stalled(report: &ReplicaReport) -> Option<Finding> {
+fn stalled(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
+    hanging_program(observed, report).or_else(|| stalled_thread(report))
+}
+
+/// The executor waits for the program without a time limit, because no clock may decide a result.
+fn hanging_program(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
+    if !observed.genesis.service.program || unready_reason(report) != "still" {
+        return None;
+    }
+    let words = unready_message(report);
+    let (duration, _) = words.strip_prefix("the executor has been stalled for ")?.split_once(':')?;
+    let id = report.replica;
+    let message = format!("replica {id} has waited {duration} for its program, which hangs after batch {}", report.executed);
+    let action = "Look in the replica's log for the program's last output. Check that it has no endless loop, and that it flushes each \
+                  line. Then restart the replica, which runs the same calls again";
+    Some(Finding::critical("ProgramHangs", Some(id.0), message, action))
+}
+
+fn stalled_thread(report: &ReplicaReport) -> Option<Finding> {
     let (id, action) = (report.replica, "Check its disk first, then its log; then restart it");
     let is_stalled = matches!(unready_reason(report), "still" | "snapshot_stalled");
     is_stalled.then(|| Finding::critical("Still", Some(id.0), format!("replica {id}: {}", unready_message(report)), action))
@@ -70,6 +88,19 @@ mod tests {
             assert_eq!(codes(&found), [(code, Some(2))]);
             assert!(!found[0].message.contains('\n'), "a replica must not be able to inject lines: {}", found[0].message);
         }
+    }
+
+    #[test]
+    fn a_stalled_executor_is_blamed_on_the_program_and_a_stalled_journal_is_not() {
+        let mut observed = healthy();
+        std::sync::Arc::make_mut(&mut observed.genesis).service.program = true;
+        let mut stall = |worker: &str| {
+            let words = format!("the {worker} has been stalled for 7 s: the disk or the service is not responding");
+            observed.reports.get_mut(&ReplicaId(2)).unwrap().condition.unready = Some(("still".to_owned(), words));
+            find(&observed)
+        };
+        assert_eq!(codes(&stall("journal")), [("Still", Some(2))]);
+        assert_eq!(stall("executor")[0].message, "replica 2 has waited 7 s for its program, which hangs after batch 64");
     }
 
     #[test]

@@ -14,7 +14,8 @@ use crate::postings::Postings;
 use pbft_client::{Client, ClientError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    Address, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId, ReplicaReport, codec,
+    Address, BATCHES_QUESTION, BatchDigests, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId,
+    ReplicaReport, codec,
 };
 use pbft_network::DialProblem;
 use pbft_protocol::service::Usage;
@@ -279,6 +280,20 @@ impl Observer {
             Source::Client(client) if is_store(&self.members()) => self.ask_store(client, Query::Accounts, time).await,
             _ => BTreeMap::new(),
         }
+    }
+
+    /// Collects the digests of the replicas' latest batches, which only a client or an operator can ask for. The store has none.
+    pub(crate) async fn batch_digests(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<BatchDigests>> {
+        let mut records = BTreeMap::new();
+        let Some(client) = self.client().filter(|_| !is_store(&self.members())) else { return records };
+        let collect = async {
+            let Ok(mut answers) = client.query_service(BATCHES_QUESTION.to_vec()).await else { return };
+            while let Some((replica, answer)) = answers.next_repeating().await {
+                records.insert(replica, codec::decode(&answer).unwrap_or_default());
+            }
+        };
+        let _ = timeout(time, collect).await;
+        records
     }
 
     /// Whether the home is a client's, and not an operator's or a replica's.

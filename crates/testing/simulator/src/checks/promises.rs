@@ -104,7 +104,7 @@ impl Promises {
             Record::Halted(_) => self.halted = true,
             Record::Repaired => self.halted = false,
             Record::Learner => self.learner = true,
-            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath => {}
+            Record::Repair | Record::HandOff(_) | Record::PastEvidence(..) | Record::FastPath | Record::Withdrawn(_) => {}
         }
     }
 

@@ -55,6 +55,7 @@ impl Replica {
             | Checked::Prepared(_)
             | Checked::Commit(_)
             | Checked::Checkpoint(_)
+            | Checked::Withdrawn(_)
             | Checked::ViewChange(_) => self.rules().replay(record),
             Checked::Body(batch) => self.bodies.hold(batch, true),
             Checked::Committed(ref certificate) => {

@@ -39,6 +39,7 @@ impl Rules<'_> {
             }
             Checked::Committed(certificate) => _ = self.ordering.committed.insert(certificate.sequence, certificate),
             Checked::Checkpoint(checkpoint) => _ = self.checkpoints.own.insert(checkpoint.sequence, checkpoint),
+            Checked::Withdrawn(sequence) => self.checkpoints.withdraw(sequence),
             Checked::ViewChange(change) => {
                 self.voter.view = change.view;
                 self.voter.is_active = false;

@@ -10,7 +10,7 @@ use crate::service::{
 };
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    AccessEvent, Approval, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, MembershipError,
+    AccessEvent, Approval, BATCHES_QUESTION, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, MembershipError,
     MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, codec,
 };
 
@@ -44,6 +44,9 @@ impl<S: Service> BatchExecutor<S> {
         let Some(client) = self.clients.with_transport_key(peer) else { return Some(Vec::new()) };
         if let Some(question) = ClientQuestion::decode(question) {
             return (self.executed >= question.after).then(|| codec::encode(&self.clients.status(question.client)));
+        }
+        if question == BATCHES_QUESTION {
+            return Some(self.recent.encode());
         }
         let answer = self.service.as_queries().map_or(Some(Vec::new()), |queries| queries.query(client, question, bookmark));
         if self.storage_failure().is_some() {

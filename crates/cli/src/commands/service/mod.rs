@@ -1,0 +1,25 @@
+//! `pbft service`: commands for the authors of a service program.
+
+mod batch;
+
+use pbft_process::ExitCode;
+
+/// Find the mistakes in a service program.
+#[derive(clap::Args)]
+pub struct ServiceCommand {
+    #[command(subcommand)]
+    command: ServiceSubcommand,
+}
+
+#[derive(clap::Subcommand)]
+enum ServiceSubcommand {
+    Batch(batch::Batch),
+}
+
+impl ServiceCommand {
+    pub fn run(self) -> ExitCode {
+        match self.command {
+            ServiceSubcommand::Batch(command) => command.run(),
+        }
+    }
+}
