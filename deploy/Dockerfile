@@ -1,4 +1,5 @@
 # Built by deploy/build. Each image contains one static binary from bin/, and no operating system.
+# For a service that is a program, copy /pbftd into an image that can run it: see "A program" in deploy/README.md.
 FROM scratch AS pbftd
 COPY bin/pbftd /pbftd
 # A replica's home is mounted at /home; it must belong to this user (or run with --user).

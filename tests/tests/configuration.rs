@@ -87,6 +87,7 @@ fn document() -> String {
          one; its log and `pbftd check` then have a warning.\n\n"
             .to_owned(),
         section("ReplicaConfig", "", none()),
+        Section::new("crates/engine/files/src/service_config.rs", "ServiceConfig", "service", none()).rows(),
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         section("StorageConfig", "storage", defaults(&StorageConfig::default())),

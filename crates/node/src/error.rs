@@ -17,6 +17,9 @@ pub enum RunError {
     /// The home is not usable.
     #[error(transparent)]
     Home(#[from] HomeError),
+    /// The service could not be created.
+    #[error(transparent)]
+    NoService(Box<dyn std::error::Error + Send + Sync>),
     /// The journal could not be opened.
     #[error(
         "the journal in {path} is not usable: {source}. If it is lost, run pbft member restore. Or move {path} away and start \
@@ -117,7 +120,7 @@ impl RunError {
         match self {
             Self::Home(error) => error.exit_code(),
             // A disk failure may be gone at the next start; damaged or foreign data will not be.
-            Self::Journal { .. } | Self::ReplayDiffers { .. } => ExitCode::Configuration,
+            Self::Journal { .. } | Self::ReplayDiffers { .. } | Self::NoService(_) => ExitCode::Configuration,
             Self::Recovery { source, .. } => recovery_exit_code(source),
             _ => ExitCode::Io,
         }

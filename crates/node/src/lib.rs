@@ -45,7 +45,7 @@ mod wiring;
 
 pub use check::{check, check_with};
 pub use error::RunError;
-pub use lifecycle::{run, run_with};
+pub use lifecycle::{run, run_with, try_run_with};
 pub use pbft_network::NetworkConfig;
 pub use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
 #[doc(hidden)]

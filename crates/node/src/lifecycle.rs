@@ -52,7 +52,7 @@ const RELEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// ```
 pub async fn run<S: Service>(home: Home, service: S, outbound: Option<Outbound>, stop: CancellationToken) -> Result<(), RunError> {
     let mut service: Option<Box<dyn Service>> = Some(Box::new(service));
-    run_all_keys(home, || service.take(), outbound, stop).await
+    run_all_keys(home, || Ok(service.take()), outbound, stop).await
 }
 
 /// Like [`run()`], but creates the service with `new_service`, and so continues by itself after a rotation of its keys
@@ -63,12 +63,25 @@ pub async fn run_with<S: Service>(
     outbound: Option<Outbound>,
     stop: CancellationToken,
 ) -> Result<(), RunError> {
-    run_all_keys(home, || Some(Box::new(new_service())), outbound, stop).await
+    run_all_keys(home, || Ok(Some(Box::new(new_service()))), outbound, stop).await
+}
+
+/// Like [`run_with`], for a service whose creation can fail. The replica then stops with [`RunError::NoService`].
+pub async fn try_run_with<E: std::error::Error + Send + Sync + 'static>(
+    home: Home,
+    mut new_service: impl FnMut() -> Result<Box<dyn Service>, E>,
+    outbound: Option<Outbound>,
+    stop: CancellationToken,
+) -> Result<(), RunError> {
+    let mut create = || new_service().map_err(|error| RunError::NoService(error.into()));
+    // A newcomer may wait long for its admission, so a mistake must show before that.
+    let mut first = Some(create()?);
+    run_all_keys(home, || first.take().map_or_else(&mut create, Ok).map(Some), outbound, stop).await
 }
 
 async fn run_all_keys(
     mut home: Home,
-    mut new_service: impl FnMut() -> Option<Box<dyn Service>>,
+    mut new_service: impl FnMut() -> Result<Option<Box<dyn Service>>, RunError>,
     mut outbound: Option<Outbound>,
     stop: CancellationToken,
 ) -> Result<(), RunError> {
@@ -87,7 +100,7 @@ async fn run_all_keys(
             reason: "the keys have been rotated: start the replica again".to_owned(),
         };
         require_signer(&home.signing_key);
-        let service = new_service().ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
+        let service = new_service()?.ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
         let run = Run { home: home.clone(), chain: chain.clone(), identity, service, outbound: outbound.take(), damaged_chunks };
         match run_boxed(run, &stop).await {
             Ok(Ended::Stopped) => return Ok(()),

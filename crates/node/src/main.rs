@@ -1,8 +1,7 @@
 //! `pbftd`, the daemon that runs one honest replica.
 
-use pbft_built_in::Constructor;
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
-use pbft_node::{Home, ReplicaConfig, block_on, healthcheck, rejoin, repair, run_with};
+use pbft_node::{Home, ReplicaConfig, block_on, healthcheck, rejoin, repair, try_run_with};
 use pbft_process::{
     ExitCode, LogFormat, escape, parse_command_line, print_error, start_logging, stop_on_signals, unknown_variables,
 };
@@ -68,7 +67,13 @@ fn print_warnings(warnings: &[String]) {
 
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
-    let service = constructor(&home)?(&home.genesis.service);
+    let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
+    let service = pbft_built_in::service(&home.genesis.service, &config);
+    let service = service.map_err(|error| (error.to_string(), ExitCode::Configuration))?;
+    if let Some(command) = &config.command {
+        let (name, version) = (&home.genesis.service.name, service.max_version());
+        print(&format!("started the program `{command}`, which runs the service {name:?} up to version {version}"))?;
+    }
     let checked = pbft_node::check(&home, service, kv::genesis_warnings(&home.genesis));
     let warnings = checked.map_err(|error| (error.to_string(), error.exit_code()))?;
     print_warnings(&warnings);
@@ -89,11 +94,6 @@ fn check(arguments: &HomeArguments) -> Outcome {
     let verdict = if warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
     print(&format!("{} {verdict}", home.path.display()))?;
     Ok(ExitCode::Yes)
-}
-
-/// Refuses a service that this program does not contain.
-fn constructor(home: &Home) -> Result<Constructor, (String, ExitCode)> {
-    pbft_built_in::constructor(&home.genesis.service.name).map_err(|error| (error.to_string(), ExitCode::Configuration))
 }
 
 fn run_healthcheck(arguments: &HomeArguments) -> Outcome {
@@ -126,8 +126,10 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
     let outcome = block_on(async {
         let stop = stop_on_signals().map_err(io_error)?;
         let home = prepare(arguments, as_learner)?;
-        let (new_service, parameters) = (constructor(&home)?, home.genesis.service.clone());
-        run_with(home, || new_service(&parameters), None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
+        let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
+        let parameters = home.genesis.service.clone();
+        let new_service = || pbft_built_in::service(&parameters, &config);
+        try_run_with(home, new_service, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
     });
     outcome.map_err(io_error)?.map(|()| ExitCode::Yes)
 }

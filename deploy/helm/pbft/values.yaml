@@ -35,6 +35,13 @@ replica:
   storage: 20Gi
   resources:
     requests: { cpu: "1", memory: 1Gi }
+  # For a service that is a program. Set images.pbftd to an image that holds both: see "A program" in deploy/README.md.
+  # The program runs in the replica's container as its user, and is trusted as the daemon is.
+  program:
+    # A string or a list, such as "python3 ledger.py". It replaces [service] in the home's config.toml.
+    command: ""
+    # The program's working directory in the image.
+    directory: /home
   # Settings, such as PBFT_CONFIG_STORAGE__CACHE_BYTES: 1GiB.
   env: {}
   # The number of this release's replicas that a drain may evict at once. With 0, a drain waits until you delete the pod yourself.

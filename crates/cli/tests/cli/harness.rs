@@ -261,7 +261,11 @@ impl Network {
     pub fn configure(&self, replica: usize, change: impl FnOnce(&mut ReplicaConfig)) {
         let mut config = self.config(replica);
         change(&mut config);
-        fs::write(self.home(replica).join("config.toml"), toml::to_string(&config).unwrap()).unwrap();
+        // The file has further tables, such as a program's command.
+        let file = self.home(replica).join("config.toml");
+        let mut tables: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+        tables.extend(toml::Table::try_from(config).unwrap());
+        fs::write(file, tables.to_string()).unwrap();
     }
 
     /// Restarts all replicas so that a few megabytes of writes cause a snapshot.

@@ -24,6 +24,7 @@ mod lie;
 mod membership;
 mod offline;
 mod on_disk;
+mod program;
 mod quota;
 mod rate_limit;
 mod receipts;

@@ -221,7 +221,8 @@ impl Parameters {
 impl ServiceParameters {
     fn check(&self) -> Result<(), GenesisError> {
         let entry = self.max_key_bytes.saturating_add(self.max_value_bytes).saturating_add(4096);
-        let rules: [(&'static str, bool, &'static str); 5] = [
+        let rules: [(&'static str, bool, &'static str); 6] = [
+            ("service.name", !self.program || self.name != DEFAULT_SERVICE, "the name in the program's hello"),
             ("service.buckets", (1..=1 << 17).contains(&self.buckets), "from 1 to 131072"),
             ("service.max_key_bytes", (1..=1 << 20).contains(&self.max_key_bytes), "from 1 byte to 1 MiB"),
             ("service.max_value_bytes", self.max_value_bytes <= 8 << 20, "at most 8 MiB"),
@@ -448,7 +449,7 @@ mod tests {
                 Err(other) => panic!("{other}"),
             }
         };
-        let cases: [(Change, &str); 19] = [
+        let cases: [(Change, &str); 20] = [
             (|genesis| genesis.parameters.checkpoint_interval = 0, "checkpoint_interval"),
             (|genesis| genesis.parameters.log_window = 128, ""),
             (|genesis| genesis.parameters.log_window = 16_384, ""),
@@ -461,6 +462,7 @@ mod tests {
             (|genesis| genesis.parameters.max_batch_bytes = (16 << 20) + 1, "max_batch_bytes"),
             (|genesis| genesis.parameters.max_clients = 1_000_001, "max_clients"),
             (|genesis| genesis.parameters.max_cached_result_bytes = (128 << 20) + 1, "max_cached_result_bytes"),
+            (|genesis| genesis.service.program = true, "service.name"),
             (|genesis| genesis.service.buckets = 0, "service.buckets"),
             (|genesis| genesis.service.max_key_bytes = 0, "service.max_key_bytes"),
             (|genesis| genesis.service.max_value_bytes = (8 << 20) + 1, "service.max_value_bytes"),

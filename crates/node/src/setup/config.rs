@@ -2,7 +2,7 @@
 //!
 //! The field comments of the `*Config` structs are the source of `docs/reference/configuration.md`.
 
-use pbft_files::{address_mistake, duration, is_host_and_port, size};
+use pbft_files::{ServiceConfig, address_mistake, duration, is_host_and_port, size};
 use pbft_message::{Genesis, Parameters, ReplicaId};
 use pbft_network::{NetworkConfig, Routes, TcpConfig};
 use pbft_protocol::agreement::{Limits, Timing};
@@ -16,7 +16,7 @@ use std::time::Duration;
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
 /// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]`, `[storage]`,
-/// `[primary]`, `[tcp]` and `[[routes]]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
+/// `[primary]`, `[service]`, `[tcp]` and `[[routes]]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ConfigFile")]
 pub struct ReplicaConfig {
@@ -60,6 +60,8 @@ struct ConfigFile {
     _storage: StorageConfig,
     #[serde(default, rename = "primary")]
     _primary: PrimaryConfig,
+    #[serde(default, rename = "service")]
+    _service: ServiceConfig,
     #[serde(default, rename = "tcp")]
     _tcp: TcpConfig,
     #[serde(default, rename = "routes")]

@@ -5,7 +5,7 @@ use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
 use crate::setup::pairing::check_pairing;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
-use pbft_files::{Limit, Overrides, create_directory, parse_toml, read_text, read_toml};
+use pbft_files::{Limit, Overrides, ServiceConfig, create_directory, parse_toml, read_text, read_toml};
 use pbft_message::Genesis;
 use pbft_network::{NetworkConfig, Routes, TcpConfig};
 use pbft_storage::{END_FILE, FileDisk, Identity, Journal, SEGMENT_SIZE, is_segment, is_snapshot};
@@ -36,8 +36,19 @@ struct ExtraTables {
     network: NetworkConfig,
     storage: StorageConfig,
     primary: PrimaryConfig,
+    service: ServiceConfig,
     tcp: TcpConfig,
     routes: Routes,
+}
+
+impl ExtraTables {
+    fn read(home: &Path) -> Result<Self, HomeError> {
+        let path = home.join("config.toml");
+        if !path.exists() {
+            return Ok(Self::default());
+        }
+        read_text(&path, Limit::CONFIG).and_then(|text| overrides().parse(&text)).map_err(|error| read_error(&path, error))
+    }
 }
 
 impl Home {
@@ -90,12 +101,20 @@ impl Home {
         self.extra_tables().map(|tables| tables.routes)
     }
 
+    /// Reads the `[service]` table of `config.toml`. The result always has a directory, which starts from the home.
+    pub fn service(&self) -> Result<ServiceConfig, HomeError> {
+        Self::read_service(&self.path)
+    }
+
+    /// Like [`service`](Self::service), for the home at `path`. It needs no access to the secret keys.
+    pub fn read_service(path: &Path) -> Result<ServiceConfig, HomeError> {
+        let ServiceConfig { command, directory } = ExtraTables::read(path)?.service;
+        let directory = directory.map_or_else(|| path.to_owned(), |directory| path.join(directory));
+        Ok(ServiceConfig { command, directory: Some(directory) })
+    }
+
     fn extra_tables(&self) -> Result<ExtraTables, HomeError> {
-        let path = self.path.join("config.toml");
-        if !path.exists() {
-            return Ok(ExtraTables::default());
-        }
-        read_text(&path, Limit::CONFIG).and_then(|text| overrides().parse(&text)).map_err(|error| read_error(&path, error))
+        ExtraTables::read(&self.path)
     }
 
     /// The directory that holds the journal and the snapshots.

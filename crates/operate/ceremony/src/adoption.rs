@@ -10,7 +10,7 @@ use crate::names::Names;
 use crate::settings::{apply_changes, settings};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::paths::{PathError, copy_file, rename, write_file};
-use pbft_files::{Kind, ReadError};
+use pbft_files::{Kind, ReadError, ServiceConfig};
 use pbft_message::{Chain, ChainError, Genesis};
 use pbft_process::{CodedError, ExitCode};
 use pbft_replica::INITIAL_STATE_FILE;
@@ -128,6 +128,7 @@ pub fn owner_warnings(file: &ClusterFile, adoptions: &[Adoption<'_>]) -> Vec<Str
     let mut warnings = namesakes(file, adoptions);
     warnings.extend(adoptions.iter().flat_map(Adoption::moves).collect::<BTreeSet<_>>());
     warnings.extend(adoptions.iter().flat_map(Adoption::renames).collect::<BTreeSet<_>>());
+    warnings.extend(adoptions.iter().filter_map(Adoption::missing_command));
     warnings
 }
 
@@ -155,6 +156,8 @@ pub struct Adoption<'a> {
     earlier: Option<ClusterFile>,
     /// The state to copy, for a replica that founds a successor.
     initial_state: Option<PathBuf>,
+    /// The `[service]` table to write, which only the home's owner may choose.
+    service: Option<ServiceConfig>,
 }
 
 /// The cluster that a home belongs to before the adoption.
@@ -207,7 +210,20 @@ impl<'a> Adoption<'a> {
         if let (Some(earlier), Origin::Same(chain)) = (&earlier, &origin) {
             check_names(earlier, file, chain)?;
         }
-        Ok(Self { home, file, key, is_replica, origin, config, earlier, initial_state })
+        Ok(Self { home, file, key, is_replica, origin, config, earlier, initial_state, service: None })
+    }
+
+    /// Makes a replica's home start this program. Other homes ignore it.
+    pub fn set_program(&mut self, service: &ServiceConfig) {
+        self.service = self.is_replica.then(|| service.clone());
+    }
+
+    /// A line for a replica that will not start, because it does not know its program.
+    fn missing_command(&self) -> Option<String> {
+        let has_command = self.service.is_some() || self.config.get("service").is_some_and(|table| table.get("command").is_some());
+        let advice = "give --service COMMAND, or set command under [service] in its config.toml";
+        let is_missing = self.is_replica && self.file.genesis().service.program && !has_command;
+        is_missing.then(|| format!("{} needs the command of the service's program: {advice}", self.home.display()))
     }
 
     /// The name of the home's organisation.
@@ -267,12 +283,17 @@ impl<'a> Adoption<'a> {
     fn write_config(&self) -> Result<(), AdoptionError> {
         let settings_of = |file| settings(file, self.is_replica.then_some(self.key));
         let before = match (&self.earlier, &self.origin) {
-            _ if self.config.is_empty() => Table::new(),
-            (None, Origin::Same(_)) => return Ok(()),
-            (earlier, _) => earlier.as_ref().map(settings_of).unwrap_or_default(),
+            _ if self.config.is_empty() => Some(Table::new()),
+            (None, Origin::Same(_)) => None,
+            (earlier, _) => Some(earlier.as_ref().map(settings_of).unwrap_or_default()),
         };
         let mut config = self.config.clone();
-        apply_changes(&mut config, &before, settings_of(self.file));
+        if let Some(before) = before {
+            apply_changes(&mut config, &before, settings_of(self.file));
+        }
+        if let Some(service) = &self.service {
+            config.insert("service".to_owned(), Value::try_from(service)?);
+        }
         if config == self.config {
             return Ok(());
         }

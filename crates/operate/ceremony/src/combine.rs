@@ -61,7 +61,9 @@ pub struct Founding {
     pub name: String,
     /// The kind of network between the replicas.
     pub profile: Profile,
-    /// The clients' first rights.
+    /// The replicated service.
+    pub service: ServiceParameters,
+    /// The clients' first rights. Only the store has accounts.
     pub access: Access,
     /// Whether development keys and Byzantine replicas are allowed.
     pub test_network: bool,
@@ -93,7 +95,7 @@ impl Cards {
             name: founding.name,
             test_network: founding.test_network,
             parameters: Parameters::default(),
-            service: ServiceParameters::default(),
+            service: founding.service,
             replicas: keys(Role::Replica).map(Into::into).collect(),
             operators: keys(Role::Operator).map(Into::into).collect(),
             clients: keys(Role::Client).map(Into::into).collect(),

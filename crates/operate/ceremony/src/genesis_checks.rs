@@ -24,7 +24,7 @@ pub fn warnings(genesis: &Genesis, built_in_services: &[&str]) -> Vec<String> {
     warnings.extend(kv::genesis_warnings(genesis));
     warnings.extend(genesis.hazards().iter().map(ToString::to_string));
     let service = &genesis.service.name;
-    if !built_in_services.contains(&service.as_str()) {
+    if !genesis.service.program && !built_in_services.contains(&service.as_str()) {
         warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
     }
     if is_open(genesis) {

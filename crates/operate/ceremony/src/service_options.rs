@@ -9,6 +9,8 @@ use pbft_services::kv::{NEWEST_STORE_VERSION, is_store};
 /// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;
 
+const PROGRAM_QUOTA: &str = ": once the cluster runs, set the quota of a program with pbft change quota";
+
 /// The quota and the protocol version of a new cluster. Its store always has the newest version.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServiceOptions {
@@ -20,10 +22,12 @@ pub struct ServiceOptions {
 
 /// A quota was given for a service that has none.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("--quota applies only to the key-value store (kv), not to {service:?}")]
+#[error("--quota applies only to the key-value store (kv), not to {service:?}{}", if *is_program { PROGRAM_QUOTA } else { "" })]
 pub struct QuotaWithoutStore {
     /// The service's name.
     pub service: String,
+    /// Whether it is a program, whose quota only a change can set.
+    pub is_program: bool,
 }
 
 impl CodedError for QuotaWithoutStore {
@@ -50,7 +54,7 @@ impl ServiceOptions {
             let quota_bytes = self.quota_bytes.unwrap_or(present.quota_bytes);
             genesis.set_service_settings(ServiceSettings { version, quota_bytes });
         } else if self.quota_bytes.is_some() {
-            return Err(QuotaWithoutStore { service: genesis.service.name.clone() });
+            return Err(QuotaWithoutStore { service: genesis.service.name.clone(), is_program: genesis.service.program });
         }
         genesis.set_protocol_version(self.protocol_version.unwrap_or(protocol));
         Ok(())

@@ -124,9 +124,18 @@ fn describe(file: &ClusterFile) -> Vec<String> {
     let mut lines = vec![
         format!("Cluster {:?} has {}.", genesis.display_name(), size_text(genesis)),
         format!("Any {} of its {} operators control it.", current.threshold(), genesis.operators.len()),
-        format!("Unless a policy that they have signed says otherwise, clients {rights}."),
-        format!("The store has {store}. The protocol has version {}, with timers for {sites}.", current.protocol_version()),
     ];
+    let protocol = format!("The protocol has version {}, with timers for {sites}.", current.protocol_version());
+    let mut service = genesis.service.clone();
+    if service.program {
+        lines.push(format!("Its service is the program {:?}, which decides what each client may do.", service.name));
+        lines.push(format!("The service has {store}. {protocol}"));
+        // These two are said, so only other settings count as differences below.
+        service = ServiceParameters { name: ServiceParameters::default().name, program: false, ..service };
+    } else {
+        lines.push(format!("Unless a policy that they have signed says otherwise, clients {rights}."));
+        lines.push(format!("The store has {store}. {protocol}"));
+    }
     lines.extend(accounts);
     lines.push(match file.chain.epoch().0 {
         0 if genesis.initial_state().is_some() => "It is a SUCCESSOR, and starts with the data of a lost cluster.".to_owned(),
@@ -139,8 +148,8 @@ fn describe(file: &ClusterFile) -> Vec<String> {
     if genesis.parameters != Parameters::default() {
         lines.push(format!("Its parameters are not the defaults: {}", differences(&genesis.parameters)));
     }
-    if genesis.service != ServiceParameters::default() {
-        lines.push(format!("Its service is not the default: {}", differences(&genesis.service)));
+    if service != ServiceParameters::default() {
+        lines.push(format!("Its service is not the default: {}", differences(&service)));
     }
     lines
 }

@@ -36,6 +36,7 @@ fn card(folder: &Path, name: &str) -> Card {
 
 fn found(folder: &Path) -> ClusterFile {
     let founding = Founding {
+        service: pbft_message::ServiceParameters::default(),
         name: "registry".to_owned(),
         profile: Profile::Wan,
         access: Access::FounderAccounts,

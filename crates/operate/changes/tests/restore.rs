@@ -28,6 +28,7 @@ fn found(folder: &Path) -> ClusterFile {
         Card::read(&organisation.make_card(&KeyFiles, |_| {}).unwrap().card).unwrap()
     };
     let founding = Founding {
+        service: pbft_message::ServiceParameters::default(),
         name: "registry".to_owned(),
         profile: Profile::Wan,
         access: Access::Open,

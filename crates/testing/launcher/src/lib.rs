@@ -10,6 +10,7 @@
 mod byzantine;
 mod control;
 mod devnet;
+mod hints;
 mod sim;
 mod testnet;
 mod trace;

@@ -1,6 +1,6 @@
 //! `pbft testnet`: turns the command line into a plan for [`pbft_testnet::network`], which writes the files.
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use crate::hints::sample_calls;
 use pbft_ceremony::profile::Profile;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text};
@@ -19,6 +19,7 @@ use std::path::PathBuf;
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft testnet --replicas 4 --clients 2 --output net\
+        \n  pbft testnet --replicas 4 --output net --service 'python3 ledger.py'\
         \n  pbft testnet --replicas 7 --clients 1 --output net --host 'replica-{id}.example.org' --profile wan")]
 pub struct Testnet {
     /// Number of replicas, at least 4. A cluster of n replicas tolerates (n - 1) / 3 faulty ones.
@@ -42,8 +43,7 @@ pub struct Testnet {
     /// Host pattern that clients use, if it differs from --host.
     #[arg(long, value_name = "PATTERN", requires = "client_base_port")]
     client_host: Option<String>,
-    /// The service to replicate.
-    #[arg(long, value_parser = built_in_services(), default_value = pbft_services::kv::NAME)]
+    #[arg(long, value_name = "NAME|COMMAND", help = pbft_built_in::choice_help(), default_value = pbft_services::kv::NAME)]
     service: String,
     #[command(flatten)]
     service_options: ServiceArguments,
@@ -61,6 +61,8 @@ struct Output {
     genesis: PathBuf,
     replicas: Vec<PathBuf>,
     clients: Vec<PathBuf>,
+    #[serde(skip)]
+    is_store: bool,
 }
 
 /// A replica's listen address, and the address that others connect to.
@@ -94,12 +96,9 @@ impl Testnet {
             tuning: self.profile.tuning(),
         };
         let Network { genesis, replicas, clients } = network::make(&self.output, &plan)?;
-        Ok(Output { ok: true, cluster_id: genesis.cluster_id(), genesis: self.output.join("genesis.toml"), replicas, clients })
+        let (cluster_id, is_store) = (genesis.cluster_id(), pbft_services::kv::is_store(&genesis));
+        Ok(Output { ok: true, cluster_id, genesis: self.output.join("genesis.toml"), replicas, clients, is_store })
     }
-}
-
-fn built_in_services() -> PossibleValuesParser {
-    pbft_built_in::SERVICES.map(|service| PossibleValue::new(service.name).help(service.summary)).into()
 }
 
 fn endpoint(pattern: &str, base_port: u16, replica: u32) -> Result<Endpoint, Failure> {
@@ -128,9 +127,10 @@ fn show(output: &Output) {
         print_text(&format!("  pbftd start --home {}", escape_path(home)));
     }
     if let Some(home) = clients.first() {
-        let home = escape_path(home);
-        print_text(&format!("\nThen use them:\n  pbft put --home {home} colour blue\n  pbft get --home {home} colour"));
-        print_text(&format!("  pbft status --home {home}"));
+        print_text("\nThen use them:");
+        for command in sample_calls("pbft", &escape_path(home), output.is_store) {
+            print_text(&format!("  {command}"));
+        }
     }
 }
 

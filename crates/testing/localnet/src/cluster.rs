@@ -17,6 +17,8 @@ use std::time::{Duration, Instant};
 
 /// The timeout of a status query. A running replica responds within a few milliseconds.
 pub const QUERY_TIMEOUT: Duration = Duration::from_millis(300);
+/// The number of lines at the end of a log that are searched for the message with which a replica stopped.
+const LATE_LINES: usize = 20;
 
 /// A network's homes and its replicas' processes. Dropping it kills the processes.
 #[derive(Debug)]
@@ -167,7 +169,10 @@ impl Cluster {
         if status.success() && log.contains("\"retired\"") {
             return Some((replica, "was removed by a change, and has stopped".to_owned()));
         }
-        let last_line = log.lines().last().unwrap_or("no output");
+        // A service's program may write to the log after the replica's last message.
+        let is_message = |line: &&str| status.code().is_some() && line.starts_with("pbft: ");
+        let message = log.lines().rev().take(LATE_LINES).find(is_message);
+        let last_line = message.or(log.lines().last()).unwrap_or("no output");
         Some((replica, format!("exited unexpectedly, {status}: {last_line} (log: {})", process.log_path().display())))
     }
 

@@ -49,6 +49,8 @@ pub fn run_until_signal<T>(work: impl Future<Output = Result<T, Failure>>) -> Re
 }
 
 /// Creates a network's files in `output`, which must be missing or empty. Does not start the replicas.
+///
+/// `service` is the name of a built-in service, or the command of a program.
 pub fn make_cluster(
     output: &Path,
     addresses: Vec<SocketAddr>,

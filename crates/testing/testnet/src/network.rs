@@ -4,8 +4,9 @@ use pbft_ceremony::home::{Keys, write_home, write_replica_home, write_toml};
 use pbft_ceremony::profile::Tuning;
 use pbft_ceremony::service_options::ServiceOptions;
 use pbft_command::failure::Failure;
+use pbft_files::ServiceConfig;
 use pbft_files::paths::make_folder;
-use pbft_message::{Genesis, Parameters, ReplicaId, ServiceParameters};
+use pbft_message::{Genesis, Parameters, ReplicaId};
 use pbft_node::{LimitsConfig, NetworkConfig, ReplicaConfig};
 use pbft_process::ExitCode;
 use serde::Serialize;
@@ -26,7 +27,7 @@ pub struct Plan {
     pub reach: Vec<String>,
     /// The `host:port` at which clients connect to each replica.
     pub reach_clients: Vec<String>,
-    /// The name of the replicated service.
+    /// The name of a built-in service, or the command of a program.
     pub service: String,
     /// The quota and the protocol version.
     pub service_options: ServiceOptions,
@@ -52,13 +53,14 @@ struct ClientConfig {
     replicas: Vec<String>,
 }
 
-/// A `config.toml`: the settings of a replica or a client, and the table that both have.
+/// A `config.toml`: the settings of a replica or a client, and the further tables.
 #[derive(Serialize)]
 struct ConfigFile<T> {
     #[serde(flatten)]
     settings: T,
     #[serde(skip_serializing_if = "NetworkConfig::is_default")]
     network: NetworkConfig,
+    service: Option<ServiceConfig>,
 }
 
 /// Creates a network's files in `output`, which must be missing or empty.
@@ -66,11 +68,13 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     let keys = |count| (0..count).map(|_| Keys::generate()).collect::<io::Result<Vec<_>>>().map_err(Failure::io);
     let (replica_keys, client_keys) = (keys(plan.listen.len())?, keys(plan.clients as usize)?);
     let operator_keys = Keys::generate().map_err(Failure::io)?;
+    let choice = pbft_built_in::choose(&plan.service)?;
+    let service = choice.parameters.program.then_some(choice.config);
     let mut genesis = Genesis {
         name: "testnet".to_owned(),
         test_network: true,
         parameters: Parameters::default(),
-        service: ServiceParameters { name: plan.service.clone(), ..ServiceParameters::default() },
+        service: choice.parameters,
         replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
         operators: vec![operator_keys.client_entry()],
         clients: client_keys.iter().map(Keys::client_entry).collect(),
@@ -91,10 +95,11 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
             timing: plan.tuning.timing.clone(),
             limits: LimitsConfig::default(),
         };
-        write_replica_home(&home, keys, &ConfigFile { settings, network }, &genesis).map_err(Failure::io)?;
+        write_replica_home(&home, keys, &ConfigFile { settings, network, service: service.clone() }, &genesis)
+            .map_err(Failure::io)?;
         replicas.push(home);
     }
-    let config = ConfigFile { settings: ClientConfig { replicas: plan.reach_clients.clone() }, network };
+    let config = ConfigFile { settings: ClientConfig { replicas: plan.reach_clients.clone() }, network, service: None };
     for (number, keys) in client_keys.iter().enumerate() {
         let home = output.join(format!("client-{number}"));
         write_home(&home, keys, &config, &genesis).map_err(Failure::io)?;

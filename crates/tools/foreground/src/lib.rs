@@ -5,7 +5,7 @@
 #![allow(missing_docs, reason = "an internal library")]
 
 use pbft_command::failure::Failure;
-use pbft_node::{Home, block_on, run_with};
+use pbft_node::{Home, block_on, try_run_with};
 use pbft_process::{ExitCode, LogFormat, escape, print_error, start_logging, stop_on_signals};
 use pbft_protocol::Outbound;
 use std::path::Path;
@@ -49,9 +49,8 @@ impl Foreground {
             watch_stdin(stop.clone())?;
         }
         let parameters = home.genesis.service.clone();
-        let new_service = pbft_built_in::constructor(&parameters.name)
-            .map_err(|error| Failure::new(ExitCode::Configuration, "Replica", error))?;
-        run_with(home, || new_service(&parameters), outbound, stop)
+        let config = home.service()?;
+        try_run_with(home, || pbft_built_in::service(&parameters, &config), outbound, stop)
             .await
             .map_err(|error| Failure::new(error.exit_code(), "Replica", error))
     }

@@ -3,6 +3,11 @@
 {{- $env := deepCopy ($replica.env | default dict) }}
 {{- if $replica.tcpPort }}{{ $_ := set $env "PBFT_CONFIG_TCP__LISTEN" "0.0.0.0:7443" }}{{ end }}
 {{- if $replica.clientTcpPort }}{{ $_ := set $env "PBFT_CONFIG_TCP__LISTEN_CLIENTS" "0.0.0.0:7444" }}{{ end }}
+{{- with $replica.program.command }}
+{{- $_ := required "replica.program.command needs images.pbftd: an image that holds pbftd and the program" $.Values.images.pbftd }}
+{{- $_ := set $env "PBFT_CONFIG_SERVICE__COMMAND" . }}
+{{- $_ := set $env "PBFT_CONFIG_SERVICE__DIRECTORY" $replica.program.directory }}
+{{- end }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -10,7 +10,7 @@ use pbft_command::client_home::local_chain;
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, FormatOption, escape_path, print_text, print_warning};
 use pbft_command::signing_key::SigningKey;
-use pbft_files::parent_directory;
+use pbft_files::{ServiceConfig, parent_directory};
 use pbft_message::Chain;
 use pbft_process::ExitCode;
 use serde::Serialize;
@@ -35,6 +35,10 @@ pub struct Adopt {
     /// The words that the other organisations have confirmed. The command then asks nothing.
     #[arg(long)]
     words: Option<String>,
+    /// The command with which your replica starts the service's program, in the current directory. It is started once now, and
+    /// written only to your replica's config.toml.
+    #[arg(long, value_name = "COMMAND")]
+    service: Option<String>,
     #[command(flatten)]
     output: FormatOption,
 }
@@ -56,7 +60,10 @@ impl Adopt {
     fn adopt(&self) -> Result<Output, Failure> {
         let file = ClusterFile::read(&self.file)?;
         let homes = homes_in(&self.directory)?;
-        let adoptions = homes.iter().map(|home| self.check(home, &file)).collect::<Result<Vec<_>, _>>()?;
+        let mut adoptions = homes.iter().map(|home| self.check(home, &file)).collect::<Result<Vec<_>, _>>()?;
+        if let Some(program) = self.program(&file)? {
+            adoptions.iter_mut().for_each(|adoption| adoption.set_program(&program));
+        }
         let mut shown = summary::Output::of(&file);
         shown.summary.warnings.extend(owner_warnings(&file, &adoptions));
         if self.output.format == Format::Table {
@@ -65,6 +72,20 @@ impl Adopt {
         self.confirm(&shown.summary)?;
         adoptions.iter().try_for_each(Adoption::write)?;
         Ok(Output { shown, homes })
+    }
+
+    /// The program that `--service` names, if it runs the cluster's service.
+    fn program(&self, file: &ClusterFile) -> Result<Option<ServiceConfig>, Failure> {
+        let Some(text) = &self.service else { return Ok(None) };
+        let (choice, wanted) = (pbft_built_in::choose(text)?, &file.genesis().service);
+        if choice.parameters.name != wanted.name {
+            let message = format!("--service runs the service {:?}, but the cluster has {:?}", choice.parameters.name, wanted.name);
+            return Err(Failure::configuration(message));
+        }
+        if choice.parameters.program && !wanted.program {
+            return Err(pbft_built_in::ServiceError::NotAProgram(wanted.name.clone()).into());
+        }
+        Ok(wanted.program.then_some(choice.config))
     }
 
     fn check<'a>(&self, home: &'a Path, file: &'a ClusterFile) -> Result<Adoption<'a>, Failure> {

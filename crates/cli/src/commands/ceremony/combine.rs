@@ -11,6 +11,7 @@ use pbft_command::output::{FormatOption, escape_path, print_text};
 use pbft_files::decode_text;
 use pbft_options::{ServiceArguments, profile_parser};
 use pbft_process::ExitCode;
+use pbft_services::kv;
 use std::path::{Path, PathBuf};
 
 /// Combine the organisations' cards into a cluster file, which each of them then adopts.
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft ceremony combine *.card --name registry\
+        \n  pbft ceremony combine *.card --name bank --service 'python3 ledger.py'\
         \n  pbft ceremony combine epsilon.card --join alpha/client")]
 pub struct Combine {
     /// The files that `pbft ceremony card` wrote.
@@ -27,6 +29,7 @@ pub struct Combine {
     /// Add the cards to the running cluster of this client's or operator's home. Its operators must still admit the new keys.
     #[arg(long, value_name = "HOME")]
     #[arg(conflicts_with_all = ["name", "accounts", "founder_accounts", "open", "test_network", "quota_bytes", "protocol_version"])]
+    #[arg(conflicts_with = "service")]
     join: Option<PathBuf>,
     /// The cluster's name.
     #[arg(long, default_value = "cluster", value_parser = parse_name)]
@@ -47,6 +50,9 @@ pub struct Combine {
     /// Found a cluster for trials, in which `pbft byzantine` may run.
     #[arg(long)]
     test_network: bool,
+    #[arg(long, value_name = "NAME|COMMAND", default_value = kv::NAME)]
+    #[arg(help = format!("{} The file gets only the service's name", pbft_built_in::choice_help()))]
+    service: String,
     #[command(flatten)]
     service_options: ServiceArguments,
     /// The file to write. It replaces only another cluster file.
@@ -74,27 +80,34 @@ impl Combine {
                 cards.add_to(&mut file);
                 file
             }
-            None => cards.found(self.founding())?,
+            None => cards.found(self.founding()?)?,
         };
         file.write(&self.output)?;
         Ok(file)
     }
 
-    fn founding(&self) -> Founding {
-        let access = if self.open {
+    fn founding(&self) -> Result<Founding, Failure> {
+        let service = pbft_built_in::choose(&self.service)?.parameters;
+        let is_store = service.name == kv::NAME;
+        if !is_store && (self.accounts || self.founder_accounts) {
+            let message = format!("accounts apply only to the key-value store (kv), not to {:?}", service.name);
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
+        let access = if self.open || !is_store {
             Access::Open
         } else if self.accounts && !self.founder_accounts {
             Access::Accounts
         } else {
             Access::FounderAccounts
         };
-        Founding {
+        Ok(Founding {
             name: self.name.clone(),
             profile: self.profile.unwrap_or(Profile::Wan),
+            service,
             access,
             test_network: self.test_network,
             service_options: self.service_options.into(),
-        }
+        })
     }
 }
 

@@ -15,9 +15,25 @@ pub(crate) enum Action {
 #[derive(Deserialize)]
 #[serde(tag = "action", rename_all = "lowercase")]
 pub(crate) enum RequestAction {
-    Put { key: String, value: String },
-    Get { key: String },
-    Load { on: bool },
+    Put {
+        key: String,
+        value: String,
+    },
+    Get {
+        key: String,
+    },
+    Call {
+        operation: String,
+    },
+    Read {
+        operation: String,
+    },
+    /// The load repeats `operation`, unless the service is the store.
+    Load {
+        on: bool,
+        #[serde(default)]
+        operation: String,
+    },
 }
 
 /// An action on processes, links or members. The ids are those of the current epoch.
@@ -69,14 +85,14 @@ impl<'de> Deserialize<'de> for Action {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(deserializer)?;
         match value.get("action").and_then(Value::as_str) {
-            Some("put" | "get" | "load") => serde_json::from_value(value).map(Self::Request),
+            Some("put" | "get" | "call" | "read" | "load") => serde_json::from_value(value).map(Self::Request),
             _ => serde_json::from_value(value).map(Self::Cluster),
         }
         .map_err(D::Error::custom)
     }
 }
 
-/// The result of an action. Only `put` and `get` have more than a text.
+/// The result of an action. Only requests have more than a text.
 #[derive(Serialize)]
 pub(crate) struct Outcome {
     pub(crate) text: String,

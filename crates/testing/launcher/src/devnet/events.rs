@@ -1,5 +1,6 @@
 //! The events of `pbft devnet`. With `-o json`, each is printed as one line.
 
+use crate::hints::sample_calls;
 use pbft_byzantine::Lie;
 use pbft_localnet::{Cluster, ClusterStatus};
 use pbft_message::{EvidenceKind, Genesis, ReplicaId, ReplicaReport};
@@ -150,8 +151,7 @@ pub fn status(
 pub fn client_commands(cluster: &Cluster) -> Vec<String> {
     let program = std::env::current_exe().map_or_else(|_| "pbft".to_owned(), |path| quoted(&path));
     let home = cluster.client_homes.first().map(|home| quoted(&absolute(home))).unwrap_or_default();
-    let command = |verb: &str, rest: &str| format!("{program} {verb} --home {home}{rest}");
-    vec![command("put", " colour blue"), command("get", " colour"), command("status", "")]
+    sample_calls(&program, &home, pbft_services::kv::is_store(&cluster.genesis))
 }
 
 fn absolute(path: &Path) -> PathBuf {

@@ -26,6 +26,7 @@ use pbft_live_view::server::Server;
 use pbft_localnet::{Cluster, Link};
 use pbft_message::{Chain, ReplicaId};
 use pbft_process::{ExitCode, escape};
+use pbft_services::kv;
 use pbft_testnet::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
 use ports::consecutive_ports;
 use std::cell::RefCell;
@@ -70,7 +71,8 @@ impl Devnet {
         let proxies = addresses.split_off(replicas as usize);
         let links = link.map(|link| self.start_links(&addresses, &proxies, link)).transpose()?;
         let tuning = self.profile.unwrap_or_default().tuning();
-        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), pbft_services::kv::NAME, None, tuning)
+        let service = self.service.as_deref().unwrap_or(kv::NAME);
+        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), service, None, tuning)
     }
 
     fn run_in(&self, home: &Path) -> Result<ExitCode, Failure> {
@@ -171,13 +173,17 @@ fn print_introduction(
     for command in events::client_commands(cluster) {
         print_text(&format!("  {}", escape(&command)));
     }
-    if let Some(url) = etcd {
+    let is_store = kv::is_store(genesis);
+    if let Some(url) = etcd.filter(|_| !is_store) {
+        print_text(&format!("\nThe gateway takes calls at {url}/v1/call"));
+    }
+    if let Some(url) = etcd.filter(|_| is_store) {
         print_text(&format!("\nThe etcd API is at {url}:"));
         for command in ["put colour blue", "get colour", "watch colour"] {
             print_text(&format!("  etcdctl --endpoints {url} {command}"));
         }
     }
-    if let Some(url) = socket {
+    if let Some(url) = socket.filter(|_| is_store) {
         print_text(&format!("To read sealed values, use --endpoints {}", escape(url)));
     }
     if let Some(url) = web {

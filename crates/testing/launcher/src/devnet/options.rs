@@ -38,6 +38,8 @@ pub struct Devnet {
     #[arg(help = format!("Number of clients to create keys and a home for. [default: {CLIENTS}]"))]
     #[arg(long, value_name = "C", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(super) clients: Option<u32>,
+    #[arg(long, value_name = "NAME|COMMAND", help = format!("{} [default: kv]", pbft_built_in::choice_help()))]
+    pub(super) service: Option<String>,
     /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     pub(super) byzantine: Vec<(ReplicaId, Lie)>,
@@ -82,6 +84,7 @@ fn after_help() -> String {
     let examples = "Examples:\n  pbft devnet\n  pbft devnet --web\n  pbft devnet --replicas 7 --byzantine 0=equivocate --byzantine 3=mute\n  \
                     pbft devnet --home net --base-port 9000 -o json\n  \
                     pbft devnet lie 0 equivocate\n  \
+                    pbft devnet --service 'python3 ledger.py' --byzantine 0=equivocate\n  \
                     pbft devnet --etcd --byzantine 0=equivocate\n  \
                     pbft devnet --profile wan --latency 150ms --loss 0.5 --bandwidth 100Mbit\n\n\
                     Emulated links use N more UDP ports, after those of the replicas. --web needs them to cut links.\n\n\

@@ -40,6 +40,17 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
             return Err(refuse(format!("made with {option} {found}: omit {option} to restart it, or choose another directory")));
         }
     }
+    if let Some(wanted) = &options.service
+        && let Some(home) = loaded.first()
+    {
+        let command = home.service()?.command;
+        let found = command.as_ref().map_or_else(|| genesis.service.name.clone(), ToString::to_string);
+        let is_same = command.map_or(*wanted == found, |command| wanted.parse() == Ok(command));
+        if !is_same {
+            let advice = "omit --service to restart it, edit [service] in each replica's config.toml, or choose another directory";
+            return Err(refuse(format!("made with --service {found:?}: {advice}")));
+        }
+    }
     if let Some(tuning) = options.profile.map(Profile::tuning)
         && !loaded.iter().all(|home| home.config.timing == tuning.timing && home.network().ok() == Some(tuning.network))
     {

@@ -5,7 +5,7 @@ use pbft_crypto::Digest;
 use pbft_live_view::shorten;
 use pbft_live_view::summary::{Kind, Summary, signature_hex};
 use pbft_message::{
-    Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, codec,
+    Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, call, codec,
 };
 use pbft_services::kv::{
     Action, ActionResult, Command, KvResult, Operation, Put, Range, RangeEnd, Response, ResponseBody, Step, StepResult,
@@ -86,7 +86,8 @@ pub(crate) fn describe_operation(bytes: &[u8]) -> String {
         Ok(Operation::Step(Step::Put { key, value })) => format!("put {} = {}", text(&key), text(&value)),
         Ok(Operation::Step(Step::Get { key })) => format!("get {}", text(&key)),
         Ok(Operation::Step(Step::Delete { key })) => format!("delete {}", text(&key)),
-        _ => format!("an operation of {} bytes", bytes.len()),
+        _ => plain_text(call::as_read_only(bytes).unwrap_or(bytes))
+            .unwrap_or_else(|| format!("an operation of {} bytes", bytes.len())),
     }
 }
 
@@ -115,8 +116,15 @@ fn describe_result(bytes: &[u8]) -> String {
         Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) => format!("value {}", text(&entry.value)),
         Ok(KvResult::Step(StepResult::Get { entry: None, .. })) => "no such key".to_owned(),
         _ if bytes == ClusterOperation::DONE => "done".to_owned(),
-        _ => format!("a result of {} bytes", bytes.len()),
+        _ if let Some(reason) = call::refusal_text(bytes) => format!("refused: {}", text(reason.as_bytes())),
+        _ => plain_text(bytes).unwrap_or_else(|| format!("a result of {} bytes", bytes.len())),
     }
+}
+
+/// A program's operation or result, if it is one line of text.
+fn plain_text(bytes: &[u8]) -> Option<String> {
+    let line = str::from_utf8(bytes).ok()?;
+    (!line.is_empty() && !line.contains(char::is_control)).then(|| text(bytes))
 }
 
 fn text(bytes: &[u8]) -> String {

@@ -26,6 +26,12 @@ export async function control(command) {
   return (await call("api/control", options)).json();
 }
 
+/**
+ * Whether the service takes puts and gets. Any other takes calls.
+ * @param {{service: string}} state
+ */
+export const hasStore = ({ service }) => service === "kv";
+
 /** @param {string} id @returns {Promise<Blob>} */
 export const fetchEvidence = async (id) => (await call(`api/evidence/${encodeURIComponent(id)}`, { headers })).blob();
 

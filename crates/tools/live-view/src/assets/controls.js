@@ -1,6 +1,6 @@
 // The devnet's controls: requests, load, faults and membership.
 
-import { control } from "./api.js";
+import { control, hasStore } from "./api.js";
 import { byId, html, onClick, renderList, setAttributes, setEnabled, setOptions, setText } from "./dom.js";
 import { capitalize } from "./format.js";
 
@@ -18,10 +18,14 @@ export class Controls {
     this.#onCommand = onCommand;
     byId("request").addEventListener("submit", (/** @type {Event} */ event) => {
       event.preventDefault();
-      this.#run({ action: "put", key: byId("key").value, value: byId("value").value });
+      if (hasStore(this.#state)) this.#run({ action: "put", key: byId("key").value, value: byId("value").value });
+      else this.#run({ action: "call", operation: byId("operation").value });
     });
-    onClick("get", () => byId("key").reportValidity() && this.#run({ action: "get", key: byId("key").value }));
-    onClick("load", () => this.#run({ action: "load", on: !this.#state.load }));
+    onClick("get", () => {
+      if (!hasStore(this.#state)) this.#run({ action: "read", operation: byId("operation").value });
+      else if (byId("key").reportValidity()) this.#run({ action: "get", key: byId("key").value });
+    });
+    onClick("load", () => this.#run({ action: "load", on: !this.#state.load, operation: byId("operation").value }));
     for (const action of ["reset", "add"]) onClick(action, () => this.#run({ action }));
     for (const action of ["kill", "restart", "isolate", "replace"]) {
       onClick(action, () => this.#run({ action, replica: this.#target.id }));
@@ -49,6 +53,10 @@ export class Controls {
     const { replicas, strategies, busy } = state;
     const previous = this.#state;
     this.#state = state;
+    byId("store-fields").hidden = !hasStore(state);
+    byId("call-fields").hidden = hasStore(state);
+    setText(byId("put"), hasStore(state) ? "Put" : "Call");
+    setText(byId("get"), hasStore(state) ? "Get" : "Read");
     setOptions(byId("target"), replicas.map(({ id, role }) => [id, `Replica ${id}${role === "primary" ? " (primary)" : ""}`]));
     setOptions(byId("strategy"), strategies.map(({ name }) => [name, name]));
     if (!previous && strategies.some(({ name }) => name === "equivocate")) byId("strategy").value = "equivocate";

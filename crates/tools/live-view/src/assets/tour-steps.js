@@ -1,5 +1,6 @@
 // The steps of the guided tour. Each acts on the real cluster, waits for the effect and returns its explanation.
 
+import { hasStore } from "./api.js";
 import { plural } from "./format.js";
 import { isUnanimous, skipsCommit } from "./quorums.js";
 import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
@@ -40,11 +41,19 @@ async function heal(tour) {
 }
 
 /**
+ * Sends the tour's request. Another service than the store will probably refuse it, but only after the replicas have ordered it.
+ * @param {Context} tour @param {string} value
+ */
+function send(tour, value) {
+  return tour.control(hasStore(tour.state()) ? { action: "put", key: "tour", value } : { action: "call", operation: `tour ${value}` });
+}
+
+/**
  * Writes the tour's key and returns the round that answered.
  * @param {Context} tour @param {string} value
  */
 async function put(tour, value) {
-  const { sequence } = await tour.control({ action: "put", key: "tour", value });
+  const { sequence } = await send(tour, value);
   return tour.recorded("the request's messages", (round) => round.sequence === sequence && messagesOf(round, "reply").length > 0);
 }
 
@@ -172,7 +181,7 @@ export const STEPS = [
       const victims = replicas.filter((replica) => replica.id !== primary.id).slice(quorum - 2);
       for (const { id } of victims) await tour.control({ action: "kill", replica: id });
       const sent = tour.state().time;
-      const answered = tour.control({ action: "put", key: "tour", value: "too many faults" }).then(() => true, () => false);
+      const answered = send(tour, "too many faults").then(() => true, () => false);
       tour.play(await tour.recorded("the proposal", (round) => round.time > sent && proposedDigests(round).length > 0));
       if (await answered) throw new Error("The request succeeded, so a replica must have been restarted meanwhile.");
       return `With ${plural(victims.length, "replica")} dead, the prepares stop at ${quorum - 1} of ${quorum} and the ` +

@@ -29,6 +29,7 @@
  * @property {number} time
  * @property {"devnet" | "cluster"} mode
  * @property {string} name
+ * @property {string} service
  * @property {number} protocol_version
  * @property {number} epoch
  * @property {number} f

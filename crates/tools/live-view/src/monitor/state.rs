@@ -70,6 +70,7 @@ pub fn line(
         "time": now(),
         "mode": if local.is_some() { "devnet" } else { "cluster" },
         "name": members.display_name(),
+        "service": members.service.name,
         "protocol_version": members.protocol_version(),
         "epoch": chain.epoch(),
         "f": f,

@@ -1,0 +1,196 @@
+//! Tests that each launcher starts a program, and that a bad program costs only its replica.
+
+use super::{ledger, ledger_network, python};
+use crate::harness::{
+    Network, Shell, assert_contains, assert_error, command, consecutive_ports, eventually, path, pbft, pbft_json,
+};
+use pbft_client::Client;
+use pbft_localnet::{Process, Signal};
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+const HELLO: &str = r#"{"hello": {"protocol": 1, "service": "ledger", "version": 1}}"#;
+
+#[track_caller]
+fn call(client: &Path, operation: &str) -> String {
+    let outcome = pbft(&["call", "--home", path(client), "--timeout", "60s", operation]);
+    assert_eq!(outcome.code, 0, "{outcome:?}");
+    outcome.text().trim_end().to_owned()
+}
+
+/// Replaces the `[service]` table of replica 3, and restarts that replica.
+fn restart_with(network: &mut Network, command: Option<&[&str]>) {
+    let file = network.home(3).join("config.toml");
+    let mut config: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+    config.remove("service");
+    if let Some(command) = command {
+        let service = toml::Table::from_iter([("command".to_owned(), command.to_vec().into())]);
+        config.insert("service".to_owned(), service.into());
+    }
+    fs::write(file, config.to_string()).unwrap();
+    network.restart(3);
+}
+
+/// Waits until replica 3 has stopped, and returns its exit code and its message.
+fn last_message(network: &mut Network) -> (Option<i32>, String) {
+    let (code, log) = network.wait_for_exit(3);
+    (code, log.lines().rfind(|line| line.starts_with("pbft: ")).expect(&log).to_owned())
+}
+
+#[test]
+fn a_devnet_runs_a_program_beside_a_liar_and_restarts_from_its_folder() {
+    let folder = tempfile::tempdir().unwrap();
+    let (home, ledger) = (folder.path().join("net"), ledger());
+    let base_port = consecutive_ports(4)[0].port().to_string();
+    let devnet = ["devnet", "--home", path(&home), "--base-port", &base_port];
+    let first = (&["--service", &ledger, "--byzantine", "3=wrong-replier"][..], &[("open", "1000"), ("pay bob 5", "paid")][..]);
+    let second = (&[][..], &[("balance bob", "5")][..]);
+    for (run, (options, calls)) in [first, second].into_iter().enumerate() {
+        let mut process = Process::spawn(command().args(devnet).args(options), folder.path().join(format!("{run}.log"))).unwrap();
+        eventually("the devnet to be ready", || {
+            assert_eq!(process.exit_status(), None, "{}", process.log());
+            process.log().contains("Ctrl-C").then_some(())
+        });
+        assert_contains(process.log(), &format!(" call --home {} OPERATION\n", path(&home.join("client-0"))));
+        for (operation, result) in calls {
+            assert_eq!(call(&home.join("client-0"), operation), *result);
+        }
+        process.signal(Signal::TERM).unwrap();
+        assert!(process.wait().unwrap().success());
+    }
+    assert_error(pbft_json(&[&devnet[..], &["--service", "kv"]].concat()), 6, "Exists");
+}
+
+#[test]
+fn a_testnet_is_not_created_for_an_unusable_program_or_with_a_quota() {
+    let folder = tempfile::tempdir().unwrap();
+    let output = folder.path().join("net");
+    let named_kv = format!("sh -c 'echo \"$0\"; read line' '{}'", HELLO.replace("ledger", "kv"));
+    for (options, code, message) in [
+        (&["--service", "kvv"][..], 3, "the built-in services are kv and null, so --service `kvv` was run as a program: "),
+        (&["--service", "sh 'x"], 2, "--service: the command has an unclosed quotation mark"),
+        (&["--service", &named_kv], 3, "the program calls its service \"kv\", which is the name of a built-in one"),
+        (&["--service", &ledger(), "--quota", "1GiB"], 2, "set the quota of a program with pbft change quota"),
+    ] {
+        let outcome = pbft(&[&["testnet", "--replicas", "4", "--output", path(&output)], options].concat());
+        assert_contains(&outcome.stderr, message);
+        assert_eq!((outcome.code, output.exists()), (code, false));
+    }
+}
+
+#[test]
+fn the_ceremony_writes_the_command_only_into_the_local_replicas_home() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    shell.write("ledger", format!("#!/bin/sh\nexec {}\n", ledger()));
+    shell.script("chmod +x ledger");
+    for name in ["a", "b", "c", "d"] {
+        shell.succeed(&format!("ceremony card {name} --address {name}.example.org:7100"));
+    }
+    let combine = "ceremony combine a/a.card b/b.card c/c.card d/d.card --service ./ledger";
+    shell.fail(&format!("{combine} --accounts"), 2, "Usage");
+    let summary = shell.succeed(combine);
+    assert_eq!(summary["description"][2], "Its service is the program \"ledger\", which decides what each client may do.");
+    assert_eq!(summary["warnings"], serde_json::json!([]));
+    let adopt = format!("ceremony adopt cluster.toml a --words {}", summary["words"].as_str().unwrap().replace(' ', "-"));
+    let warning = "a/replica needs the command of the service's program: give --service COMMAND, or set command under [service] in \
+                   its config.toml";
+    assert_eq!(shell.succeed(&adopt)["warnings"], serde_json::json!([warning]));
+    shell.fail(&format!("{adopt} --service null"), 3, "Configuration");
+    assert_eq!(shell.succeed(&format!("{adopt} --service ./ledger"))["warnings"], serde_json::json!([]));
+    assert_eq!(shell.script("grep -rlF ./ledger a cluster.toml"), "a/replica/config.toml");
+}
+
+#[test]
+fn a_program_that_does_not_start_costs_only_its_replica() {
+    let mut network = ledger_network(None);
+    let other = format!("echo '{}'; read line", HELLO.replace("ledger", "auction"));
+    for (command, cause) in [
+        (None, "the service \"ledger\" is a program: set its command"),
+        (Some(&["./missing"][..]), "127"),
+        (Some(&["sh", "-c", "echo rubbish | tr a-z A-Z; read line"]), "RUBBISH"),
+        (Some(&["sh", "-c", &other]), "the program is the service \"auction\", but the genesis names \"ledger\""),
+    ] {
+        restart_with(&mut network, command);
+        let (code, message) = last_message(&mut network);
+        assert_contains(message, cause);
+        assert_eq!(code, Some(3));
+    }
+    assert_eq!(call(&network.client(), "open"), "1000");
+}
+
+#[test]
+fn a_program_that_crashes_or_prints_rubbish_costs_only_its_replica() {
+    let mut network = ledger_network(None);
+    for (failure, cause) in [("exit 42", "42"), ("echo RUBBISH; read line", "RUBBISH")] {
+        fs::write(network.home(3).join("bad.sh"), format!("echo '{HELLO}'; read line; {failure}")).unwrap();
+        restart_with(&mut network, Some(&["sh", "bad.sh"]));
+        assert_eq!(call(&network.client(), "open"), "1000");
+        let (code, message) = last_message(&mut network);
+        assert_contains(message, cause);
+        assert_eq!(code, Some(6));
+    }
+    restart_with(&mut network, Some(&["sh", "-c", &format!("exec {}", ledger())]));
+    network.kill(2);
+    assert_eq!(call(&network.client(), "pay bob 5"), "paid");
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
+fn a_program_sees_no_secret_variable_or_descriptor_and_ends_with_its_replica() {
+    const SCRIPT: &str = r#"
+import json, os
+from pbft import serve
+open_files = [fd for fd in range(1024) if os.path.exists(f"/proc/self/fd/{fd}")]
+with open("seen.new", "w") as file:
+    json.dump({"pid": os.getpid(), "files": open_files, "variables": list(os.environ)}, file)
+os.rename("seen.new", "seen.json")
+serve("ledger", lambda state, call: "")
+"#;
+    let secrets = ["SSH_AUTH_SOCK", "CREDENTIALS_DIRECTORY", "PBFT_HOME"];
+    let mut network = ledger_network(None);
+    let (script, seen) = (network.folder().join("report.py"), network.folder().join("seen.json"));
+    fs::write(&script, SCRIPT).unwrap();
+    let shell = network.shell().with("PBFT_CONFIG_SERVICE__COMMAND", python(&script));
+    let shell = shell.with("PBFT_CONFIG_SERVICE__DIRECTORY", network.folder());
+    let shell = secrets.iter().fold(shell, |shell, name| shell.with(name, network.folder().join("unused")));
+    network.restart_in(&shell, 3);
+    let seen: serde_json::Value = serde_json::from_slice(&eventually("the program to start", || fs::read(&seen).ok())).unwrap();
+    assert_eq!(seen["files"], serde_json::json!([0, 1, 2]));
+    let variables = seen["variables"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
+    let leaked: Vec<&str> = variables.filter(|name| secrets.contains(name) || name.starts_with("PBFT_")).collect();
+    assert_eq!(leaked, [""; 0]);
+    network.kill(3);
+    // A zombie has no command line, and may wait long for its new parent.
+    let command_line = format!("/proc/{}/cmdline", seen["pid"]);
+    eventually("the program to end", || fs::read(&command_line).unwrap_or_default().is_empty().then_some(()));
+}
+
+#[test]
+fn killing_everything_loses_no_accepted_call_and_runs_none_twice() {
+    const PAYMENTS: usize = 200;
+    let mut network = ledger_network(None);
+    assert_eq!(call(&network.client(), "open"), "1000");
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = runtime.block_on(async { Client::open(network.client()).unwrap() });
+    let (accepted, results) = std::sync::mpsc::channel();
+    for _ in 0..4 {
+        let (client, accepted) = (client.clone(), accepted.clone());
+        runtime.spawn(async move {
+            for _ in 0..PAYMENTS / 4 {
+                let paid = client.request_with_timeout(vec![b"pay bob 1".to_vec()], Duration::from_secs(60)).await;
+                accepted.send(paid.unwrap().results[0].to_vec()).unwrap();
+            }
+        });
+    }
+    drop(accepted);
+    // The client repeats the requests that are in flight during the crash.
+    let mut paid: Vec<Vec<u8>> = results.iter().take(PAYMENTS / 4).collect();
+    network.kill_all();
+    network.restart_all();
+    paid.extend(results);
+    assert_eq!(paid, vec![b"paid".to_vec(); PAYMENTS]);
+    let balances = ["balance bob", "balance", "total"].map(|operation| call(&network.client(), operation));
+    assert_eq!(balances, ["200", "800", "1000"]);
+}
