@@ -141,7 +141,7 @@ fn every_rule_has_one_section_in_the_specification() {
     let headings = pages.iter().flat_map(|page| page.lines()).filter(|line| line.starts_with('#'));
     let mut rules: Vec<u32> = headings.filter_map(|line| line.split(' ').nth(1)?.strip_prefix('R')?.parse().ok()).collect();
     rules.sort_unstable();
-    assert_eq!(rules, Vec::from_iter(1..=39));
+    assert_eq!(rules, Vec::from_iter(1..=40));
 }
 
 #[test]

@@ -123,10 +123,10 @@ fn r22_a_recovery_reports_the_ended_epoch_whose_replay_differs_from_its_hand_off
     assert_eq!(diverged(journal_with(repair)), None, "a replica under repair replays nothing");
 }
 
-/// A service that could not read its state, which therefore differs from the certified one.
-struct Unreadable;
+/// A service that has failed, and whose state therefore differs from the certified one.
+struct Failed(StorageError);
 
-impl Service for Unreadable {
+impl Service for Failed {
     capabilities!(OnDisk);
 
     fn execute(&mut self, _: &Context, _: &[u8]) -> Vec<u8> {
@@ -142,7 +142,7 @@ impl Service for Unreadable {
     }
 }
 
-impl OnDisk for Unreadable {
+impl OnDisk for Failed {
     fn attach_storage(&mut self, _: Arc<dyn ChunkStore>) {}
 
     fn restore_stored(&mut self, _: Vec<Chunk>) -> Result<(), RestoreError> {
@@ -150,7 +150,7 @@ impl OnDisk for Unreadable {
     }
 
     fn storage_failure(&self) -> Option<StorageError> {
-        Some(StorageError::Unreadable("a bad sector".to_owned()))
+        Some(self.0.clone())
     }
 }
 
@@ -159,9 +159,21 @@ fn r22_a_recovery_reports_an_unreadable_state_as_a_storage_failure_and_not_as_di
     let quorum = (1..4).map(|id: u8| (ReplicaId(id.into()), key(id)));
     let end = hand_off(authenticator().chain().head(), Amendment::Quota { bytes: 1 << 20 }, CHECKPOINT, &key(210), quorum);
     let disk = journal_with([Record::HandOff(Box::new(end))]);
-    let outcome = recovered(&disk, key(0), Unreadable).map(|recovered| recovered.diverged);
+    let unreadable = Failed(StorageError::Unreadable("a bad sector".to_owned()));
+    let outcome = recovered(&disk, key(0), unreadable).map(|recovered| recovered.diverged);
     let Err(RecoveryError::Snapshot(SnapshotError::Disk(failure))) = outcome else { panic!("{outcome:?}") };
     assert_eq!(failure.to_string(), "cannot use the state: cannot read the stored state: a bad sector");
+}
+
+#[test]
+fn r40_a_recovery_does_not_blame_the_disk_for_a_failed_service() {
+    let quorum = (1..4).map(|id: u8| (ReplicaId(id.into()), key(id)));
+    let end = hand_off(authenticator().chain().head(), Amendment::Quota { bytes: 1 << 20 }, CHECKPOINT, &key(210), quorum);
+    let disk = journal_with([Record::HandOff(Box::new(end))]);
+    let crashed = Failed(StorageError::Service("the program ended".to_owned()));
+    let outcome = recovered(&disk, key(0), crashed).map(|recovered| recovered.diverged);
+    let Err(RecoveryError::Service(cause)) = outcome else { panic!("{outcome:?}") };
+    assert_eq!(cause, "the program ended");
 }
 
 #[test]
