@@ -18,7 +18,7 @@ use pbft_command::output::{self, Format, FormatOption, print_text};
 use pbft_command::usage;
 use pbft_process::{ExitCode, parse_command_line};
 use pbft_simulator::{
-    Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_store, run_twins,
+    Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_program, run_store, run_twins,
     search_delay,
 };
 use progress::SeedProgress;
@@ -80,6 +80,11 @@ struct Sim {
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     accounts: Option<u64>,
+    /// Run this many seeds in which the replicas run a service program, a ledger, instead of the store, starting at --seed-start.
+    #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership", "store", "accounts", "delay"])]
+    #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
+    #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
+    program: Option<u64>,
     /// Run this many searches for the schedule with which liars delay clients the most, starting at --seed-start. A search fails if it
     /// exceeds the protocol's bound. Its seed selects 4 or 7 replicas, the profile, and whether to delay a request, a queue or a
     /// read, or to replace correct primaries, with liars or by clients alone. 26 seeds cover all combinations, and each takes up to
@@ -128,6 +133,7 @@ fn after_help() -> String {
         \n  pbft-sim --twins 20000\
         \n  pbft-sim --membership 1000\
         \n  pbft-sim --store 300\
+        \n  pbft-sim --program 300\
         \n  pbft-sim --delay 5\
         \n  pbft-sim --seed 7 --trace seed-7.txt\
         \n  pbft-sim --seeds 1000 --replicas 4 --byzantine equivocate,intermittent:mute --faults crash,partition -o json\
@@ -189,6 +195,7 @@ impl Sim {
             .or(self.membership)
             .or(self.store)
             .or(self.accounts)
+            .or(self.program)
             .or(self.delay)
             .or(self.seeds);
         let extent = Extent {
@@ -222,6 +229,7 @@ impl Sim {
             None if self.membership.is_some() => run_membership(seed, keep_trace),
             None if self.store.is_some() => run_store(seed, keep_trace),
             None if self.accounts.is_some() => run_accounts(seed, keep_trace),
+            None if self.program.is_some() => run_program(seed, keep_trace),
             None if self.delay.is_some() => {
                 let worst = search_delay(seed, keep_trace);
                 self.searches.lock().unwrap_or_else(PoisonError::into_inner).insert(seed, Search::from(&worst));
@@ -247,6 +255,7 @@ impl Sim {
             ("membership", self.membership),
             ("store", self.store),
             ("accounts", self.accounts),
+            ("program", self.program),
             ("delay", self.delay),
         ];
         if let Some((kind, _)) = kinds.into_iter().find(|(_, count)| count.is_some()) {
@@ -284,6 +293,7 @@ mod tests {
         assert_eq!(replayed("--twins 100"), "pbft-sim --twins 1 --seed-start 7");
         assert_eq!(replayed("--membership 100"), "pbft-sim --membership 1 --seed-start 7");
         assert_eq!(replayed("--store 100"), "pbft-sim --store 1 --seed-start 7");
+        assert_eq!(replayed("--program 100"), "pbft-sim --program 1 --seed-start 7");
         assert_eq!(replayed("--delay 20"), "pbft-sim --delay 1 --seed-start 7");
         let options = "--replicas 4 --byzantine mute,intermittent:censor --faults none --requests 50";
         assert_eq!(replayed(options), format!("pbft-sim --seed 7 {options}"));

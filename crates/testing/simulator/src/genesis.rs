@@ -1,6 +1,7 @@
 //! The keys and the genesis of a simulated cluster.
 
 use crate::plan::{APPROVERS, Plan};
+use crate::program::ledger_parameters;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
 use pbft_services::kv::Founders;
@@ -62,6 +63,9 @@ pub fn genesis(plan: &Plan) -> Arc<Genesis> {
         operators: (plan.clients..plan.clients + plan.operators).chain(approvers).map(client_entry).collect(),
         clients: (0..plan.clients).map(client_entry).collect(),
     };
+    if plan.activities.has_program {
+        genesis.service = ledger_parameters();
+    }
     genesis.set_service_settings(plan.activities.store);
     genesis.set_protocol_version(plan.activities.protocol);
     if plan.activities.has_founders {

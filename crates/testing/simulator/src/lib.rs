@@ -4,7 +4,8 @@
 //! crashes and Byzantine behaviour. [`run()`] runs one seed and is the place to start reading: `plan` draws the configuration,
 //! `world` simulates the cluster, `clients` and `operators` use and change it, `faults` disturbs it, `checks` verifies invariants
 //! after each event, and `scenarios` tests the cluster once the faults have stopped. `twins` replaces random faults with enumerated
-//! partitions, and `delay` with an adversary that searches for the longest wait.
+//! partitions, and `delay` with an adversary that searches for the longest wait. `program` is a ledger that some runs
+//! replicate instead of the store.
 
 #![allow(
     clippy::unwrap_used,
@@ -24,6 +25,7 @@ mod genesis;
 mod operators;
 mod options;
 mod plan;
+mod program;
 mod run;
 mod scenarios;
 mod service;
@@ -36,5 +38,5 @@ pub use campaign::{Extent, Summary, run_all};
 pub use checks::{Invariant, Situation, Violation};
 pub use delay::{Delays, WorstSchedule, search_delay};
 pub use options::{Fault, Options, UnknownFault};
-pub use run::{Outcome, run, run_accounts, run_membership, run_store, run_with_situations};
+pub use run::{Outcome, run, run_accounts, run_membership, run_program, run_store, run_with_situations};
 pub use twins::run_twins;

@@ -46,6 +46,11 @@ pub fn run_accounts(seed: u64, verbose: bool) -> Outcome {
     run_catching_panics(seed, &mut draw_world(Workload::Accounts, seed, &Options::default(), verbose), run_phases)
 }
 
+/// Like [`run()`] with the default options, but the replicas run a service program, a ledger, instead of the store.
+pub fn run_program(seed: u64, verbose: bool) -> Outcome {
+    run_catching_panics(seed, &mut draw_world(Workload::Program, seed, &Options::default(), verbose), run_phases)
+}
+
 /// Like [`run()`], but also returns the rare situations that the run reached.
 pub fn run_with_situations(seed: u64, options: &Options) -> (Outcome, BTreeSet<Situation>) {
     let mut world = draw_world(Workload::Any, seed, options, false);
@@ -89,6 +94,9 @@ pub fn run_phases(world: &mut World) {
     world.salvage_with_learners();
     world.run_idle_checks_and_scenarios();
     world.expect_accurate_audit();
+    if world.plan.activities.has_program {
+        return world.salvage_some_disks();
+    }
     world.exercise_store();
     world.history.reference.store.check_compactions();
 }
@@ -174,6 +182,11 @@ mod tests {
     #[test]
     fn r22_a_retired_replica_restarts_with_new_keys() {
         expect_reached(Workload::Membership, &[0, 4], &[Situation::KeysRotated]);
+    }
+
+    #[test]
+    fn a_program_gives_the_results_of_sequential_calls_amid_faults() {
+        expect_reached(Workload::Program, &[0, 1], &[Situation::ReadAccepted, Situation::BackupRestored]);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The replicated service that simulated replicas run.
 
+use crate::program::LedgerService;
 use pbft_chunkmap::Sizes;
 use pbft_message::{SequenceNumber, ServiceParameters};
 use pbft_protocol::capabilities;
@@ -22,10 +23,12 @@ pub struct TestService {
     pub diverges_at: Option<SequenceNumber>,
 }
 
-impl TestService {
-    pub fn new(parameters: &ServiceParameters) -> Self {
-        Self { store: new_store(parameters), diverges_at: None }
+/// The service that a genesis names. From `diverges_at` on, its next operation makes an extra write.
+pub fn new_service(parameters: &ServiceParameters, diverges_at: Option<SequenceNumber>) -> Box<dyn Service> {
+    if parameters.program {
+        return Box::new(LedgerService::new(parameters, diverges_at));
     }
+    Box::new(TestService { store: new_store(parameters), diverges_at })
 }
 
 #[deny(clippy::missing_trait_methods)]

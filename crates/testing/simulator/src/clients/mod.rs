@@ -4,6 +4,7 @@ mod gateway;
 mod hostile;
 mod liar;
 mod operations;
+mod program_reads;
 mod queries;
 mod reads;
 mod receipts;
@@ -20,7 +21,7 @@ use pbft_message::{Authenticator, Blob, Genesis, Timestamp};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::session::{Coalescer, Session};
 use pbft_random::Rng;
-use queries::{AwaitedReceipt, OpenRead};
+use queries::{AwaitedReceipt, OpenProgramRead, OpenRead};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -49,6 +50,7 @@ pub struct Client {
     queued: VecDeque<Vec<(Blob, Call)>>,
     in_flight: BTreeMap<Timestamp, InFlight>,
     read: Option<OpenRead>,
+    program_read: Option<OpenProgramRead>,
     reads_sent: u64,
     pub reads_accepted: u64,
     receipt: Option<AwaitedReceipt>,
@@ -93,6 +95,7 @@ impl Client {
             queued: VecDeque::new(),
             in_flight: BTreeMap::new(),
             read: None,
+            program_read: None,
             reads_sent: 0,
             reads_accepted: 0,
             receipt: None,

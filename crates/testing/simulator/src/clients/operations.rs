@@ -3,6 +3,7 @@
 use crate::genesis::{DYNAMIC_CLIENTS, FIRST_DYNAMIC_CLIENT, client_entry, client_key};
 use crate::plan::Plan;
 use crate::plan::wide_area::LARGE_VALUE_BYTES;
+use crate::program::draw_operation;
 use crate::service::CLOCK_OPERATION;
 use pbft_message::{
     Authenticator, Blob, Blobs, ClientEntry, ClientId, ClientRole, MembershipOperation, Request, Signed, Timestamp,
@@ -15,6 +16,8 @@ pub struct Operations {
     client: u32,
     is_operator: bool,
     is_wide_area: bool,
+    has_program: bool,
+    clients: u32,
     rng: Rng,
     /// Maximum number of operations per request.
     per_request: u64,
@@ -29,6 +32,8 @@ impl Operations {
             client,
             is_operator: client >= plan.clients,
             is_wide_area: plan.is_wide_area,
+            has_program: plan.activities.has_program,
+            clients: plan.clients,
             rng,
             per_request: plan.operations,
             keys: plan.keys,
@@ -42,6 +47,7 @@ impl Operations {
         let count = self.rng.between(1, self.per_request.min(max as u64));
         let encoded = |source: &mut Self| match source.is_operator {
             true => source.membership_operation().encode(),
+            false if source.has_program => draw_operation(&mut source.rng, source.clients, source.value_bytes),
             false if source.is_wide_area => source.wide_area_operation().encode(),
             false if source.rng.percent(5) => CLOCK_OPERATION.to_vec(),
             false => source.operation().encode(),

@@ -1,6 +1,6 @@
 //! Sends unordered reads (R21), and checks that an accepted result is true and not older than anything committed before.
 
-use super::queries::OpenRead;
+use super::queries::{OpenRead, PATIENCE};
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::clients::gateway::draw_range;
@@ -10,10 +10,6 @@ use pbft_protocol::session::ReadTally;
 use pbft_services::kv::{
     Action, ActionResult, Command, Entry, KeyRange, KvResult, Operation, Range, RangeResult, Response, ResponseBody, StepResult,
 };
-use std::time::Duration;
-
-/// A client waits this long, much longer than a real one, so that late answers count too.
-const PATIENCE: Duration = Duration::from_millis(400);
 
 impl World {
     /// Sometimes starts a read, while the client has other work too.
@@ -34,6 +30,9 @@ impl World {
 
     /// Starts a read, unless the client still waits for one.
     pub fn start_read(&mut self, id: u32) {
+        if self.plan.activities.has_program {
+            return self.start_program_read(id);
+        }
         let (client, model) = (&mut self.clients[id as usize], &self.history.reference.store.model);
         if !client.is_ordinary() || client.read.as_ref().is_some_and(|read| read.deadline > self.now) {
             return;
@@ -60,6 +59,9 @@ impl World {
     }
 
     pub(super) fn on_read_answer(&mut self, id: u32, from: ReplicaId, answer: &ReadAnswer) {
+        if self.plan.activities.has_program {
+            return self.on_program_read_answer(id, from, answer);
+        }
         let (client, model) = (&mut self.clients[id as usize], &self.history.reference.store.model);
         let epoch = client.session.chain().epoch();
         let Some(read) = client.read.as_mut().filter(|read| (read.nonce, read.epoch) == (answer.nonce, epoch)) else { return };

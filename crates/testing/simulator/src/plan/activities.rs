@@ -20,12 +20,16 @@ pub enum Workload {
     Store,
     /// Hostile accounts under a changing policy.
     Accounts,
+    /// A service program instead of the store.
+    Program,
 }
 
 #[derive(Clone, Debug)]
 pub struct Activities {
     /// The store's version and quota in the genesis.
     pub store: ServiceSettings,
+    /// Whether the cluster runs the ledger instead of the store.
+    pub has_program: bool,
     /// The protocol version in the genesis.
     pub protocol: u16,
     /// The number of changes that the operators make (R22).
@@ -54,6 +58,7 @@ impl Activities {
     /// Only ordinary requests, on the newest store and protocol.
     pub const NONE: Self = Self {
         store: ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: DEFAULT_QUOTA_BYTES },
+        has_program: false,
         protocol: NEWEST_PROTOCOL,
         changes: 0,
         has_queries: false,

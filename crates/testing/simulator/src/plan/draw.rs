@@ -18,7 +18,11 @@ impl Plan {
     pub fn draw_for(workload: Workload, seed: u64, options: &Options) -> Self {
         let wide_area = matches!(workload, Workload::Any | Workload::Membership).then(|| wide_area::draw(seed, options)).flatten();
         let mut plan = wide_area.unwrap_or_else(|| Self::draw_local(seed, options));
-        add_activities(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000C), options, workload);
+        let rng = &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000C);
+        match workload {
+            Workload::Program => add_program(&mut plan, rng, options),
+            _ => add_activities(&mut plan, rng, options, workload),
+        }
         let rng = &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000E);
         favour_bad_signer(&mut plan, rng, options);
         // Accounts would displace the gateways and the old versions.
@@ -76,6 +80,22 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
             plan.limits.batch_requests = 64;
         }
     }
+}
+
+/// Replaces the store by the ledger, with reads and salvages.
+fn add_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
+    plan.activities = Activities {
+        store: ServiceSettings::default(),
+        has_program: true,
+        has_queries: true,
+        coalesces: rng.percent(40),
+        salvages: rng.percent(50),
+        ..Activities::NONE
+    };
+    // The reference model knows the roles of added clients only for the store.
+    plan.operators = 0;
+    plan.old_replicas.clear();
+    favour_wrong_replier(plan, rng, options);
 }
 
 /// Replaces the gateways by enough clients for several accounts, on the few keys that the model of their rights knows.

@@ -1,7 +1,10 @@
 //! Restores and salvages copies of the disks of correct replicas and learners, as a power failure would leave them (R14, R22).
 
 use crate::checks::{Invariant, Situation};
-use crate::service::TestService;
+use crate::program::LedgerService;
+use crate::service::{TestService, new_service};
+use pbft_protocol::service::Service;
+use std::any::Any;
 use crate::world::World;
 use crate::world::disk::SharedDisk;
 use crate::world::process::Process;
@@ -46,8 +49,8 @@ impl World {
         }
     }
 
-    fn new_service(&self) -> TestService {
-        TestService::new(&self.authenticator.genesis().service)
+    fn new_service(&self) -> Box<dyn Service> {
+        new_service(&self.authenticator.genesis().service, None)
     }
 
     fn salvage(&self, sources: &[&Process]) -> Result<(), Box<dyn Error>> {
@@ -109,11 +112,18 @@ impl World {
     }
 
     /// Compares a service with the model after `sequence`, if the model has got that far.
-    fn expect_state(&self, mut service: TestService, sequence: SequenceNumber) -> Result<(), Box<dyn Error>> {
+    fn expect_state(&self, mut service: Box<dyn Service>, sequence: SequenceNumber) -> Result<(), Box<dyn Error>> {
         let Some(revision) = self.history.reference.revision_at(sequence) else { return Ok(()) };
-        let entries = self.history.reference.store.model.entries(&KeyRange::prefix(""), revision);
-        let found = service.store.apply(&Operation::range("", RangeEnd::Last, 0), usize::MAX);
-        let is_exact = found == KvResult::Step(StepResult::Range { revision, entries, more: false });
+        let service: &mut dyn Any = &mut *service;
+        let is_exact = if let Some(ledger) = &self.history.reference.ledger {
+            let service = service.downcast_ref::<LedgerService>().ok_or("the service is not the ledger")?;
+            ledger.is_state_at(sequence, service.adapter.entries()?)
+        } else {
+            let service = service.downcast_mut::<TestService>().ok_or("the service is not the store")?;
+            let entries = self.history.reference.store.model.entries(&KeyRange::prefix(""), revision);
+            let found = service.store.apply(&Operation::range("", RangeEnd::Last, 0), usize::MAX);
+            found == KvResult::Step(StepResult::Range { revision, entries, more: false })
+        };
         if is_exact { Ok(()) } else { Err(format!("the state at {sequence} is not the model's").into()) }
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::checks::{Blame, Replay};
 use crate::plan::{Plan, ReplicaFault, TimeLie};
-use crate::service::TestService;
+use crate::service::new_service;
+use pbft_protocol::service::Service;
 use crate::world::costs::CostMeter;
 use crate::world::disk::SharedDisk;
 use crate::world::frame::Frame;
@@ -117,7 +118,7 @@ pub struct Running {
     pub blocked_on_disk: bool,
     /// Evidence that arrived while the core was suspended, with its sender. It is kept because it is sent only once (R17).
     pub deferred: Vec<(u32, Rc<Frame>)>,
-    pub execution: ExecutionStage<TestService, SharedDisk>,
+    pub execution: ExecutionStage<Box<dyn Service>, SharedDisk>,
     /// The clients that may connect.
     pub authorised: BTreeMap<ClientId, PublicKey>,
     pub commands: VecDeque<Command>,
@@ -268,7 +269,7 @@ impl Process {
             self.is_new = false;
         }
         let authenticator = self.config.authenticator.clone();
-        let service = TestService { diverges_at: self.diverges_at, ..TestService::new(&authenticator.genesis().service) };
+        let service = new_service(&authenticator.genesis().service, self.diverges_at);
         let disks = (self.disk.clone(), self.disk.clone(), self.disk.clone());
         // Recovery finds the id of the key.
         let signer = authenticator.signer(ReplicaId(0), self.secret.clone());

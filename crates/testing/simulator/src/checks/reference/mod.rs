@@ -3,6 +3,7 @@
 mod answers;
 mod clients;
 mod clock;
+mod ledger;
 mod policy;
 
 use super::invariant::Invariant;
@@ -13,6 +14,7 @@ use super::verdict::Verdict;
 use crate::service::CLOCK_OPERATION;
 use clients::Clients;
 use clock::Reports;
+use ledger::LedgerModel;
 use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, Approval, Batch, Blob, Change, ClientId, ClusterAction, ClusterOperation, Configuration, Domain, Epoch,
@@ -33,6 +35,8 @@ pub struct ReferenceModel {
     /// The domain of requests.
     pub domain: Domain,
     pub store: Oracle,
+    /// The service, if it is the ledger. The store then stays empty.
+    pub ledger: Option<LedgerModel>,
     /// The operations that submit a change which enough operators approved and for which a quorum was ready.
     pub valid_changes: BTreeMap<Blob, Change>,
     /// The calls of a correct client that each of its requests carries.
@@ -77,6 +81,7 @@ impl ReferenceModel {
             outcomes: vec![(0, store.model.revision())],
             rights: vec![store.model.access.clone()],
             store,
+            ledger: configuration.genesis().service.program.then(|| LedgerModel::new(verdict.clone())),
             valid_changes: BTreeMap::new(),
             calls: BTreeMap::new(),
             clients: Clients::new(configuration.genesis()),
@@ -137,6 +142,9 @@ impl ReferenceModel {
             self.store.begin_batch(sequence, batch.time(), time, clock);
             (0..).zip(batch.requests()).for_each(|(index, request)| self.execute_request((sequence, index), time, request));
         }
+        if let Some(ledger) = &mut self.ledger {
+            ledger.end_batch();
+        }
         self.outcomes.push((time, self.store.model.revision()));
         self.rights.push(self.store.model.access.clone());
         if let Some(change) = self.pending.take_if(|_| self.ends.last().is_some_and(|(end, _)| *end == sequence)) {
@@ -196,6 +204,9 @@ impl ReferenceModel {
         }
         if let Some(result) = self.change_policy(&context, request) {
             return vec![result];
+        }
+        if let Some(ledger) = &mut self.ledger {
+            return request.operations.each().map(|operation| ledger.execute(&context, operation).into()).collect();
         }
         let needs_several = self.store.model.access.revision > 0 && self.configuration.threshold() > 1;
         let results = request.operations.each().map(|operation| match operation {
