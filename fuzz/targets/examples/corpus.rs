@@ -6,7 +6,7 @@
 use pbft_crypto::Digest;
 use pbft_fuzz_targets::cluster::cluster;
 use pbft_fuzz_targets::epochs::chain;
-use pbft_fuzz_targets::{hand_offs, proposals, receipts};
+use pbft_fuzz_targets::{hand_offs, program_lines, proposals, receipts};
 use pbft_message::{
     Blob, Blobs, ChunkPiece, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, FetchState, Hello, Message,
     NULL_DIGEST, Outcome, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart, StateReply,
@@ -38,6 +38,7 @@ fn main() {
     write("commands", commands());
     write("gateway_framing", request_bodies());
     write("hand_offs", hand_offs::seeds());
+    write("program_lines", program_lines::seeds());
     write("proposals", proposals::seeds());
     write("receipts", receipts::seeds());
 }

@@ -29,6 +29,7 @@ pub mod gateway_framing;
 pub mod hand_offs;
 pub mod journal_damage;
 pub mod journal_forgery;
+pub mod program_lines;
 pub mod proposals;
 pub mod receipts;
 pub mod replica;
@@ -45,7 +46,7 @@ use gateway_framing::errors;
 pub type Target = (&'static str, fn(&[u8]));
 
 /// All targets.
-pub const TARGETS: [Target; 18] = [
+pub const TARGETS: [Target; 19] = [
     ("authenticate", authenticate::run),
     ("certificates", certificates::run),
     ("commands", commands::run),
@@ -56,6 +57,7 @@ pub const TARGETS: [Target; 18] = [
     ("hand_offs", hand_offs::run),
     ("journal_damage", journal_damage::run),
     ("journal_forgery", journal_forgery::run),
+    ("program_lines", program_lines::run),
     ("proposals", proposals::run),
     ("receipts", receipts::run),
     ("replica", replica::run),

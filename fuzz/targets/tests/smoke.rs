@@ -113,6 +113,11 @@ fn a_forged_hand_off_never_extends_the_chain() {
 }
 
 #[test]
+fn no_line_of_a_program_breaks_the_limits_of_its_state() {
+    smoke("program_lines", 4000);
+}
+
+#[test]
 fn an_edited_proposal_is_never_approved() {
     smoke("proposals", 1500);
 }

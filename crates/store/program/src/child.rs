@@ -167,7 +167,7 @@ impl ChildProgram {
         }
     }
 
-    fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         self.group.kill();
         // The program may have left the group.
         let _ = self.process.kill();

@@ -6,6 +6,7 @@
 //! | [`Program`] | sends and receives those lines |
 //! | [`ProgramCommand`], [`ChildProgram`] | a program in a child process: the only part that uses the operating system |
 //! | [`ProgramService`] | the adapter, which makes a [`Service`](pbft_protocol::service::Service) of a program |
+//! | [`trial`] | tests a program without a cluster |
 
 mod child;
 mod error;
@@ -19,6 +20,7 @@ mod state;
 #[cfg(test)]
 #[allow(clippy::arithmetic_side_effects)]
 mod tests;
+pub mod trial;
 
 pub use child::{ChildProgram, ProgramCommand};
 pub use error::ProgramError;

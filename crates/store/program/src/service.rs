@@ -76,6 +76,10 @@ impl ProgramService {
         self.state.entries()
     }
 
+    pub(crate) fn value(&self, key: &str) -> Result<Option<String>, StorageError> {
+        self.state.value(key)
+    }
+
     fn run_queue(&mut self, context: &Context, mut queue: &[Queued<'_>], results: &mut Results) -> Result<(), Fault> {
         while !queue.is_empty() {
             let (calls, rest) = split_message(queue);

@@ -54,6 +54,10 @@ impl State {
         self.used_bytes
     }
 
+    pub fn value(&self, key: &str) -> Result<Option<String>, Error> {
+        self.map.get(key.as_bytes())?.map(|entry| text(&entry.value()?)).transpose()
+    }
+
     /// The answer to a `get`.
     pub fn values(&self, keys: &[String]) -> Result<ToProgram, Error> {
         let mut values = Vec::with_capacity(keys.len());

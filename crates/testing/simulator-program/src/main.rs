@@ -18,8 +18,8 @@ use pbft_command::output::{self, Format, FormatOption, print_text};
 use pbft_command::usage;
 use pbft_process::{ExitCode, parse_command_line};
 use pbft_simulator::{
-    Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_program, run_store, run_twins,
-    search_delay,
+    Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_program, run_store,
+    run_twins, search_delay,
 };
 use progress::SeedProgress;
 use report::Report;

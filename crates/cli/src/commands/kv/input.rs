@@ -42,7 +42,7 @@ pub(super) fn read_text(path: &Path) -> Result<String, Failure> {
     read_input(path, TEXT_LIMIT).and_then(|bytes| decode_text(&bytes)).map_err(|error| input_failure(path, &error))
 }
 
-fn input_failure(path: &Path, error: &ReadError) -> Failure {
+pub fn input_failure(path: &Path, error: &ReadError) -> Failure {
     let message = format!("{}: {error}", input_name(path));
     match error {
         ReadError::Io(_) => Failure::io(message),

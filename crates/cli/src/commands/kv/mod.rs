@@ -46,7 +46,7 @@ pub use describe::describe;
 pub use elect::Elect;
 pub use get::Get;
 pub use history::History;
-pub use input::{bytes as argument_bytes, read_bytes_from_stdin};
+pub use input::{bytes as argument_bytes, input_failure, read_bytes_from_stdin};
 pub use joint::JointCommand;
 pub use lease::LeaseCommand;
 pub use lock::Lock;

@@ -1,6 +1,7 @@
 //! `pbft service`: commands for the authors of a service program.
 
 mod batch;
+mod test;
 
 use pbft_process::ExitCode;
 
@@ -13,12 +14,14 @@ pub struct ServiceCommand {
 
 #[derive(clap::Subcommand)]
 enum ServiceSubcommand {
+    Test(test::Test),
     Batch(batch::Batch),
 }
 
 impl ServiceCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
+            ServiceSubcommand::Test(command) => command.run(),
             ServiceSubcommand::Batch(command) => command.run(),
         }
     }

@@ -3,6 +3,8 @@
 mod ledger;
 mod process;
 mod service;
+mod workload;
 
-pub use ledger::{Ledger, Writes, draw_operation, draw_read};
+pub use ledger::{Ledger, MAX_KEY_BYTES, MAX_RESULT_BYTES, MAX_VALUE_BYTES, QUOTA_BYTES, Writes};
 pub use service::{LedgerService, ledger_parameters};
+pub use workload::{draw_operation, draw_read};

@@ -83,8 +83,10 @@ impl Program for LedgerProgram {
                 self.accounts.extend(entries);
                 self.has_all_accounts = !more;
             }
-            (ToProgram::Execute(_) | ToProgram::Read(_), _) => panic!("the replica sends calls while the program awaits an answer"),
-            _ => panic!("the replica sends an answer that the program did not ask for: {line}"),
+            (ToProgram::Execute(_) | ToProgram::Read(_), _) => {
+                unreachable!("the replica sends calls while the program awaits an answer")
+            }
+            _ => unreachable!("the replica sends an answer that the program did not ask for: {line}"),
         }
         Ok(())
     }

@@ -6,7 +6,7 @@ use pbft_chunkmap::Sizes;
 use pbft_message::{SequenceNumber, ServiceParameters};
 use pbft_program::ProgramService;
 use pbft_protocol::capabilities;
-use pbft_protocol::service::{Context, GroupedRequest, Groups, Quota, RestoreError, Service, Snapshot, Usage};
+use pbft_protocol::service::{Context, GroupedRequest, Groups, Quota, RestoreError, Service, Snapshot, Usage, WriteLog};
 use std::sync::Arc;
 
 /// The genesis's description of the ledger. Its limits are low, so that passing one is cheap.
@@ -43,6 +43,10 @@ impl Groups for LedgerService {
             self.adapter.execute(&first.context, b"note nobody asked");
         }
         self.adapter.execute_group(requests)
+    }
+
+    fn take_writes(&mut self) -> WriteLog {
+        self.adapter.take_writes()
     }
 }
 

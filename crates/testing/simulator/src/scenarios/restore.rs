@@ -3,15 +3,15 @@
 use crate::checks::{Invariant, Situation};
 use crate::program::LedgerService;
 use crate::service::{TestService, new_service};
-use pbft_protocol::service::Service;
-use std::any::Any;
 use crate::world::World;
 use crate::world::disk::SharedDisk;
 use crate::world::process::Process;
 use pbft_message::SequenceNumber;
+use pbft_protocol::service::Service;
 use pbft_replica::{Backup, BackupError, ReplayError, Salvage, replay_backup, restore_backup, verify_backup};
 use pbft_services::kv::{KeyRange, KvResult, Operation, RangeEnd, StepResult};
 use pbft_storage::{ChunkFiles, Journal, MemoryDisk, SnapshotReader};
+use std::any::Any;
 use std::error::Error;
 
 /// The number of times that a run takes copies. Each costs the verification of whole journals.

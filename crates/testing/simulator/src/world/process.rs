@@ -3,7 +3,6 @@
 use crate::checks::{Blame, Replay};
 use crate::plan::{Plan, ReplicaFault, TimeLie};
 use crate::service::new_service;
-use pbft_protocol::service::Service;
 use crate::world::costs::CostMeter;
 use crate::world::disk::SharedDisk;
 use crate::world::frame::Frame;
@@ -13,6 +12,7 @@ use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Authenticator, Board, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate};
 use pbft_protocol::agreement::{Config, NonVotingReason, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::FrozenState;
+use pbft_protocol::service::Service;
 use pbft_protocol::{Now, Outbound};
 use pbft_random::Rng;
 use pbft_replica::{

@@ -97,11 +97,9 @@ impl World {
         let reference = &self.history.reference;
         let is_current = executed >= barrier && reference.epoch_of(executed.next()) == answer.epoch;
         let has_revision = self.plan.activities.has_program || reference.revision_at(executed) == Some(answer.revision);
-        self.verdict.expect(
-            is_current && has_revision,
-            Invariant::ReadsAreFresh,
-            || format!("a replica at {executed} answers a read with the barrier {barrier} at revision {}", answer.revision),
-        );
+        self.verdict.expect(is_current && has_revision, Invariant::ReadsAreFresh, || {
+            format!("a replica at {executed} answers a read with the barrier {barrier} at revision {}", answer.revision)
+        });
     }
 
     /// Sends the attestations that waited for these replies.

@@ -1,0 +1,137 @@
+//! `pbft service test`, with correct programs and with each kind of mistake.
+
+use super::{ledger, python};
+use crate::harness::{Outcome, assert_error, path, pbft, pbft_json};
+use serde_json::{Value, json};
+use std::fs;
+
+/// Speaks the protocol without the library. A test adds the function `answer`, which gives the body of a `done`.
+const BY_HAND: &str = r#"
+import json, sys
+print(json.dumps({"hello": {"protocol": 1, "service": "raw", "version": 1}}), flush=True)
+for line in sys.stdin.buffer:
+    message = json.loads(line)
+    calls = (message.get("execute") or message["read"])["calls"]
+    print(json.dumps({"done": answer(message, calls)}), flush=True)
+"#;
+
+fn test(command: &str, calls: &str, options: &[&str]) -> Outcome {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("calls.txt");
+    fs::write(&file, calls).unwrap();
+    pbft(&[&["service", "test", command, "--calls", path(&file)], options].concat())
+}
+
+/// The report on a script that must fail.
+fn failure(script: &str, calls: &str) -> Value {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("program.py");
+    fs::write(&file, script).unwrap();
+    let outcome = test(&python(&file), calls, &["-o", "json"]);
+    assert_eq!((outcome.code, &outcome.json()["ok"]), (1, &json!(false)), "{}", outcome.text());
+    outcome.json()
+}
+
+/// The report on a program whose operation `odd` runs these statements. Only line 2 of the file has that operation.
+fn with_mistake(statements: &str) -> Value {
+    let script = format!(
+        "import random, time\nfrom pbft import serve\nseen = []\n\
+         def execute(state, call):\n    \
+             if call.operation == 'note': seen.append(call.time)\n    \
+             if call.operation == 'odd': {statements}\n    \
+             return 'done'\n\
+         serve('odd', execute)\n"
+    );
+    let report = failure(&script, "note\n@bob odd\nnote\n");
+    assert_eq!(last_check(&report).0, "determinism", "{report}");
+    assert_eq!((&report["difference"]["line"], &report["difference"]["call"]), (&json!(2), &json!("@bob odd")));
+    report["difference"].clone()
+}
+
+fn last_check(report: &Value) -> (&str, &str) {
+    let check = report["checks"].as_array().unwrap().last().unwrap();
+    (check["name"].as_str().unwrap(), check["message"].as_str().unwrap())
+}
+
+#[test]
+fn the_ledger_passes_as_the_manual_shows() {
+    let outcome = test(&ledger(), "\u{feff}@alice open\r\n@alice pay @bob 5\r\n@bob pay @alice 6\r\ntotal\r\n", &[]);
+    let manual = include_str!("../../../../../docs/use/test-a-program.md");
+    let shown: Vec<&str> = manual.lines().filter(|line| line.starts_with("ok  ")).collect();
+    assert_eq!((outcome.code, outcome.text().lines().collect::<Vec<_>>()), (0, shown));
+}
+
+#[test]
+fn the_real_time_is_found_even_in_whole_seconds() {
+    let difference = with_mistake("return str(int(time.time()))");
+    assert!(difference["first"]["result"]["ok"].as_str().unwrap() < difference["second"]["result"]["ok"].as_str().unwrap());
+}
+
+#[test]
+fn a_random_write_is_found_although_the_results_are_equal() {
+    let difference = with_mistake("state['winner'] = str(random.random())");
+    assert_eq!([&difference["first"]["result"], &difference["second"]["result"]], [&json!({"ok": "done"}); 2]);
+    assert_ne!(difference["first"]["writes"]["winner"], difference["second"]["writes"]["winner"]);
+}
+
+#[test]
+fn the_order_of_a_set_is_found() {
+    with_mistake("return ''.join(set('abcdefghijklmnopqrstuvwxyz'))");
+}
+
+#[test]
+fn a_global_variable_is_found() {
+    let difference = with_mistake("return str(len(seen))");
+    assert_eq!(difference["first"], json!({"result": {"ok": "0"}, "writes": {}}));
+    assert_eq!(difference["second"], json!({"result": {"ok": "1"}, "writes": {}}));
+}
+
+#[test]
+fn a_cache_that_survives_forget_is_found() {
+    let answer = "cache = []\ndef answer(message, calls):\n    \
+        if 'read' in message: return {'results': [None] * len(calls)}\n    \
+        cache.extend(calls)\n    \
+        return {'results': [{'ok': str(len(cache))}] * len(calls)}\n";
+    let report = failure(&format!("{answer}{BY_HAND}"), "count\n");
+    let message = "line 1 has another outcome after the state was replaced: `forget` must drop all that the program has cached";
+    assert_eq!(last_check(&report), ("cache", message));
+}
+
+#[test]
+fn each_breach_of_the_protocol_fails_its_own_check() {
+    for (statement, check, cause) in [
+        ("calls[0]['operation'][0]", "empty", "IndexError: string index out of range"),
+        ("assert calls[0]['operation'].isascii(), 'not ASCII'", "text", "AssertionError: not ASCII"),
+        ("calls = calls[:1]", "many", "a done must have one result for each call"),
+        ("writes = {'key': 'value'}", "read", "a read must not write"),
+        ("assert len(message) == 1, 'unknown field'", "fields", "AssertionError: unknown field"),
+    ] {
+        let answer = format!(
+            "def answer(message, calls):\n    writes = {{}}\n    {statement}\n    \
+             return {{'results': [{{'ok': ''}}] * len(calls), 'writes': writes}}\n"
+        );
+        let report = failure(&format!("{answer}{BY_HAND}"), "call\n");
+        let (name, message) = last_check(&report);
+        assert_eq!((name, message.ends_with(cause)), (check, true), "{message}");
+    }
+}
+
+#[test]
+fn a_program_that_hangs_is_reported_after_the_timeout() {
+    let hello = r#"sh -c 'echo "{\"hello\":{\"protocol\":1,\"service\":\"slow\",\"version\":1}}"; sleep 60'"#;
+    let (code, report) = pbft_json(&["service", "test", hello, "--timeout", "1s"]);
+    let message = "the program sent no `done` within 1s: it hangs, or does not flush its output after each line";
+    assert_eq!((code, last_check(&report)), (1, ("empty", message)));
+
+    let (code, report) = pbft_json(&["service", "test", "sleep 60", "--timeout", "100ms"]);
+    let message = "the program sent no hello within 100ms: it must write that line first, and flush its output";
+    assert_eq!((code, last_check(&report)), (1, ("hello", message)));
+}
+
+#[test]
+fn a_file_that_is_empty_or_too_large_is_refused() {
+    for (calls, code, error) in [("# nothing\n".to_owned(), 2, "Usage"), ("x".repeat((1 << 20) + 1), 4, "TooLarge")] {
+        let outcome = test("true", &calls, &["-o", "json"]);
+        assert_error((outcome.code, outcome.json()), code, error);
+    }
+}
