@@ -305,6 +305,10 @@ def parse_genesis(text: str) -> Genesis:
     is_program = service.take("program", bool, "true or false", False)
     if is_program:
         encoded += little(1, 1)
+    if "first_version" in service.settings:
+        encoded += little(2, 1) + service.encoded_number("first_version", 0, 4)
+    if "first_quota_bytes" in service.settings:
+        encoded += little(3, 1) + service.encoded_number("first_quota_bytes", 0, 8)
     service.finish()
 
     replicas = top.key_pairs("replicas")

@@ -27,7 +27,7 @@ enum ChangeSubcommand {
         #[command(flatten)]
         options: ProposeOptions,
     },
-    /// Raise the protocol version or the service version, once the replicas run a build that has it.
+    /// Raise the protocol version or the service version, once the replicas run a build or a program that has it.
     #[command(after_help = format!("Example:\n  pbft change version --service-version {NEWEST_STORE_VERSION} --post --home net/operator"))]
     Version {
         /// The new protocol version.
@@ -39,9 +39,9 @@ enum ChangeSubcommand {
         #[command(flatten)]
         options: ProposeOptions,
     },
-    /// Set the quota on the key-value store.
+    /// Set the quota on the service's state.
     ///
-    /// A quota below the present usage deletes nothing: writes that grow the store are refused until it fits.
+    /// A quota below the present usage deletes nothing: writes that grow the state are refused until it fits.
     #[command(after_help = "Example:\n  pbft change quota 4GiB --post --home net/operator")]
     Quota {
         #[arg(help = format!("The new quota, such as 512MiB: {}", quota_range()))]

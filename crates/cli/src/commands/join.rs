@@ -33,6 +33,12 @@ pub fn print_notice(notice: Notice) {
         Notice::ClientAddress(clients) => {
             print_stderr(&format!("This cluster has separate client ports, so listen_clients is {clients}; see --listen-clients."));
         }
+        Notice::NoCommand => {
+            print_warning("the service is a program: before you start the replica, set command under [service] in its config.toml");
+        }
+        Notice::ProgramInHome => print_warning(
+            "the service's program runs in the new home: copy any files that it needs there, or set directory under [service]",
+        ),
         Notice::Routes => print_warning(
             "config.toml has the [[routes]] of the other home, with any proxy's password: check that they suit this one, because \
              sites differ, and so may the ports for clients and for replicas",

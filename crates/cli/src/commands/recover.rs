@@ -3,7 +3,7 @@
 use crate::commands::fetch_options::{FetchOptions, local};
 use crate::public_keys::KeysFile;
 use pbft_backup::Fetch;
-use pbft_built_in::{constructor, listed_names};
+use pbft_built_in::{ServiceError, listed_names};
 use pbft_ceremony::Role;
 use pbft_ceremony::profile::Profile;
 use pbft_command::client_home::{known_chain, read_client_home};
@@ -11,11 +11,14 @@ use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_files::parent_directory;
-use pbft_message::ClientId;
+use pbft_files::{CommandLine, ServiceConfig, parent_directory};
+use pbft_message::{ClientId, Genesis, ServiceParameters};
+use pbft_node::Home;
 use pbft_process::ExitCode;
+use pbft_protocol::service::Service;
 use pbft_recovery::successor::{NewReplica, RaisedRevision, Recovery, Source, Successor, describe_loss, raise_revision};
 use pbft_replica::{INITIAL_STATE_FILE, Loss};
+use pbft_services::kv::is_store;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -41,6 +44,10 @@ pub struct Recover {
     /// A directory with the lost cluster's genesis.toml. If it is an operator's home, that operator signs.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: PathBuf,
+    /// The command that starts the service's program, in the current directory. The default is the one in the config.toml of --home.
+    /// No command is ever taken from a source.
+    #[arg(long, value_name = "COMMAND")]
+    service: Option<CommandLine>,
     /// Raise the store's revision by exactly this much. By default it jumps to the current time in microseconds, which is above
     /// every revision that the lost cluster or another successor has issued. With this option, ensuring that is up to you.
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(..=1 << 53))]
@@ -79,10 +86,14 @@ struct Output {
     cluster_file: Option<PathBuf>,
     #[serde(skip)]
     loss: Loss,
+    #[serde(skip)]
+    is_store: bool,
+    #[serde(skip)]
+    is_program: bool,
 }
 
 impl Output {
-    fn new(successor: Successor, raised: Option<RaisedRevision>) -> Self {
+    fn new(successor: Successor, raised: Option<RaisedRevision>, lost: &Genesis) -> Self {
         let Successor { cluster_id, loss, sources, read_only_clients, proposal, genesis, cluster_file } = successor;
         Self {
             ok: true,
@@ -101,6 +112,8 @@ impl Output {
             genesis,
             cluster_file,
             loss,
+            is_store: is_store(lost),
+            is_program: lost.service.program,
         }
     }
 }
@@ -115,25 +128,39 @@ impl Recover {
         let chain = known_chain(None, Some(&self.home))?;
         let replicas = self.replicas.iter().map(|file| read_replica(file)).collect::<Result<Vec<_>, _>>()?;
         let genesis = chain.head().genesis().clone();
+        let service = self.start_service(&genesis.service)?;
         let mut recovery = Recovery::begin(chain, &self.output)?;
-        let name = &genesis.service.name;
-        let unknown = |_| {
-            Failure::configuration(format!("only {} are built in: recover {name:?} with pbft_replica::Salvage", listed_names()))
-        };
-        let new_service = constructor(name).map_err(unknown)?;
         for source in &self.sources {
             if let Some(damage) = self.add(&mut recovery, source, genesis.cluster_id())? {
                 let source = source.display();
                 print_warning(&format!("{source} is used only as far as it is valid, or other sources complete it: {damage}"));
             }
         }
-        let mut recovered = recovery.finish(new_service(&genesis.service), &self.home)?;
+        let mut recovered = recovery.finish(service, &self.home)?;
         let raised = raise_revision(&mut recovered, self.revision_margin)?;
         let profile = read_client_home(&self.home).map_or(Profile::Wan, |home| Profile::like(home.network));
         let plan = recovered.plan(&replicas, &self.home, profile, &print_warning)?;
         let key = SigningKey::of_home(&self.home).ok().filter(|key| plan.is_operator(ClientId(key.public())));
         let approval = key.map(|key| key.approve(&plan.digest())).transpose()?;
-        Ok(Output::new(plan.write(approval, &print_warning)?, raised))
+        Ok(Output::new(plan.write(approval, &print_warning)?, raised, &genesis))
+    }
+
+    fn start_service(&self, parameters: &ServiceParameters) -> Result<Box<dyn Service>, Failure> {
+        let config = match &self.service {
+            None if parameters.program => Home::read_service(&self.home).map_err(Failure::configuration)?,
+            command => ServiceConfig { command: command.clone(), directory: None },
+        };
+        pbft_built_in::service(parameters, &config).map_err(|error| match error {
+            ServiceError::Unknown(_) => Failure::configuration(format!(
+                "only {} are built in: recover {:?} with pbft_replica::Salvage",
+                listed_names(),
+                parameters.name
+            )),
+            ServiceError::NoCommand(name) => Failure::configuration(format!(
+                "the service {name:?} is a program, which must replay the batches: give --service COMMAND"
+            )),
+            error => error.into(),
+        })
     }
 
     /// Adds a source, which is first fetched if it is a repository. Returns its damage.
@@ -160,15 +187,22 @@ impl Recover {
         if let Some(reason) = output.revision_warning {
             print_text(&format!("Revisions and fencing tokens MAY REPEAT if the cluster is recovered more than once: {reason}."));
         }
+        let advice = if output.is_store {
+            "give it an account with only --read, or run pbft client add --role read in a cluster without accounts"
+        } else {
+            "run pbft client add --role read"
+        };
         for client in &output.read_only_clients {
-            print_text(&format!(
-                "Add the read-only client {client} to the successor: give it an account with only --read, or run \
-                 pbft client add --role read in a cluster without accounts."
-            ));
+            print_text(&format!("Add the read-only client {client} to the successor: {advice}."));
         }
         let (folder, proposal) = (escape_path(&self.output), escape_path(&output.proposal));
         print_text(&format!("\nThe successor is cluster {}. Next:", output.cluster_id));
         print_text("- Make sure that no old replica, and no successor built before this one, ever runs again.");
+        if output.is_program {
+            print_text(
+                "- Give each new replica the program: set command under [service] in its config.toml, or adopt with --service.",
+            );
+        }
         if let Some(file) = &output.cluster_file {
             if output.genesis.is_none() {
                 print_text(&format!("- Have the operators run pbft proposal sign {proposal}, one after another."));

@@ -4,10 +4,15 @@
 #[path = "../../examples/counter.rs"]
 mod example;
 
+use crate::harness::{Shell, consecutive_ports, edit_genesis, eventually};
 use example::Counter;
 use pbft_crypto::SecretKey;
-use pbft_message::{ClientId, SequenceNumber};
+use pbft_message::{Authenticator, ClientId, SequenceNumber};
+use pbft_node::Home;
 use pbft_protocol::service::{Context, Service};
+use pbft_recovery::snapshot::open;
+use pbft_replica::replay_backup;
+use tokio_util::sync::CancellationToken;
 
 fn execute(counter: &mut Counter, operation: &[u8]) -> Vec<u8> {
     let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
@@ -44,4 +49,36 @@ async fn the_example_replicates_the_counter_and_outlives_a_replica() {
     example::run(|line| lines.push(line)).await.unwrap();
     let refused = "subtract 1: error: neither `add NUMBER` nor `read`";
     assert_eq!(lines, ["started 4 replicas", "add 5: 5", refused, "stopped replica 0", "add 37: 42", "read: 42"]);
+}
+
+#[test]
+fn the_counter_is_backed_up_without_its_code_also_after_a_change() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/client-0");
+    shell.succeed(&format!("testnet --service null --output net --base-port {}", consecutive_ports(4)[0].port()));
+    edit_genesis(&shell.path("net"), |genesis| {
+        genesis.service.name = "counter".to_owned();
+        (genesis.parameters.checkpoint_interval, genesis.parameters.log_window) = (2, 8);
+    });
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let stop = CancellationToken::new();
+    let _stops_replicas = stop.clone().drop_guard();
+    let home = |id: usize| Home::load(&shell.path(&format!("net/replica-{id}"))).unwrap();
+    let start = |id| drop(runtime.spawn(pbft_node::run(home(id), Counter::default(), None, stop.child_token())));
+    let add_one = || drop(shell.script(&format!("'{}' call 'add 1'", env!("CARGO_BIN_EXE_pbft"))));
+    let saved_total = |backup: &str| {
+        let file = open(&shell.path(backup)).unwrap();
+        let mut counter = replay_backup(file, Counter::default(), &Authenticator::new(home(0).genesis)).unwrap();
+        execute(&mut counter, b"read")
+    };
+    (0..4).for_each(start);
+    (0..12).for_each(|_| add_one());
+    let saved = shell.succeed("snapshot save net/replica-0 first");
+    assert_eq!((saved["sequence"].as_u64(), saved_total("first")), (Some(0), b"12".to_vec()));
+
+    shell.succeed("change parameters max_clients=500 --home net/operator");
+    add_one();
+    eventually("a snapshot of the new epoch", || (shell.line("snapshot save net/replica-0 second/").code == 0).then_some(()));
+    assert_eq!(shell.succeed("snapshot verify second --genesis net/genesis.toml")["epoch"], 1);
+    assert_eq!(saved_total("second"), b"13");
 }

@@ -25,9 +25,16 @@ pub fn consecutive_ports(count: u16) -> Vec<SocketAddr> {
 
 /// Gives an unused test network an earlier version of the store, and the protocol version that came with it.
 pub fn set_store_version(testnet: &Path, version: u32) {
+    edit_genesis(testnet, |genesis| {
+        genesis.set_service_settings(ServiceSettings { version, ..genesis.service_settings() });
+        genesis.set_protocol_version(if version < 3 { 1 } else { 2 });
+    });
+}
+
+/// Changes the genesis of an unused test network.
+pub fn edit_genesis(testnet: &Path, edit: impl FnOnce(&mut Genesis)) {
     let mut genesis: Genesis = toml::from_str(&fs::read_to_string(testnet.join("genesis.toml")).unwrap()).unwrap();
-    genesis.set_service_settings(ServiceSettings { version, ..genesis.service_settings() });
-    genesis.set_protocol_version(if version < 3 { 1 } else { 2 });
+    edit(&mut genesis);
     let homes = fs::read_dir(testnet).unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir());
     for folder in homes.chain([testnet.to_owned()]) {
         fs::write(folder.join("genesis.toml"), toml::to_string(&genesis).unwrap()).unwrap();

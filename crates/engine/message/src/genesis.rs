@@ -2,10 +2,10 @@
 //!
 //! `docs/reference/configuration.md` is generated from the field comments in this file.
 
-use crate::{ClientId, ReplicaId, Request, RequestRefusal, Signed, View, codec};
+use crate::{ClientId, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::size;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeSet;
 
 /// The definition of a cluster, shared by all its members. Its hash is the cluster id (R1).
@@ -88,6 +88,15 @@ fn only_in_text<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(deseri
     if deserializer.is_human_readable() { T::deserialize(deserializer) } else { Ok(T::default()) }
 }
 
+/// Writes a setting that may be left out. In the cluster id, it follows a tag. The tags are below 4, the least number of replicas,
+/// which is encoded next, so no two different geneses have the same encoding.
+fn tagged<const TAG: u8, T: Serialize, S: Serializer>(setting: &Option<T>, serializer: S) -> Result<S::Ok, S::Error> {
+    match setting {
+        Some(value) if !serializer.is_human_readable() => (TAG, value).serialize(serializer),
+        _ => setting.serialize(serializer),
+    }
+}
+
 /// The service of a genesis that names none. Existing genesis files and their cluster ids depend on this value.
 pub(crate) const DEFAULT_SERVICE: &str = "kv";
 
@@ -114,6 +123,12 @@ pub struct ServiceParameters {
     /// Whether the service is a program that each replica starts.
     #[serde(skip_serializing_if = "std::ops::Not::not", deserialize_with = "only_in_text")]
     pub program: bool,
+    /// The version at which a service other than `kv` starts, if it is not 1. `pbft recover` sets it for a successor.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "tagged::<2, _, _>", deserialize_with = "only_in_text")]
+    pub first_version: Option<u32>,
+    /// The quota with which a service other than `kv` starts, if it is not the default; 1024 to 1099511627776.
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "tagged::<3, _, _>", deserialize_with = "only_in_text")]
+    pub first_quota_bytes: Option<u64>,
 }
 
 impl Default for Parameters {
@@ -142,6 +157,8 @@ impl Default for ServiceParameters {
             max_result_bytes: 4 << 20,
             buckets: 1 << 14,
             program: false,
+            first_version: None,
+            first_quota_bytes: None,
         }
     }
 }
@@ -233,7 +250,14 @@ impl ServiceParameters {
                 "at least max_key_bytes plus max_value_bytes plus 4 KiB, at most 16 MiB",
             ),
         ];
-        first_broken(rules)
+        first_broken(rules)?;
+        let is_other = self.name != DEFAULT_SERVICE;
+        let has_valid_version = self.first_version.is_none_or(|version| is_other && version > 0);
+        let has_valid_quota = self.first_quota_bytes.is_none_or(|bytes| is_other && QUOTA_BYTES.contains(&bytes));
+        first_broken([
+            ("service.first_version", has_valid_version, "at least 1, and absent for the default service"),
+            ("service.first_quota_bytes", has_valid_quota, "from 1 KiB to 1 TiB, and absent for the default service"),
+        ])
     }
 }
 
@@ -449,7 +473,7 @@ mod tests {
                 Err(other) => panic!("{other}"),
             }
         };
-        let cases: [(Change, &str); 20] = [
+        let cases: [(Change, &str); 22] = [
             (|genesis| genesis.parameters.checkpoint_interval = 0, "checkpoint_interval"),
             (|genesis| genesis.parameters.log_window = 128, ""),
             (|genesis| genesis.parameters.log_window = 16_384, ""),
@@ -464,6 +488,8 @@ mod tests {
             (|genesis| genesis.parameters.max_cached_result_bytes = (128 << 20) + 1, "max_cached_result_bytes"),
             (|genesis| genesis.service.program = true, "service.name"),
             (|genesis| genesis.service.buckets = 0, "service.buckets"),
+            (|genesis| genesis.service.first_version = Some(2), "service.first_version"),
+            (|genesis| genesis.service.first_quota_bytes = Some(4096), "service.first_quota_bytes"),
             (|genesis| genesis.service.max_key_bytes = 0, "service.max_key_bytes"),
             (|genesis| genesis.service.max_value_bytes = (8 << 20) + 1, "service.max_value_bytes"),
             (|genesis| genesis.service.max_range_entries = 0, "service.max_range_entries"),

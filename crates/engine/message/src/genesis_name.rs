@@ -82,15 +82,21 @@ impl Genesis {
         Suffixes::parse(&self.name)
     }
 
-    /// Whether the name can hold the service's settings. The format gives that suffix a meaning only for the default service.
-    pub fn has_service_settings(&self) -> bool {
+    /// Whether the service is that of a genesis that names none. Its settings are in the name, and those of others in `[service]`.
+    pub fn has_default_service(&self) -> bool {
         self.service.name == DEFAULT_SERVICE
     }
 
     /// The settings of epoch 0.
     pub fn service_settings(&self) -> ServiceSettings {
-        let settings = self.suffixes().settings.filter(|_| self.has_service_settings());
-        settings.map(|suffix| suffix.value).unwrap_or_default()
+        if self.has_default_service() {
+            return self.suffixes().settings.map(|suffix| suffix.value).unwrap_or_default();
+        }
+        let default = ServiceSettings::default();
+        ServiceSettings {
+            version: self.service.first_version.unwrap_or(default.version),
+            quota_bytes: self.service.first_quota_bytes.unwrap_or(default.quota_bytes),
+        }
     }
 
     /// The protocol version of epoch 0. For an [amended](crate::Configuration::amended) genesis, it is that of its epoch.
@@ -141,7 +147,13 @@ impl Genesis {
     /// Makes the cluster start with these settings, which changes its id. The quota must be within [`QUOTA_BYTES`].
     pub fn set_service_settings(&mut self, settings: ServiceSettings) {
         let ServiceSettings { version, quota_bytes } = settings;
-        let text = (settings != ServiceSettings::default()).then(|| format!("{SETTINGS}{version}{QUOTA}{quota_bytes}"));
+        let default = ServiceSettings::default();
+        if !self.has_default_service() {
+            self.service.first_version = (version != default.version).then_some(version);
+            self.service.first_quota_bytes = (quota_bytes != default.quota_bytes).then_some(quota_bytes);
+            return;
+        }
+        let text = (settings != default).then(|| format!("{SETTINGS}{version}{QUOTA}{quota_bytes}"));
         self.write_suffix(self.suffixes().settings.map(|suffix| suffix.place), text);
     }
 
@@ -208,6 +220,19 @@ mod tests {
 
         genesis.service.name = "counter".to_owned();
         assert_eq!(genesis.service_settings(), ServiceSettings::default());
+    }
+
+    #[test]
+    fn r22_another_service_has_its_settings_in_fields_that_are_left_out_by_default() {
+        let mut genesis = named("a");
+        genesis.service.name = "counter".to_owned();
+        let plain = crate::codec::encode(&genesis.service);
+        genesis.set_service_settings(SMALL_QUOTA);
+        assert_eq!((&*genesis.name, genesis.service_settings()), ("a", SMALL_QUOTA));
+        let added = [2, 2, 0, 0, 0, 3, 0, 4, 0, 0, 0, 0, 0, 0];
+        assert_eq!(crate::codec::encode(&genesis.service), [&plain[..], &added].concat());
+        genesis.set_service_settings(ServiceSettings::default());
+        assert_eq!(crate::codec::encode(&genesis.service), plain);
     }
 
     #[test]

@@ -91,6 +91,10 @@ pub enum Notice {
     ClientAddress(SocketAddr),
     /// The settings have the other home's routes, with any proxy's password.
     Routes,
+    /// The service is a program, but the settings have no command for it.
+    NoCommand,
+    /// The program's working directory is in the new home, which has none of the program's files.
+    ProgramInHome,
 }
 
 /// The news that a cluster's running replicas give.
@@ -171,7 +175,22 @@ impl HomeFiles {
         if files.config.contains_key("routes") {
             notify(Notice::Routes);
         }
+        if let Some(notice) = files.program_notice() {
+            notify(notice);
+        }
         Ok(files)
+    }
+
+    /// The reason why a replica with these files may be unable to start its service's program.
+    pub fn program_notice(&self) -> Option<Notice> {
+        if !self.chain.head().genesis().service.program {
+            return None;
+        }
+        let Some(table) = self.config.get("service").filter(|table| table.get("command").is_some()) else {
+            return Some(Notice::NoCommand);
+        };
+        let is_outside = table.get("directory").and_then(Value::as_str).is_some_and(|directory| Path::new(directory).is_absolute());
+        (!is_outside).then_some(Notice::ProgramInHome)
     }
 
     fn read(like: &Path, chain: Chain) -> Result<Self, JoinError> {

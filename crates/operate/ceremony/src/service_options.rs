@@ -63,7 +63,8 @@ impl ServiceOptions {
 
 /// The quota in bytes, if the service enforces one with these settings.
 pub fn enforced_quota(genesis: &Genesis, settings: ServiceSettings) -> Option<u64> {
-    (is_store(genesis) && settings.version >= STORE_VERSION).then_some(settings.quota_bytes)
+    let has_quota = genesis.service.program || (is_store(genesis) && settings.version >= STORE_VERSION);
+    has_quota.then_some(settings.quota_bytes)
 }
 
 /// A version and a quota in words, such as `version 2, quota 2 GiB`.

@@ -130,8 +130,9 @@ fn describe(file: &ClusterFile) -> Vec<String> {
     if service.program {
         lines.push(format!("Its service is the program {:?}, which decides what each client may do.", service.name));
         lines.push(format!("The service has {store}. {protocol}"));
-        // These two are said, so only other settings count as differences below.
+        // These are said, so only other settings count as differences below.
         service = ServiceParameters { name: ServiceParameters::default().name, program: false, ..service };
+        (service.first_version, service.first_quota_bytes) = (None, None);
     } else {
         lines.push(format!("Unless a policy that they have signed says otherwise, clients {rights}."));
         lines.push(format!("The store has {store}. {protocol}"));

@@ -203,7 +203,7 @@ fn backup_codes(error: &BackupError) -> (ExitCode, &'static str) {
             (ExitCode::No, "ReplayDiffers")
         }
         BackupError::Replay(ReplayError::Version(_) | ReplayError::Service(_)) => (ExitCode::Configuration, "Configuration"),
-        BackupError::NothingStable => (ExitCode::No, "NothingStable"),
+        BackupError::NothingStable | BackupError::NeedsReplay => (ExitCode::No, "NothingStable"),
         BackupError::NotNewer { .. } => (ExitCode::No, "NotNewer"),
         BackupError::Halted(_) | BackupError::Diverged(_) => (ExitCode::No, "Halted"),
         _ => (ExitCode::No, "Invalid"),

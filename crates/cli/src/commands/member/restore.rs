@@ -1,7 +1,7 @@
 //! `pbft member restore`: gives a replica that has lost its disk a new home, and proposes its new keys.
 
 use super::arguments::{Place, parse_replica};
-use crate::commands::join::{current_cluster_file, print_set_aside};
+use crate::commands::join::{self, current_cluster_file, print_set_aside};
 use crate::keyring::AnyKeys;
 use crate::propose::ProposeOptions;
 use crate::replica_key::NextReplicaKey;
@@ -114,6 +114,7 @@ impl Restore {
 fn print_notice(notice: Notice) {
     match notice {
         Notice::SettingsLost(error) => print_warning(&format!("the new home cannot take over the old settings: {error}")),
+        Notice::Settings(notice) => join::print_notice(notice),
         Notice::HomeSetAside(old) => print_set_aside(&old),
         Notice::ContentsSetAside { folder, old } => {
             print_stderr(&format!("The old contents of {} are now in {}.", escape_path(&folder), escape_path(&old)));

@@ -5,7 +5,7 @@ mod restore;
 mod save;
 mod verify;
 
-pub use save::{built_in_service, replica_in};
+pub use save::{replica_in, service_in};
 
 use pbft_process::ExitCode;
 
@@ -22,7 +22,7 @@ enum SnapshotSubcommand {
     ///
     /// This only reads the replica's data, so the replica can keep running. It prints the backup's last sequence number, and
     /// exits with 1 if a running replica cannot confirm that the cluster had acknowledged nothing later. Prefer a directory for a
-    /// large store: saving to it again copies only what is new, and an interrupted save resumes.
+    /// large state: saving to it again copies only what is new, and an interrupted save resumes.
     #[command(
         after_help = "Examples:\n  pbft snapshot save net/replica-0 backup.snapshot\n  pbft snapshot save net/replica-0 backup/"
     )]

@@ -1,16 +1,19 @@
 //! `pbft snapshot save`: writes a replica's newest stable state and later batches, with their certificates, to a file or a directory.
 
 use indicatif::HumanBytes;
-use pbft_built_in::{constructor, listed_names};
+use pbft_built_in::ServiceError;
 use pbft_command::client_home::read_genesis;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, by_ok, escape_path, print_text, print_warning};
 use pbft_crypto::Digest;
+use pbft_files::ServiceConfig;
 use pbft_message::Genesis;
+use pbft_node::Home;
 use pbft_process::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_recovery::Error;
 use pbft_recovery::snapshot::{Extent, Replica, Saved, save};
+use pbft_replica::BackupError;
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -63,7 +66,8 @@ impl Save {
 
     fn save(&self) -> Result<Output, Failure> {
         let replica = replica_in(&self.home, self.http)?;
-        let Saved { extent, copied_bytes, is_complete, warning } = save(&replica, &self.file, built_in_service)?;
+        let Saved { extent, copied_bytes, is_complete, warning } =
+            save(&replica, &self.file, |genesis| service_in(&self.home, genesis))?;
         if let Some(warning) = &warning {
             print_warning(warning);
         }
@@ -87,11 +91,11 @@ pub fn replica_in(home: &Path, http: Option<SocketAddr>) -> Result<Replica<'_>, 
     Ok(Replica { home, genesis, http, listen })
 }
 
-/// The service that the genesis names, in its initial state.
-pub fn built_in_service(genesis: &Genesis) -> Result<Box<dyn Service>, Error> {
-    let name = &genesis.service.name;
-    let unknown =
-        |_| Error::Service(format!("the genesis names the service {name}, but only {} are built in", listed_names()).into());
-    let new_service = constructor(name).map_err(unknown)?;
-    Ok(new_service(&genesis.service))
+/// The service of the replica in `home`, for a backup that needs a replay. A program's command comes from that home.
+pub fn service_in(home: &Path, genesis: &Genesis) -> Result<Box<dyn Service>, Error> {
+    let config = if genesis.service.program { Home::read_service(home)? } else { ServiceConfig::default() };
+    pbft_built_in::service(&genesis.service, &config).map_err(|error| match error {
+        ServiceError::Unknown(_) => BackupError::NeedsReplay.into(),
+        error => Error::Service(error.into()),
+    })
 }

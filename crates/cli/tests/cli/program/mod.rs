@@ -1,6 +1,7 @@
 //! Tests of clusters whose service is a program. They need `python3`.
 
 mod launch;
+mod operate;
 mod service_test;
 
 use crate::harness::{Network, path};

@@ -1,8 +1,9 @@
 //! The immutable state at a checkpoint, for serving to peers and saving to disk.
 
 use super::client_entry::CLIENT_CHUNKS;
-use super::installed::SavedHeader;
+use super::installed::{InstalledState, SavedHeader};
 use crate::service::Snapshot;
+use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;
 use pbft_message::{CheckpointState, HandOff, StableCertificate, StatePart, StateReply, codec};
 use std::fmt;
@@ -64,6 +65,36 @@ impl FrozenState {
             service: self.service_leaves.to_vec(),
             clients: self.clients_leaves.to_vec(),
         }
+    }
+}
+
+/// Passes a state on without a service that could interpret it.
+impl From<InstalledState> for FrozenState {
+    fn from(InstalledState { state, service, clients, .. }: InstalledState) -> Self {
+        Self {
+            state,
+            service: Arc::new(Handles(service.chunks)),
+            service_leaves: Arc::new(service.leaves),
+            clients: Arc::new(Handles(clients.chunks)),
+            clients_leaves: Arc::new(clients.leaves),
+        }
+    }
+}
+
+/// Chunks that may be on disk.
+struct Handles(Vec<Chunk>);
+
+impl Snapshot for Handles {
+    fn chunk_count(&self) -> u32 {
+        u32::try_from(self.0.len()).unwrap_or(u32::MAX)
+    }
+
+    fn chunk(&self, index: u32) -> Vec<u8> {
+        self.stored_chunk(index).and_then(|chunk| chunk.read_all().ok()).map(Vec::from).unwrap_or_default()
+    }
+
+    fn stored_chunk(&self, index: u32) -> Option<Chunk> {
+        self.0.get(usize::try_from(index).ok()?).cloned()
     }
 }
 

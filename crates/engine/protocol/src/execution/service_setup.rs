@@ -6,8 +6,10 @@ use pbft_message::{ChangeError, Configuration, Genesis, NEWEST_PROTOCOL};
 /// The version at which a configuration makes the service run.
 pub(super) fn service_version(configuration: &Configuration, service: &impl Service) -> u32 {
     let version = configuration.service_version();
-    let is_raised = version > configuration.genesis().service_settings().version;
-    if is_raised || service.has(Capability::GenesisSettings) { version } else { 1 }
+    let genesis = configuration.genesis();
+    let is_raised = version > genesis.service_settings().version;
+    // Only the default service's genesis may have been written for another service than the one that runs.
+    if is_raised || !genesis.has_default_service() || service.has(Capability::GenesisSettings) { version } else { 1 }
 }
 
 /// Checks that this build and its service can run a configuration.

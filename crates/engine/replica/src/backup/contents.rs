@@ -12,6 +12,9 @@ pub struct BackupContents {
     pub(super) hand_offs: Vec<HandOff>,
     /// Consecutive, starting right after the checkpoint.
     pub(super) batches: Vec<CommittedBatch>,
+    /// The newest stable checkpoint among the batches, against which a replay is checked. Only a backup that was copied without
+    /// executing has one.
+    pub(super) later_certificate: Option<StableCertificate>,
 }
 
 impl BackupContents {
@@ -32,7 +35,8 @@ impl BackupContents {
 
     /// The journal records from which a replica executes the batches.
     pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
-        self.batches.iter().flat_map(CommittedBatch::records)
+        let stable = self.later_certificate.clone().map(Record::Stable);
+        stable.into_iter().chain(self.batches.iter().flat_map(CommittedBatch::records))
     }
 
     /// The last sequence number whose effects the backup holds.

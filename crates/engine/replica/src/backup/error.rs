@@ -35,6 +35,12 @@ pub enum BackupError {
     /// Nothing is committed yet or, for [`newest_stable_state`], no checkpoint is stable yet.
     #[error("there is nothing to save yet: this replica has no committed batch or certified state")]
     NothingStable,
+    /// The batches cannot be copied, because no snapshot on disk is as new as the start of their epoch.
+    #[error(
+        "the replica has not saved a snapshot since the cluster's last change or its recovery. A running replica does so at its next \
+         stable checkpoint: try again then"
+    )]
+    NeedsReplay,
     /// The journal could not be written.
     #[error(transparent)]
     Write(#[from] JournalError),

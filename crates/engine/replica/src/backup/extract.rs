@@ -6,9 +6,9 @@ use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
 use crate::epoch_log::{extend_chain, records_in};
 use crate::needed_snapshot::NeededSnapshot;
-use crate::replay::replay_batch;
+use crate::replay::{replay_batch, sole_certificate};
 use crate::snapshots::lazy_chunks;
-use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate};
+use pbft_message::{Authenticator, Epoch, SequenceNumber, StableCertificate, codec};
 use pbft_protocol::execution::{BatchExecutor, FrozenState, InstalledState, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{ChunkFiles, Disk, Identity, Placement, SnapshotError, write_backup, write_stored};
@@ -54,8 +54,7 @@ impl Backup {
             let Some(authenticator) = chain.up_to(epoch).map(|chain| authenticator.with_chain(chain)) else { break };
             let log = CommitLog::new(records_in(&records, epoch), &authenticator).with_end_of(epoch, &chain);
             if epoch == chain.epoch() {
-                newest_commit =
-                    log.committed.keys().chain(log.stable.keys()).fold(newest_commit, |newest, other| newest.max(*other));
+                newest_commit = newest_commit.max(newest_in(&log));
             }
             executor.enter_epoch(epoch);
             batches.extend(replay(&mut executor, log, &authenticator)?);
@@ -67,7 +66,47 @@ impl Backup {
         }
         let hand_offs =
             chain.after(certificate.as_ref().map_or(SequenceNumber::GENESIS, |stable| stable.sequence)).hand_offs().to_vec();
-        Ok(Self { owner, state, contents: BackupContents { certificate, hand_offs, batches }, newest_commit })
+        Ok(Self {
+            owner,
+            state,
+            contents: BackupContents { certificate, hand_offs, batches, later_certificate: None },
+            newest_commit,
+        })
+    }
+
+    /// Takes the newest intact snapshot and all committed batches after it, without executing them, and so without the service.
+    ///
+    /// It reaches as far as [`extract`](Self::extract), from an older state. A backup's batches are of one epoch, so this fails with
+    /// [`BackupError::NeedsReplay`] if the snapshot is of an earlier one, or if a successor has none.
+    pub fn copy<D: Disk>((journal_disk, snapshot_disk): (D, D), authenticator: &Authenticator) -> Result<Self, BackupError> {
+        let (journal, records) = read_records(journal_disk)?;
+        let mut chain = extend_chain(authenticator.chain(), &records).map_err(|_| broken_chain())?;
+        let mut saved = None;
+        if let Some(snapshot) = NeededSnapshot::of(&records).load(snapshot_disk, &journal)? {
+            chain = chain.extend(&saved_hand_offs(&snapshot.header)).map_err(|_| broken_chain())?;
+            saved = Some(InstalledState::from_stored(&snapshot.header, snapshot.chunks, &authenticator.with_chain(chain.clone()))?);
+        }
+        let certificate = saved.as_ref().map(|saved| (**saved.certificate()).clone());
+        let hand_offs = chain.hand_offs().to_vec();
+        let mut contents = BackupContents { certificate, hand_offs, batches: Vec::new(), later_certificate: None };
+        let lacks_initial_state = saved.is_none() && chain.head().genesis().initial_state().is_some();
+        if lacks_initial_state || contents.checkpoint() < chain.start() {
+            return Err(BackupError::NeedsReplay);
+        }
+        let authenticator = &authenticator.with_chain(chain.clone());
+        let mut log = CommitLog::new(records_in(&records, chain.epoch()), authenticator);
+        let newest_commit = chain.start().max(newest_in(&log));
+        while let Some(batch) = log.take_batch(contents.last_sequence().next(), authenticator) {
+            contents.batches.push(batch);
+        }
+        if saved.is_none() && contents.batches.is_empty() {
+            return Err(BackupError::NothingStable);
+        }
+        let among_batches = contents.checkpoint().next()..=contents.last_sequence();
+        if let Some(newest) = log.stable.keys().rfind(|sequence| among_batches.contains(sequence)) {
+            contents.later_certificate = sole_certificate(&log, *newest, authenticator)?.map(|later| later.into_inner());
+        }
+        Ok(Self { owner: journal.summary.identity, state: saved.map(FrozenState::from), contents, newest_commit })
     }
 
     /// The certificate and the batches.
@@ -87,7 +126,7 @@ impl Backup {
             return Ok(self.write_stored((disk, None), file).map(drop)?);
         }
         let chunks = self.state.iter().flat_map(FrozenState::chunks).map(Ok);
-        Ok(write_backup(disk, file, (&self.owner, self.contents.checkpoint().0), (&self.header(), self.batches()), chunks)?)
+        Ok(write_backup(disk, file, (&self.owner, self.contents.checkpoint().0), (&self.header(), self.attachments()), chunks)?)
     }
 
     /// Writes the backup durably as a directory, with [`BACKUP_FILE`] and a file for each large chunk. Only the chunks that the directory
@@ -102,7 +141,7 @@ impl Backup {
 
     fn write_stored<D: Disk>(&self, place: (&mut D, Option<&ChunkFiles>), file: &str) -> Result<Placement, SnapshotError> {
         let (origin, chunks) = ((&self.owner, self.contents.checkpoint().0), self.state.iter().flat_map(lazy_chunks));
-        write_stored(place, file, origin, (&self.header(), self.batches()), chunks)
+        write_stored(place, file, origin, (&self.header(), self.attachments()), chunks)
     }
 
     fn header(&self) -> Vec<u8> {
@@ -110,9 +149,15 @@ impl Backup {
         stable.map(|(state, certificate)| state.header(certificate, &self.contents.hand_offs)).unwrap_or_default()
     }
 
-    fn batches(&self) -> Vec<Vec<u8>> {
-        self.contents.batches.iter().map(CommittedBatch::encode).collect()
+    fn attachments(&self) -> Vec<Vec<u8>> {
+        let later_certificate = self.contents.later_certificate.as_ref().map(codec::encode);
+        self.contents.batches.iter().map(CommittedBatch::encode).chain(later_certificate).collect()
     }
+}
+
+/// The highest sequence number that a log shows as committed.
+fn newest_in(log: &CommitLog) -> SequenceNumber {
+    log.committed.keys().chain(log.stable.keys()).max().copied().unwrap_or_default()
 }
 
 /// Computes the newest stable state of a data directory, as [`Backup::extract`] does, but without the later batches.

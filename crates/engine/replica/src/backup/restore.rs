@@ -33,7 +33,12 @@ pub fn restore_snapshot<D: Disk, F: Disk>(
     certificate: &Verified<StableCertificate>,
 ) -> Result<RestoredInto, BackupError> {
     let (certificate, hand_offs) = (Some((**certificate).clone()), saved_hand_offs(snapshot.header()));
-    restore_backup(disks, identity, snapshot, &BackupContents { certificate, hand_offs, batches: Vec::new() })
+    restore_backup(
+        disks,
+        identity,
+        snapshot,
+        &BackupContents { certificate, hand_offs, batches: Vec::new(), later_certificate: None },
+    )
 }
 
 /// Adds the parts of a backup that a data directory lacks. `contents` must be the result of
@@ -79,7 +84,10 @@ pub fn restore_backup<D: Disk, F: Disk>(
     }
     let certificate =
         contents.certificate.clone().filter(|_| is_current && (needs_state || checkpoint > stable)).map(Record::Stable);
-    let added = hand_offs.chain(certificate).chain(missing.iter().copied().flat_map(CommittedBatch::records));
+    // As in a compaction point, the newest stable checkpoint precedes the batches, which may reach beyond the state's log window.
+    let later =
+        contents.later_certificate.clone().filter(|later| !missing.is_empty() && later.sequence > stable).map(Record::Stable);
+    let added = hand_offs.chain(certificate).chain(later).chain(missing.iter().copied().flat_map(CommittedBatch::records));
     if let Some(mut journal) = journal {
         append(&mut journal, added)?;
         return Ok(RestoredInto::Journal);

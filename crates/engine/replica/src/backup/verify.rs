@@ -6,7 +6,7 @@ use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
 use crate::replay::replay_batch;
 use pbft_chunkmap::Chunk;
-use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, Verified};
+use pbft_message::{Authenticator, CheckpointState, Epoch, SequenceNumber, StableCertificate, Verified, codec};
 use pbft_protocol::execution::{BatchExecutor, InstalledState, SavedStateError, SnapshotVerifier, saved_hand_offs};
 use pbft_protocol::service::Service;
 use pbft_storage::{Disk, SnapshotReader};
@@ -49,8 +49,11 @@ pub fn replay_backup<D: Disk, S: Service>(
     state.map(|state| executor.install(state)).transpose().map_err(BackupError::from)?;
     let epoch = Epoch(contents.hand_offs.len() as u64);
     executor.enter_epoch(epoch);
-    // A backup's own checkpoint is its newest, so only a later hand-off that the caller knows can certify its batches' result.
-    let log = CommitLog::default().with_end_of(epoch, authenticator.chain());
+    // A later hand-off that the caller knows also certifies the batches' result.
+    let mut log = CommitLog::default().with_end_of(epoch, authenticator.chain());
+    if let Some(later) = contents.later_certificate {
+        log.stable.entry(later.sequence).or_default().push(later);
+    }
     let authenticator = &authenticator.in_epoch(epoch).unwrap_or_else(|| authenticator.clone());
     for batch in &contents.batches {
         replay_batch(&mut executor, &batch.ordered(), &log, authenticator).map_err(BackupError::from)?;
@@ -90,13 +93,21 @@ fn check_state<D: Disk>(
 fn check_batches(
     certificate: Option<StableCertificate>,
     header: &[u8],
-    attachments: Vec<Vec<u8>>,
+    mut attachments: Vec<Vec<u8>>,
     authenticator: &Authenticator,
 ) -> Result<BackupContents, InvalidBackup> {
     let checkpoint = certificate.as_ref().map_or(SequenceNumber::GENESIS, |certificate| certificate.sequence);
     let chain = authenticator.chain().extend(&saved_hand_offs(header)).map_err(|_| broken_chain())?.after(checkpoint);
-    let mut contents = BackupContents { certificate, hand_offs: chain.hand_offs().to_vec(), batches: Vec::new() };
+    let hand_offs = chain.hand_offs().to_vec();
     let authenticator = &authenticator.with_chain(chain);
+    let last = attachments.last().and_then(|last| codec::decode::<StableCertificate>(last).ok());
+    let among_batches = checkpoint.next()..checkpoint.plus(attachments.len() as u64);
+    let later_certificate =
+        last.filter(|later| among_batches.contains(&later.sequence) && authenticator.verify_stable(later.clone()).is_ok());
+    if later_certificate.is_some() {
+        attachments.pop();
+    }
+    let mut contents = BackupContents { certificate, hand_offs, batches: Vec::new(), later_certificate };
     for attachment in attachments {
         let sequence = contents.last_sequence().next();
         let batch = CommittedBatch::verify(&attachment, sequence, authenticator);

@@ -252,7 +252,7 @@ impl Salvage {
 impl<S: Service> Salvaged<S> {
     /// The succession to a cluster of these replicas that starts in the service's present state. It keeps the parameters, the
     /// operators, their threshold and the clients that may write; a genesis cannot list read-only ones. It also keeps the
-    /// service's version and quota, if its genesis can hold them.
+    /// service's version and quota.
     pub fn successor(&self, replicas: Vec<ReplicaEntry>) -> Succession {
         let head = self.chain.head();
         let clients = self.clients.iter().filter(|(_, role)| *role == ClientRole::Write).map(|(entry, _)| entry.clone()).collect();
@@ -261,9 +261,7 @@ impl<S: Service> Salvaged<S> {
         let listed = successor.clients.len().saturating_add(successor.operators.len());
         successor.parameters.max_clients = successor.parameters.max_clients.max(listed);
         successor.set_threshold(head.threshold());
-        if successor.has_service_settings() {
-            successor.set_service_settings(head.service_settings());
-        }
+        successor.set_service_settings(head.service_settings());
         successor.set_initial_state(state_root(&*self.service.snapshot()));
         let (cluster, sequence) = (self.chain.cluster_id(), self.loss.recovered);
         Succession { cluster, epoch: head.epoch(), configuration: head.digest(), sequence, successor }

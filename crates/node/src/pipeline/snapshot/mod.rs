@@ -42,6 +42,9 @@ pub struct SnapshotWriter {
     /// The newest stable state, unless the thread has taken it. The executor holds the same state, so it costs no memory.
     unsaved: Option<StableState>,
     last_saved: LastSaved,
+    /// The sequence number of the last snapshot.
+    saved: Option<SequenceNumber>,
+    epoch: Arc<EpochState>,
     /// The service's total of costly work, in bytes of journal.
     work: u64,
     journal: Arc<JournalState>,
@@ -92,7 +95,7 @@ impl SnapshotWriter {
             core: parts.core,
             executor: parts.executor,
             state: parts.state,
-            epoch: parts.epoch,
+            epoch: parts.epoch.clone(),
             executor_state: parts.executor_state.clone(),
             meters: parts.meters,
             watchdog: parts.watchdog,
@@ -112,6 +115,8 @@ impl SnapshotWriter {
             saves_when_idle: parts.saves_when_idle,
             unsaved: None,
             last_saved: LastSaved { leaves: parts.leaves, ..LastSaved::default() },
+            saved: parts.newest.map(SequenceNumber),
+            epoch: parts.epoch,
             work: 0,
             journal: parts.journal_state,
             executor: parts.executor_state,
@@ -177,7 +182,20 @@ impl SnapshotWriter {
             None => self.policy.is_due(growth, last_size),
         };
         let is_retry = self.state.is_full();
-        is_retry || has_grown || self.reclaim.has_shrunk()
+        is_retry || has_grown || self.reclaim.has_shrunk() || self.is_needed_for_backups()
+    }
+
+    /// Whether the unsaved state would be the first snapshot of this epoch, or of this successor. A backup that is copied without the
+    /// service must start from one. The default service is always at hand, so it needs none.
+    fn is_needed_for_backups(&self) -> bool {
+        let roster = self.epoch.roster();
+        let (genesis, start) = (roster.chain.head().genesis(), roster.chain.start());
+        let is_missing = match self.saved {
+            Some(saved) => saved < start,
+            None => start > SequenceNumber::GENESIS || genesis.initial_state().is_some(),
+        };
+        let is_in_epoch = self.unsaved.as_ref().is_some_and(|stable| stable.certificate.sequence >= start);
+        !genesis.has_default_service() && is_missing && is_in_epoch
     }
 
     /// The newest stable state, if it is unsaved and kept on disk.
@@ -187,6 +205,7 @@ impl SnapshotWriter {
 
     fn record_snapshot(&mut self, state: &FrozenState) {
         self.reclaim.record_snapshot();
+        self.saved = Some(state.state.sequence);
         let (leaves, counts) = (state.service_leaves.clone(), self.executor.chunk_counts());
         self.last_saved = LastSaved { leaves, counts, work: self.work, was_in_memory: !state.service.has_stored_chunks() };
     }

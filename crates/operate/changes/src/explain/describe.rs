@@ -10,7 +10,9 @@ use pbft_ceremony::service_options::{describe_settings, enforced_quota};
 use pbft_ceremony::summary::size_text;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
-use pbft_message::{Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, Succession};
+use pbft_message::{
+    Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, ServiceParameters, Succession,
+};
 use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat, is_store};
 use serde::Serialize;
 use std::sync::Arc;
@@ -113,8 +115,9 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
     let first = runs_on_first_release
         .then(|| "after this first change, no replica can go back to a build that lacks membership changes".to_owned());
     let is_raised = next.protocol_version() > current.protocol_version() || next.service_version() > current.service_version();
-    let raised = is_raised.then(|| "after this change, no replica can go back to a release that lacks these versions".to_owned());
-    let guards = (current.service_version() == ACCESS_STORE_VERSION && is_strict(next)).then(|| {
+    let software = if after.service.program { "a release or a program" } else { "a release" };
+    let raised = is_raised.then(|| format!("after this change, no replica can go back to {software} that lacks these versions"));
+    let guards = (is_store(after) && current.service_version() == ACCESS_STORE_VERSION && is_strict(next)).then(|| {
         "an account that lost its rights before this change stays in its guards: afterwards, repeat pbft account revoke --all for it"
             .to_owned()
     });
@@ -156,7 +159,7 @@ fn unanimity_warning(current: &Configuration, next: &Configuration) -> Option<St
         .then(|| format!("all {left} remaining operators must then sign: if one loses its key, no change can be made"))
 }
 
-/// The warning for a change that introduces or lowers the key-value store's quota, or sets one that has no effect yet.
+/// The warning for a change that introduces or lowers a quota, or sets one that has no effect yet.
 fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String> {
     let [old, new] = [current, next].map(|configuration| enforced_quota(configuration.amended(), configuration.service_settings()));
     let Some(new) = new else {
@@ -164,7 +167,8 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
         return (is_changed && is_store(next.amended()))
             .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 6".to_owned());
     };
-    let warning = format!("if the store holds more than the quota of {}, writes that grow it are refused", size::display(new));
+    let holder = if is_store(next.amended()) { "store" } else { "service" };
+    let warning = format!("if the {holder} holds more than the quota of {}, writes that grow it are refused", size::display(new));
     old.is_none_or(|old| new < old).then_some(warning)
 }
 
@@ -179,7 +183,7 @@ fn stranded_clients(current: &Configuration, next: &Configuration) -> Option<Str
         _ if left < genesis.weak_quorum() => "this change strands them: they get no more answers",
         _ if left < genesis.quorum() => "their commands that wait for a quorum then fail",
         // A new cluster is unlikely to have such programs, so it is warned only if they would stop working.
-        _ if genesis.service_settings().version > ACCESS_STORE_VERSION => return None,
+        _ if genesis.service.program || genesis.service_settings().version > ACCESS_STORE_VERSION => return None,
         _ => "they keep trusting the removed keys",
     };
     Some(format!(
@@ -210,7 +214,10 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
             entries.iter().map(|entry| format!("  {role} {}, with transport key {}", entry.signing_key, entry.transport_key)),
         );
     }
-    if (&successor.service, successor.test_network) != (&current.amended().service, current.amended().test_network) {
+    // The successor starts with the version and the quota that the lost cluster has reached, which are described above.
+    let ServiceParameters { first_version, first_quota_bytes, .. } = successor.service;
+    let service = ServiceParameters { first_version, first_quota_bytes, ..current.amended().service.clone() };
+    if (&successor.service, successor.test_network) != (&service, current.amended().test_network) {
         return Err(Error::ForeignSuccessor);
     }
     let parameters = Parameters { first_threshold: current.amended().parameters.first_threshold, ..successor.parameters.clone() };

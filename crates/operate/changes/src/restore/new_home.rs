@@ -96,6 +96,9 @@ impl NewHome<'_> {
         if files.chain.head().has_listed(signing.public()) {
             return Err(KeyError::UsedBefore(signing.public()).into());
         }
+        if let Some(notice) = files.program_notice() {
+            (self.notify)(Notice::Settings(notice));
+        }
         let transport = random_key()?;
         let keys = ReplicaEntry { signing_key: signing.public(), transport_key: transport.public() };
         let amendment = Amendment::ReplaceReplica { replica: self.replica, keys, address: self.address.clone() };

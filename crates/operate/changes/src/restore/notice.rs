@@ -1,6 +1,6 @@
 //! The facts that the owner of a restored home should learn, also if a later step fails.
 
-use pbft_ceremony::InvalidFile;
+use pbft_ceremony::{InvalidFile, join};
 use pbft_files::ReadError;
 use std::path::PathBuf;
 
@@ -9,6 +9,8 @@ use std::path::PathBuf;
 pub enum Notice {
     /// The old settings are unreadable, so the new home gets those of the cluster file.
     SettingsLost(InvalidFile<ReadError>),
+    /// The new settings need their owner's attention.
+    Settings(join::Notice),
     /// The old home has been renamed to this path.
     HomeSetAside(PathBuf),
     /// The old contents of a directory that stays in place have been moved.

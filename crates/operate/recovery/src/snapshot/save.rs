@@ -8,6 +8,7 @@ use crate::error::Error;
 use pbft_message::{Authenticator, Genesis, SequenceNumber};
 use pbft_protocol::service::Service;
 use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, unpack_initial_state};
+use pbft_services::kv::is_store;
 use pbft_storage::{ChunkFiles, FileDisk, Journal, LockError, Snapshots};
 use std::path::Path;
 use std::time::Duration;
@@ -33,7 +34,9 @@ pub struct Saved {
 /// Saves a backup of `replica` to `path`, which is a directory if it is one or ends with a slash. Only a backup of the same cluster
 /// is replaced, and only if it does not reach further.
 ///
-/// `new_service` returns the service in its initial state, or fails with [`Error::Service`]. It may be called several times.
+/// The store's batches are replayed up to the newest stable state. Those of another service are [copied](Backup::copy) if they can be.
+/// For a replay, `new_service` returns the service in its initial state, or an error such as [`Error::Service`]. It may be called
+/// several times.
 pub fn save<S: Service>(
     replica: &Replica,
     path: &Path,
@@ -98,6 +101,13 @@ fn extract<S: Service>(
     if identity.cluster != genesis.cluster_id() {
         return Err(Error::ForeignJournal(identity));
     }
+    let authenticator = Authenticator::new(genesis.clone());
+    if !is_store(genesis) {
+        match Backup::copy((disk.share(), disk.share()), &authenticator) {
+            Err(BackupError::NeedsReplay) => {}
+            copied => return Ok(copied?),
+        }
+    }
     let mut service = new_service(genesis)?;
     // Without a usable snapshot, a successor's batches are replayed on its initial state.
     let mut snapshots = Snapshots::of(disk.share(), &identity);
@@ -108,7 +118,7 @@ fn extract<S: Service>(
         let files = ChunkFiles::open_to_read(&mut disk)?;
         unpack_initial_state(folder, genesis, &mut service, files.as_ref())?;
     }
-    let backup = Backup::extract((disk.share(), disk), service, &Authenticator::new(genesis.clone()))?;
+    let backup = Backup::extract((disk.share(), disk), service, &authenticator)?;
     // A successor's first batches are useless without its initial state.
     if genesis.initial_state().is_some() && backup.contents().certificate().is_none() {
         return Err(BackupError::NothingStable.into());

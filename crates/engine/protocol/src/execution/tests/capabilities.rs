@@ -100,6 +100,15 @@ fn r22_only_a_service_that_asks_for_it_starts_at_the_version_of_the_genesis() {
 }
 
 #[test]
+fn r22_a_service_that_the_genesis_names_starts_at_its_first_version() {
+    let mut genesis = genesis();
+    genesis.service.name = "limited".to_owned();
+    genesis.set_service_settings(ServiceSettings { version: 3, quota_bytes: 4096 });
+    let service = BatchExecutor::new(Arc::new(genesis), limited(2)).into_service();
+    assert_eq!(service, Limited { version: Some(3), quota: Some(4096), ..limited(2) });
+}
+
+#[test]
 fn r22_a_service_can_have_a_quota_at_version_1() {
     assert_eq!(started(limited(1)), Limited { quota: Some(4096), ..limited(1) });
 }

@@ -1,0 +1,130 @@
+//! Tests the operators' commands on a cluster whose service is a program.
+
+use super::{checkout, ledger, ledger_network, python};
+use crate::epochs::wait_for_epoch;
+use crate::harness::{Network, Outcome, assert_contains, assert_error, command, eventually};
+use serde_json::json;
+use std::fs;
+
+const AS_OPERATOR: &str = "--home net/operator";
+
+fn second_ledger() -> String {
+    python(&checkout().join("examples/ledger/ledger_v2.py"))
+}
+
+/// The result of a call, or the reason for its refusal.
+#[track_caller]
+fn call(network: &Network, operation: &str) -> String {
+    let (_, answer) = network.json(&["call", "--timeout", "60s", operation]);
+    answer["result"].as_str().or(answer["refused"].as_str()).unwrap_or_else(|| panic!("{answer}")).to_owned()
+}
+
+fn set_command(network: &Network, replica: usize, command: &str) {
+    let file = network.home(replica).join("config.toml");
+    let mut config: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
+    config["service"]["command"] = command.into();
+    fs::write(file, config.to_string()).unwrap();
+}
+
+/// Runs a command line that gets `--service`, whose value may have spaces.
+fn with_service(network: &Network, line: &str, service: &str) -> (i32, serde_json::Value) {
+    let mut command = command();
+    command.current_dir(network.folder()).args(line.split(' ')).args(["--service", service, "-o", "json"]);
+    let outcome = Outcome::from(command.output().unwrap());
+    (outcome.code, outcome.json())
+}
+
+#[test]
+fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_source() {
+    let mut network = ledger_network(None);
+    assert_eq!([call(&network, "open"), call(&network, "pay bob 5")], ["1000", "paid"]);
+    network.succeed("status --wait-stable");
+    assert_eq!(call(&network, "pay bob 1"), "paid");
+    network.kill_all();
+    set_command(&network, 0, "false");
+    let saved = network.succeed("snapshot save net/replica-0 backup");
+    assert_eq!(network.succeed("snapshot verify backup --genesis net/genesis.toml")["last_sequence"], saved["last_sequence"]);
+
+    let replicas = network.successor_replicas();
+    let missing = network.shell().fail(&format!("recover net/replica-1 {replicas} --output successor"), 3, "Configuration");
+    assert_contains(missing, "the service \"ledger\" is a program, which must replay the batches: give --service COMMAND");
+    assert!(!network.folder().join("successor").exists());
+
+    // The backup has the certificate that reveals a program with other rules.
+    let other = fs::read_to_string(checkout().join("examples/ledger/ledger.py")).unwrap().replace("1000", "2000");
+    network.shell().write("other.py", other);
+    let other = python(&network.folder().join("other.py"));
+    let recover = format!("recover backup {replicas} --output other {AS_OPERATOR}");
+    assert_error(with_service(&network, &recover, &other), 1, "ReplayDiffers");
+    let recovered = network.succeed(&format!("recover backup {replicas} --output successor --home net/replica-1"));
+    assert_eq!((&recovered["sequence"], &recovered["revisions"]), (&saved["last_sequence"], &json!(null)));
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r16_a_lost_disk_is_restored_from_a_backup_and_keeps_its_command() {
+    let mut network = ledger_network(None);
+    assert_eq!([call(&network, "open"), call(&network, "pay bob 5")], ["1000", "paid"]);
+    network.succeed("backup run vault --home net/replica-0 --unencrypted");
+    network.kill(3);
+    fs::remove_dir_all(network.home(3).join("data")).unwrap();
+    let restored = network.line(&format!("member restore 3 --output net/replica-3 {AS_OPERATOR}"));
+    assert_eq!((restored.code, restored.stderr.contains("[service]")), (0, false), "{restored:?}");
+    network.succeed("snapshot restore vault --home net/replica-3");
+    network.restart(3);
+    wait_for_epoch(&network, 1, 4);
+    network.kill(2);
+    assert_eq!([call(&network, "pay bob 2"), call(&network, "balance bob")], ["paid", "7"]);
+}
+
+#[test]
+fn a_new_home_keeps_the_command_or_asks_for_one_and_a_read_only_client_only_reads() {
+    let network = ledger_network(None);
+    let join =
+        |name: &str, like: &str| network.line(&format!("keygen --replica --output {name} --join {like} --listen 127.0.0.1:1"));
+    assert_contains(join("first", "net/client-0").stderr, "before you start the replica, set command under [service]");
+    assert_eq!(join("second", "net/replica-0").stderr.matches("[service]").count(), 0);
+    let table = |home: &str| network.shell().read(&format!("{home}/config.toml")).parse::<toml::Table>().unwrap().remove("service");
+    assert_eq!((table("first"), table("second")), (None, table("net/replica-0")));
+
+    assert_eq!(call(&network, "open"), "1000");
+    network.redirect("keygen --output reader --join net/client-0", "reader.toml");
+    network.succeed(&format!("client add --role read reader.toml {AS_OPERATOR}"));
+    assert_eq!(network.succeed("call --read total --home reader")["result"], "1000");
+    assert_ne!(network.line("call open --home reader").code, 0);
+    assert_eq!(call(&network, "total"), "1000");
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
+    let mut network = ledger_network(None);
+    assert_eq!(call(&network, "open"), "1000");
+    let raise = format!("change version --service-version 2 {AS_OPERATOR}");
+    network.refuse(&raise, "Unsupported");
+    (0..4).for_each(|replica| set_command(&network, replica, &second_ledger()));
+    network.restart_all();
+    assert_eq!(call(&network, "burn 1"), "unknown operation");
+    network.succeed(&raise);
+    assert_eq!(call(&network, "burn 1"), "burnt");
+    let lowered = network.succeed(&format!("change quota 1KiB {AS_OPERATOR}"));
+    assert_eq!(lowered["warnings"], json!(["if the service holds more than the quota of 1 KiB, writes that grow it are refused"]));
+    wait_for_epoch(&network, 2, 4);
+    network.succeed("snapshot save net/replica-0 backup/");
+    network.kill_all();
+
+    let replicas = network.successor_replicas();
+    let recover = |output: &str| format!("recover backup net/replica-1 net/replica-2 {replicas} --output {output} {AS_OPERATOR}");
+    assert_error(with_service(&network, &recover("outdated"), &ledger()), 3, "Configuration");
+    let (code, recovered) = with_service(&network, &recover("successor"), &second_ledger());
+    assert_eq!(code, 0, "{recovered}");
+    network.succeed(&format!("proposal show successor/proposal.toml {AS_OPERATOR}"));
+    network.start_successor();
+    assert_eq!([call(&network, "burn 2"), call(&network, "balance")], ["burnt", "997"]);
+    assert_eq!(call(&network, &format!("pay {} 1", "x".repeat(1024))), "the state would exceed its quota");
+
+    network.succeed("call total --receipt receipt");
+    let verifier = checkout().join("deploy/verify_receipt.py");
+    network.shell().script(&format!("python3 '{}' receipt --genesis successor/genesis.toml", verifier.display()));
+    eventually("a backup of the successor", || (network.line("snapshot save new-0 second").code == 0).then_some(()));
+}
