@@ -1,5 +1,6 @@
 //! Tests of clusters whose service is a program. They need `python3`.
 
+mod divergence;
 mod launch;
 mod operate;
 mod service_test;
