@@ -55,7 +55,7 @@ async fn the_example_replicates_the_counter_and_outlives_a_replica() {
 fn the_counter_is_backed_up_without_its_code_also_after_a_change() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/client-0");
-    shell.succeed(&format!("testnet --service null --output net --base-port {}", consecutive_ports(4)[0].port()));
+    shell.succeed(&format!("testnet --replicas 4 --service null --output net --base-port {}", consecutive_ports(4)[0].port()));
     edit_genesis(&shell.path("net"), |genesis| {
         genesis.service.name = "counter".to_owned();
         (genesis.parameters.checkpoint_interval, genesis.parameters.log_window) = (2, 8);
