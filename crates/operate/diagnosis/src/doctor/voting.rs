@@ -48,7 +48,7 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         "repairing" => warning(
             "Repairing",
             "is being repaired: it does not vote until it has stored a certified state",
-            "Wait for the other replicas to reach a stable checkpoint",
+            "Wait for the other replicas to reach a stable checkpoint. If their states differ too, see docs/operate/divergence.md",
         ),
         "recovering" => warning(
             "Recovering",
