@@ -284,3 +284,18 @@ fn a_cluster_that_is_down_never_looks_healthy() {
         stream.state["findings"][0]["code"] == "NoQuorum"
     });
 }
+
+#[test]
+fn the_page_calls_a_program_and_a_new_member_runs_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let (home, ledger) = (folder.path().join("net"), crate::program::ledger());
+    let devnet =
+        ["devnet", "--home", path(&home), "--base-port", "0", "--web", "--web-listen", "127.0.0.1:0", "--service", &ledger];
+    let server = Server::start(&devnet, "web", folder.path().join("devnet.log"));
+    let send = |action: &str, operation: &str| server.retry(&json!({ "action": action, "operation": operation }));
+    assert_eq!(send("call", "open")["value"], "1000");
+    assert_contains(send("call", "pay bob 1001")["text"].as_str().unwrap(), "The service refused it: insufficient funds");
+    assert_eq!(server.try_control(&json!({ "action": "put", "key": "a", "value": "b" })).0, 400);
+    server.control(json!({ "action": "add" }));
+    assert_eq!(send("read", "balance")["value"], "1000");
+}
