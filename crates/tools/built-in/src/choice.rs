@@ -24,7 +24,10 @@ pub fn choose(text: &str) -> Result<Choice, ServiceError> {
     let command: CommandLine = text.parse()?;
     let directory = std::env::current_dir().map_err(ServiceError::Directory)?;
     let hello = in_directory(&command, Some(&directory)).hello();
-    let hello = hello.map_err(|source| ServiceError::NoHello { command: command.clone(), source })?;
+    let hello = hello.map_err(|source| match command.words() {
+        [word] if !word.contains('/') => ServiceError::NoHello { command: command.clone(), source },
+        _ => ServiceError::Program { command: command.clone(), source },
+    })?;
     if names().any(|name| name == hello.service) {
         return Err(ServiceError::ReservedName(hello.service));
     }

@@ -31,7 +31,7 @@ pub enum ServiceError {
     /// The text of `--service` is not a command.
     #[error("--service: {0}")]
     Malformed(#[from] CommandLineError),
-    /// The command of `--service` gave no hello.
+    /// The command of `--service` gave no hello, and may be a misspelt name.
     #[error("the built-in services are {}, so --service `{command}` was run as a program: {source}", listed_names())]
     NoHello {
         /// The command.
