@@ -185,8 +185,14 @@ mod tests {
     }
 
     #[test]
-    fn a_program_gives_the_results_of_sequential_calls_amid_faults() {
-        expect_reached(Workload::Program, &[0, 1], &[Situation::ReadAccepted, Situation::BackupRestored]);
+    fn a_program_gives_the_results_of_sequential_calls_despite_a_liar_crashes_and_a_state_transfer() {
+        for seed in [31, 51] {
+            let outcome = run_program(seed, true);
+            assert_eq!(outcome.violation, None, "seed {seed}");
+            for event in ["strategy:", "crashes", "installed the state"] {
+                assert!(outcome.lines.iter().any(|line| line.contains(event)), "seed {seed} no longer has `{event}`: find another");
+            }
+        }
     }
 
     #[test]

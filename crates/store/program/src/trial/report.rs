@@ -70,7 +70,7 @@ pub(super) enum Fault {
         .0.line
     )]
     Differs(Box<Difference>),
-    #[error("line {} has another outcome in one message with other calls: each call must see the writes of those before it", .0.line)]
+    #[error("line {} had another outcome in a group of calls: it misses the writes of those before it, or depends on chance", .0.line)]
     DiffersInGroup(Box<Difference>),
     #[error("line {} has another outcome after the state was replaced: `forget` must drop all that the program has cached", .0.line)]
     Remembers(Box<Difference>),
