@@ -24,7 +24,7 @@ impl Calls {
     }
 
     pub fn operation(&self, number: u64) -> Vec<u8> {
-        self.template.replace("{n}", &number.to_string()).into_bytes()
+        self.template.replace("{key}", &number.to_string()).into_bytes()
     }
 
     /// Fails with the name of an error if the call was refused, so that it does not count towards the throughput.
@@ -58,7 +58,7 @@ mod tests {
 
     #[test]
     fn refusals_are_errors_and_the_first_reason_is_kept() {
-        let calls = Calls::new("pay user{n} {n}".to_owned());
+        let calls = Calls::new("pay user{key} {key}".to_owned());
         assert_eq!(calls.operation(7), b"pay user7 7");
         let answers = [Answer::Done(Vec::new().into()), Answer::Refused("poor".to_owned()), Answer::Refused("late".to_owned())];
         assert_eq!(answers.map(|answer| calls.check(&answer)), [Ok(()), Err(REFUSED), Err(REFUSED)]);

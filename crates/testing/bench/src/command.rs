@@ -78,7 +78,7 @@ pub struct Bench {
     /// needs --operation.
     #[arg(long, value_name = "NAME|COMMAND", default_value = "kv")]
     service: String,
-    /// The call to measure, for a service other than kv. Each {n} in it becomes a random number below --keys; --fill first sends
+    /// The call to measure, for a service other than kv. Each {key} in it becomes a random number below --keys; --fill first sends
     /// it once with each number. Refused calls count as errors.
     #[arg(long, value_name = "TEXT", conflicts_with_all = ["payload", "reads", "ops_per_request", "etcd", "floor", "wide_area"])]
     operation: Option<String>,
@@ -172,7 +172,7 @@ fn after_help() -> String {
     let examples = "Examples:
   pbft bench
   pbft bench --service null --clients 4 --in-flight 256 --ops-per-request 1
-  pbft bench --service \"python3 ledger.py\" --setup open --operation \"pay user{n} 0\"
+  pbft bench --service \"python3 ledger.py\" --setup open --operation \"pay user{key} 0\"
   pbft bench --clients 16 --in-flight 400 --duration 30s -o json
   pbft bench --rate 5000 --clients 8
   pbft bench --reads 90 --keys 1000

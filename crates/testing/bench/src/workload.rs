@@ -47,7 +47,7 @@ impl Workload {
     pub fn check_service(&self, service: Service) -> Result<(), Failure> {
         let message = match (service, &self.calls) {
             (Service::Kv, Some(_)) => "the service kv takes no --operation: give your own service with --service or --home",
-            (Service::Other, None) => "a service other than kv and null needs --operation, such as --operation \"pay user{n} 0\"",
+            (Service::Other, None) => "a service other than kv and null needs --operation, such as --operation \"pay user{key} 0\"",
             _ => return Ok(()),
         };
         Err(Failure::new(ExitCode::Usage, "Usage", message))

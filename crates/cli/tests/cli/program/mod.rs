@@ -1,6 +1,8 @@
 //! Tests of clusters whose service is a program. They need `python3`.
 
+mod call;
 mod divergence;
+mod gateway;
 mod launch;
 mod operate;
 mod service_test;
