@@ -14,4 +14,4 @@ pub use extract::{BACKUP_FILE, Backup, newest_stable_state};
 pub(crate) use records::read_records;
 pub use restore::{RestoredInto, import_restored_batches, restore_backup, restore_snapshot};
 pub(crate) use verify::read_backup;
-pub use verify::{InvalidBackup, replay_backup, verify_backup, verify_snapshot};
+pub use verify::{InvalidBackup, claimed_last_sequence, replay_backup, verify_backup, verify_snapshot};

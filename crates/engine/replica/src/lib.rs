@@ -43,8 +43,8 @@ mod waiting;
 pub use attester::{AttestationQuery, Attester, MAX_WAITING_ATTESTATIONS};
 pub use audit::Audit;
 pub use backup::{
-    BACKUP_FILE, Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, import_restored_batches, newest_stable_state,
-    replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
+    BACKUP_FILE, Backup, BackupContents, BackupError, InvalidBackup, RestoredInto, claimed_last_sequence, import_restored_batches,
+    newest_stable_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
 };
 pub use epoch_log::{EpochCursor, read_hand_offs};
 pub use execution::{

@@ -43,6 +43,7 @@ fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_source() 
     network.kill_all();
     set_command(&network, 0, "false");
     let saved = network.succeed("snapshot save net/replica-0 backup");
+    assert_eq!(network.succeed("snapshot save net/replica-0 backup"), saved);
     assert_eq!(network.succeed("snapshot verify backup --genesis net/genesis.toml")["last_sequence"], saved["last_sequence"]);
 
     let replicas = network.successor_replicas();

@@ -100,7 +100,7 @@ fn check_batches(
     let chain = authenticator.chain().extend(&saved_hand_offs(header)).map_err(|_| broken_chain())?.after(checkpoint);
     let hand_offs = chain.hand_offs().to_vec();
     let authenticator = &authenticator.with_chain(chain);
-    let last = attachments.last().and_then(|last| codec::decode::<StableCertificate>(last).ok());
+    let last = trailing_certificate(&attachments);
     let among_batches = checkpoint.next()..checkpoint.plus(attachments.len() as u64);
     let later_certificate =
         last.filter(|later| among_batches.contains(&later.sequence) && authenticator.verify_stable(later.clone()).is_ok());
@@ -114,6 +114,18 @@ fn check_batches(
         contents.batches.push(batch.map_err(|reason| InvalidBackup::Batch { sequence, reason })?);
     }
     Ok(contents)
+}
+
+/// The unverified certificate that follows the batches of a backup that was copied without executing.
+fn trailing_certificate(attachments: &[Vec<u8>]) -> Option<StableCertificate> {
+    codec::decode(attachments.last()?).ok()
+}
+
+/// The last sequence number that a backup claims to hold. Nothing is verified.
+pub fn claimed_last_sequence<D: Disk>(mut file: SnapshotReader<D>) -> u64 {
+    let attachments = file.take_attachments();
+    let batches = attachments.len().saturating_sub(trailing_certificate(&attachments).is_some().into());
+    file.sequence().saturating_add(batches as u64)
 }
 
 fn check_cluster<D: Disk>(file: &SnapshotReader<D>, authenticator: &Authenticator) -> Result<(), BackupError> {

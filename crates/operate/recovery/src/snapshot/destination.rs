@@ -5,7 +5,7 @@ use crate::error::Error;
 use pbft_crypto::Digest;
 use pbft_files::paths::{PathError, make_folder};
 use pbft_files::{Kind, Output, is_stream, parent_directory};
-use pbft_replica::{BACKUP_FILE, Backup, BackupError};
+use pbft_replica::{BACKUP_FILE, Backup, BackupError, claimed_last_sequence};
 use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, SnapshotError, is_segment};
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -89,7 +89,7 @@ fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Error> {
     if !file.metadata().is_ok_and(|metadata| metadata.len() > 0) {
         return Ok(0);
     }
-    let mut earlier = match try_open(path)? {
+    let earlier = match try_open(path)? {
         Ok(earlier) => earlier,
         Err(SnapshotError::Damaged { .. }) => return Ok(0),
         Err(error) => return Err(BackupError::from(error).into()),
@@ -98,7 +98,7 @@ fn reach_of_earlier(path: &Path, cluster: Digest) -> Result<u64, Error> {
         let cause = "it holds the backup of another cluster; choose another name";
         return Err(Error::from(PathError::write(path, io::Error::new(ErrorKind::AlreadyExists, cause))));
     }
-    Ok(earlier.sequence().saturating_add(earlier.take_attachments().len() as u64))
+    Ok(claimed_last_sequence(earlier))
 }
 
 /// Whether a directory holds anything but a backup, complete or not.
