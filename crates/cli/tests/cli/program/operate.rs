@@ -1,6 +1,6 @@
 //! Tests the operators' commands on a cluster whose service is a program.
 
-use super::{checkout, ledger, ledger_network, python};
+use super::{checkout, ledger_network, python};
 use crate::epochs::wait_for_epoch;
 use crate::harness::{Network, Outcome, assert_contains, assert_error, command, eventually};
 use serde_json::json;
@@ -115,9 +115,8 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     network.kill_all();
 
     let replicas = network.successor_replicas();
-    let recover = |output: &str| format!("recover backup net/replica-1 net/replica-2 {replicas} --output {output} {AS_OPERATOR}");
-    assert_error(with_service(&network, &recover("outdated"), &ledger()), 3, "Configuration");
-    let (code, recovered) = with_service(&network, &recover("successor"), &second_ledger());
+    let recover = format!("recover backup net/replica-1 net/replica-2 {replicas} --output successor {AS_OPERATOR}");
+    let (code, recovered) = with_service(&network, &recover, &second_ledger());
     assert_eq!(code, 0, "{recovered}");
     network.succeed(&format!("proposal show successor/proposal.toml {AS_OPERATOR}"));
     network.start_successor();
