@@ -70,8 +70,9 @@ mod tests {
     use clap::Arg;
 
     fn moved(line: &str) -> String {
-        let group = Command::new("evidence").subcommand(Command::new("list"));
-        let command = Command::new("pbft").subcommand(Command::new("put")).subcommand(group);
+        let group = Command::new("evidence").subcommand_required(true).subcommand(Command::new("list"));
+        let optional = Command::new("devnet").subcommand(Command::new("lie"));
+        let command = Command::new("pbft").subcommand_required(true).subcommands([Command::new("put"), group, optional]);
         move_common_options(&command, line.split(' ').map(OsString::from)).join(" ".as_ref()).into_string().unwrap()
     }
 
@@ -82,6 +83,8 @@ mod tests {
         assert_eq!(moved("pbft --home h help put"), "pbft help put");
         assert_eq!(moved("pbft --home h --limit 1 put"), "pbft --limit 1 put");
         assert_eq!(moved("pbft --home"), "pbft");
+        assert_eq!(moved("pbft --home h devnet --replicas 7"), "pbft devnet --home h --replicas 7");
+        assert_eq!(moved("pbft devnet --home h lie 0"), "pbft devnet lie --home h 0");
     }
 
     #[test]

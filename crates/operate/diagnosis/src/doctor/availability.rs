@@ -1,9 +1,11 @@
 //! Finds unreachable replicas, loss of quorum, and more faults than the cluster tolerates.
 
+use super::batches::{SPLIT_ADVICE, has_split};
 use super::epochs::EXPORT_ADVICE;
 use super::finding::Finding;
 use super::observation::{FORK_ADVICE, Observation, is_cut_off, is_fetching_state, name_replicas};
 use super::paths::Path;
+use super::voting::has_hanging_program;
 use pbft_message::ReplicaId;
 use pbft_network::DialProblem;
 use std::collections::BTreeSet;
@@ -153,6 +155,11 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     );
     let action = if observed.suspects_fork() {
         FORK_ADVICE.to_owned()
+    } else if has_split(observed) {
+        SPLIT_ADVICE.to_owned()
+    } else if has_hanging_program(observed) {
+        "Correct the program, and then restart the replicas that wait for it, as ProgramHangs says. Ordering then resumes"
+            .to_owned()
     } else if candidates.len() < lacking {
         let gone = observed.genesis.replica_ids().filter(|id| observed.never_votes_again(*id));
         format!(

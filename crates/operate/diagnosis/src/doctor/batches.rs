@@ -6,6 +6,10 @@ use pbft_message::{BatchDigests, ReplicaId, SequenceNumber};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The remedy for the other findings that a split causes.
+pub const SPLIT_ADVICE: &str =
+    "Correct the service. Then stop every replica, run pbftd repair --replay on each, and start them again, as BatchesDiffer says";
+
 /// The claims about one batch.
 type Claims = BTreeMap<ReplicaId, BatchDigests>;
 
@@ -38,6 +42,11 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Whether correct replicas differ from each other, so that no later state can be certified.
+pub fn has_split(observed: &Observation) -> bool {
+    find(observed).iter().any(|finding| finding.replica.is_none())
 }
 
 /// The replicas with equal claims, the largest group first.

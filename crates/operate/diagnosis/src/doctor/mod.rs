@@ -165,7 +165,7 @@ mod tests {
     use super::*;
     use crate::observer::EarlierLiar;
     use fixture::{codes, healthy, without};
-    use pbft_message::{Epoch, EvidenceKind, ReplicaId, SequenceNumber, View};
+    use pbft_message::{BatchDigests, Epoch, EvidenceKind, ReplicaId, SequenceNumber, View};
     use pbft_network::DialProblem;
     use pbft_protocol::agreement::Alarm;
 
@@ -235,6 +235,36 @@ mod tests {
         let advice = advice(&observed);
         assert!(advice.contains("pbft audit"), "{advice}");
         assert!(["pbftd repair", "pbft recover", "Permanent loss"].iter().all(|wrong| !advice.contains(wrong)), "{advice}");
+    }
+
+    #[test]
+    fn replicas_that_halted_in_a_split_are_told_to_replay_and_not_to_fetch_a_state() {
+        let mut observed = healthy();
+        for (id, report) in &mut observed.reports {
+            report.condition.silence = Some("halted".to_owned());
+            report.alarm = Some(Alarm::ReplayDiffers(SequenceNumber(64)).to_string());
+            observed.batches.insert(*id, vec![BatchDigests { sequence: SequenceNumber(1), results: 0, writes: id.0.into() }]);
+        }
+        let found = findings(&observed);
+        let actions = found.iter().filter(|finding| matches!(finding.code, "Halted" | "NoQuorum")).map(|finding| &finding.action);
+        assert_eq!(actions.collect::<Vec<_>>(), [batches::SPLIT_ADVICE; 5]);
+        assert!(!advice(&observed).contains("--from-certificate"), "{found:?}");
+    }
+
+    #[test]
+    fn a_quorum_that_is_lost_to_a_hanging_program_needs_a_correction_and_no_recovery() {
+        let mut observed = healthy();
+        std::sync::Arc::make_mut(&mut observed.genesis).service.program = true;
+        for report in observed.reports.values_mut() {
+            report.condition.unready = Some(("still".to_owned(), "the executor has been stalled for 7 s: in words".to_owned()));
+        }
+        let found = findings(&observed);
+        let no_quorum = found.iter().find(|finding| finding.code == "NoQuorum").unwrap();
+        let expected =
+            "Correct the program, and then restart the replicas that wait for it, as ProgramHangs says. Ordering then resumes";
+        assert_eq!(no_quorum.action, expected);
+        let advice = advice(&observed);
+        assert!(advice.contains("Correct the program before you restart") && !advice.contains("pbft recover"), "{advice}");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Finds replicas that are running but stalled or not voting.
 
+use super::batches::{SPLIT_ADVICE, has_split};
 use super::finding::Finding;
 use super::observation::{FORK_ADVICE, Observation, non_voting_reason, unready_message, unready_reason};
 use crate::observer::NOT_VOTING;
@@ -14,6 +15,11 @@ fn stalled(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
     hanging_program(observed, report).or_else(|| stalled_thread(report))
 }
 
+/// Whether any replica waits for a program that hangs.
+pub fn has_hanging_program(observed: &Observation) -> bool {
+    observed.reports.values().any(|report| hanging_program(observed, report).is_some())
+}
+
 /// The executor waits for the program without a time limit, because no clock may decide a result.
 fn hanging_program(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
     if !observed.genesis.service.program || unready_reason(report) != "still" {
@@ -24,7 +30,7 @@ fn hanging_program(observed: &Observation, report: &ReplicaReport) -> Option<Fin
     let id = report.replica;
     let message = format!("replica {id} has waited {duration} for its program, which hangs after batch {}", report.executed);
     let action = "Look in the replica's log for the program's last output. Check that it has no endless loop, and that it flushes each \
-                  line. Then restart the replica, which runs the same calls again";
+                  line. Correct the program before you restart the replica, which runs the same calls again";
     Some(Finding::critical("ProgramHangs", Some(id.0), message, action))
 }
 
@@ -59,6 +65,11 @@ fn finding(observed: &Observation, report: &ReplicaReport) -> Option<Finding> {
         "halted" if observed.suspects_fork() => {
             let message = format!("replica {id} stopped voting, and the cluster's certificates may contradict each other");
             Some(Finding::critical("Halted", Some(id.0), message, FORK_ADVICE))
+        }
+        // The alarm's own advice needs a certified state to fetch.
+        "halted" if report.alarm.as_ref().is_some_and(|alarm| alarm.contains("--from-certificate")) && has_split(observed) => {
+            let message = format!("replica {id} stopped voting, because it computed another state than the one that was signed");
+            Some(Finding::critical("Halted", Some(id.0), message, SPLIT_ADVICE))
         }
         "halted" => {
             let alarm = report.alarm.as_deref().unwrap_or_default().escape_debug();
