@@ -9,8 +9,8 @@ use pbft_files::{Limit, ReadError, decode_text};
 use pbft_process::ExitCode;
 use std::path::Path;
 
-/// The largest value that any genesis allows.
-const VALUE_LIMIT: Limit = Limit { name: "a value", bytes: 8 << 20 };
+/// The largest value, and the largest request, that any genesis allows.
+const VALUE_LIMIT: Limit = Limit { name: "a value or an operation in any cluster", bytes: 8 << 20 };
 /// Allows for the largest request, with its data in base64.
 const TEXT_LIMIT: Limit = Limit { name: "a request as text", bytes: 32 << 20 };
 

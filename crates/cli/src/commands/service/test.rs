@@ -5,7 +5,7 @@ use pbft_command::client_home::parse_time;
 use pbft_command::failure::Failure;
 use pbft_command::input::{input_name, read_input};
 use pbft_command::output::{FormatOption, by_ok, print_text};
-use pbft_files::{CommandLine, Limit, decode_text};
+use pbft_files::{CommandLine, Limit, decode_text, size};
 use pbft_process::{ExitCode, escape};
 use pbft_program::ProgramCommand;
 use pbft_program::lines::CallResult;
@@ -30,15 +30,22 @@ const SHOWN_WRITES: usize = 10;
 pub struct Test {
     /// The command that starts the program. It is split as a shell would split it, and runs in the current directory.
     command: CommandLine,
-    /// A file with one operation on each line, or - for standard input. "@alice pay @bob 5" is a call of the client alice, with
-    /// bob's key in place of @bob. Blank lines and lines that start with # are skipped. At most 10,000 calls and 1 MiB.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help = calls_help())]
     calls: Option<PathBuf>,
     /// The time in which the program must start, and answer each message.
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     timeout: Duration,
     #[command(flatten)]
     output: FormatOption,
+}
+
+fn calls_help() -> String {
+    format!(
+        "A file with one operation on each line, or - for standard input. \"@alice pay @bob 5\" is a call of the client alice, with \
+         bob's key in place of @bob. Blank lines and lines that start with # are skipped. At most {} calls and {}",
+        trial::MAX_CALLS,
+        size::display(CALLS_LIMIT.bytes)
+    )
 }
 
 impl Test {
