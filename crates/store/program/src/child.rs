@@ -24,13 +24,15 @@ const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 const SILENCE_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 250_000_000 };
 /// The rest of a longer line of standard error is dropped.
 const MAX_ERROR_LINE_BYTES: u64 = 2048;
+/// A stack trace may name the cause in its first line, so a failure is reported with this many lines of standard error.
+const REPORTED_ERROR_LINES: usize = 20;
 /// The usual capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
 
 /// Kills its own process group once its input ends. Only the replica holds that pipe, so this works after `kill -9` too.
 const WATCHER: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
-/// The replica's own files close by themselves. This closes those that a shell can have passed to the replica by number.
-const LAUNCHER: &str = r#"exec "$@" 3<&- 4<&- 5<&- 6<&- 7<&- 8<&- 9<&-"#;
+/// Finds the executable from the program's own directory and `PATH`, in the same way on every platform.
+const LAUNCHER: &str = r#"exec "$@""#;
 
 /// The only variables that a program inherits.
 const INHERITED_VARIABLES: [&str; 22] = [
@@ -89,21 +91,23 @@ pub struct ChildProgram {
     process: Child,
     input: PipeWriter,
     output: BufReader<PipeReader>,
-    /// Gets the last line of standard error once that has ended.
-    last_error_line: Receiver<String>,
+    /// Gets the last lines of standard error once that has ended.
+    last_error_lines: Receiver<Vec<String>>,
     /// The time to wait for the next line. Only the first has a limit, because no clock may decide a result.
     pub(crate) timeout: Option<Duration>,
 }
 
 impl ChildProgram {
     fn start(command: &ProgramCommand) -> io::Result<Self> {
+        // The descriptors that this process has inherited would otherwise be passed on.
+        close_fds::set_fds_cloexec_threadsafe(3, &[]);
         let group = ProcessGroup::start()?;
         let (program_input, input) = io::pipe()?;
         let (output, program_output) = io::pipe()?;
         let (errors, program_errors) = io::pipe()?;
         ioctl_fionbio(&input, true)?;
-        let (sender, last_error_line) = channel();
-        let log = move || log_errors(errors).map(|line| sender.send(line));
+        let (sender, last_error_lines) = channel();
+        let log = move || drop(sender.send(log_errors(errors)));
         thread::Builder::new().name("program-log".to_owned()).spawn(log)?;
         let inherited = INHERITED_VARIABLES.into_iter().filter_map(|name| Some((name, env::var_os(name)?)));
         let process = shell(LAUNCHER)
@@ -116,7 +120,7 @@ impl ChildProgram {
             .stderr(program_errors)
             .spawn()?;
         let output = BufReader::with_capacity(READ_BYTES, output);
-        Ok(Self { group, process, input, output, last_error_line, timeout: Some(HELLO_TIMEOUT) })
+        Ok(Self { group, process, input, output, last_error_lines, timeout: Some(HELLO_TIMEOUT) })
     }
 
     /// Waits until the output can be read, or with `is_sending` until the input can be written.
@@ -222,9 +226,9 @@ impl Program for ChildProgram {
         String::from_utf8(line).map_err(|error| ProgramError::malformed(&String::from_utf8_lossy(error.as_bytes()), &"not UTF-8"))
     }
 
-    fn last_error_line(&mut self) -> Option<String> {
+    fn last_error_lines(&mut self) -> Vec<String> {
         self.kill();
-        self.last_error_line.recv_timeout(REPORT_TIMEOUT).ok()
+        self.last_error_lines.recv_timeout(REPORT_TIMEOUT).unwrap_or_default()
     }
 }
 
@@ -276,10 +280,10 @@ fn shell(script: &str) -> Command {
     command
 }
 
-/// Logs each line of standard error until it ends, and returns the last that is not blank.
-fn log_errors(errors: PipeReader) -> Option<String> {
+/// Logs each line of standard error until it ends, and returns the last ones that are not blank.
+fn log_errors(errors: PipeReader) -> Vec<String> {
     let mut errors = BufReader::new(errors);
-    let mut last = None;
+    let mut last = Vec::new();
     loop {
         let mut bytes = Vec::new();
         if let Ok(0) | Err(_) = errors.by_ref().take(MAX_ERROR_LINE_BYTES).read_until(b'\n', &mut bytes) {
@@ -288,7 +292,10 @@ fn log_errors(errors: PipeReader) -> Option<String> {
         let line = escape(String::from_utf8_lossy(&bytes).trim_end());
         if !line.is_empty() {
             tracing::info!(event = "program_output", "{line}");
-            last = Some(line);
+            if last.len() == REPORTED_ERROR_LINES {
+                last.remove(0);
+            }
+            last.push(excerpt(line.trim_start()));
         }
         if !bytes.ends_with(b"\n") {
             let _ = errors.skip_until(b'\n');

@@ -65,13 +65,13 @@ pub enum ProgramError {
     /// A pipe to the program failed.
     #[error("cannot talk to the program: {0}")]
     Pipe(#[from] io::Error),
-    /// Another error, with the line that often explains it.
-    #[error("{cause}; its last line of standard error: {line}")]
-    WithErrorLine {
+    /// Another error, with the lines that often explain it.
+    #[error("{cause}; its standard error ends with: {}", .lines.join(" | "))]
+    WithErrorLines {
         /// The other error.
         cause: Box<Self>,
-        /// The program's last line of standard error.
-        line: String,
+        /// The program's last lines of standard error.
+        lines: Vec<String>,
     },
 }
 

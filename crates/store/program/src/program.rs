@@ -14,9 +14,9 @@ pub trait Program: Send {
     /// Waits for the program's next line.
     fn receive(&mut self) -> Result<String, ProgramError>;
 
-    /// Ends a program that has failed, and returns its last line of standard error.
-    fn last_error_line(&mut self) -> Option<String> {
-        None
+    /// Ends a program that has failed, and returns its last lines of standard error.
+    fn last_error_lines(&mut self) -> Vec<String> {
+        Vec::new()
     }
 }
 
@@ -42,10 +42,8 @@ fn is_name(name: &str) -> bool {
     (1..=MAX_NAME_BYTES).contains(&name.len()) && escape(name) == name
 }
 
-/// Ends a program that has failed, and adds its last line of standard error to the cause.
+/// Ends a program that has failed, and adds its last lines of standard error to the cause.
 pub(crate) fn explain(program: &mut dyn Program, cause: ProgramError) -> ProgramError {
-    match program.last_error_line() {
-        Some(line) => ProgramError::WithErrorLine { cause: Box::new(cause), line },
-        None => cause,
-    }
+    let lines = program.last_error_lines();
+    if lines.is_empty() { cause } else { ProgramError::WithErrorLines { cause: Box::new(cause), lines } }
 }

@@ -157,10 +157,7 @@ serve("ledger", lambda state, call: "")
     let shell = secrets.iter().fold(shell, |shell, name| shell.with(name, network.folder().join("unused")));
     network.restart_in(&shell, 3);
     let seen: serde_json::Value = serde_json::from_slice(&eventually("the program to start", || fs::read(&seen).ok())).unwrap();
-    // The replica cannot close a descriptor above 9 that it has inherited from whatever started this test.
-    let inherited = r#"import os; print([0, 1, 2] + [fd for fd in range(10, 1024) if os.path.exists(f"/proc/self/fd/{fd}")])"#;
-    let inherited = network.shell().script(&format!("python3 -c '{inherited}'"));
-    assert_eq!(seen["files"].to_string(), inherited.replace(' ', ""));
+    assert_eq!(seen["files"], serde_json::json!([0, 1, 2]));
     let variables = seen["variables"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
     let leaked: Vec<&str> = variables.filter(|name| secrets.contains(name) || name.starts_with("PBFT_")).collect();
     assert_eq!(leaked, [""; 0]);

@@ -3,6 +3,7 @@
 use super::fixture::{HELLO, parameters, run};
 use crate::{Program, ProgramCommand, ProgramService};
 use pbft_protocol::service::OnDisk;
+use std::os::fd::AsRawFd;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -40,7 +41,7 @@ fn r40_a_program_that_cannot_start_is_explained() {
     assert_eq!(error(hello("1", "9")), "the program speaks protocol 9, but this build speaks protocol 1");
     assert_eq!(error(hello("2", "0")), "the program broke the protocol: its version must be at least 1");
     let missing = error(command(&["no-such-program"]));
-    assert!(missing.starts_with("the program ended (exit status: 127); its last line of standard error: "), "{missing}");
+    assert!(missing.starts_with("the program ended (exit status: 127); its standard error ends with: "), "{missing}");
     assert!(missing.ends_with("no-such-program: not found"), "{missing}");
     assert_eq!(
         error(ProgramCommand { directory: "/no/such".into(), ..script("") }),
@@ -59,8 +60,8 @@ fn r40_a_missing_hello_names_the_likely_cause() {
 }
 
 #[test]
-fn r40_an_exit_is_reported_with_the_last_line_of_standard_error() {
-    let expected = "the program ended (exit status: 3); its last line of standard error: out of luck";
+fn r40_an_exit_is_reported_with_the_last_lines_of_standard_error() {
+    let expected = "the program ended (exit status: 3); its standard error ends with: first | out of luck";
     let exit = r"read -r line; printf 'first\nout of luck\n\n' >&2; exit 3";
     assert_eq!(failure(exit, "call"), expected);
     assert_eq!(failure(&format!("sleep 60 & {exit}"), "call"), expected, "another process holds the pipes");
@@ -71,7 +72,10 @@ fn r40_standard_error_is_escaped_and_bounded() {
     let escaped = failure(r"read -r line; printf 'a\033b' >&2", "call");
     assert_eq!(escaped.rsplit_once(": ").unwrap().1, r"a\u{1b}b");
     let long = failure("read -r line; printf '%09000d' 0 >&2", "call");
-    assert_eq!(long.rsplit_once(": ").unwrap().1, "0".repeat(2048));
+    assert_eq!(long.rsplit_once(": ").unwrap().1, "0".repeat(200) + "...");
+    let many = failure("read -r line; seq 30 >&2", "call");
+    let last: Vec<_> = (11..=30).map(|number| number.to_string()).collect();
+    assert_eq!(many.rsplit_once(": ").unwrap().1, last.join(" | "));
 }
 
 #[test]
@@ -104,6 +108,14 @@ fn r40_the_environment_is_cleared() {
     assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
     let mut program = script(r#"echo "${CARGO_MANIFEST_DIR-unset} $PATH""#).spawn().unwrap();
     assert_eq!(program.receive().unwrap(), format!("unset {}", std::env::var("PATH").unwrap()));
+}
+
+#[test]
+fn r40_no_descriptor_is_inherited() {
+    let inheritable = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), 63).unwrap();
+    rustix::io::fcntl_setfd(&inheritable, rustix::io::FdFlags::empty()).unwrap();
+    let mut program = script(&format!("test -e /dev/fd/{} && echo open || echo closed", inheritable.as_raw_fd())).spawn().unwrap();
+    assert_eq!(program.receive().unwrap(), "closed");
 }
 
 #[test]

@@ -109,8 +109,8 @@ impl Program for Supervised {
         Ok(line)
     }
 
-    fn last_error_line(&mut self) -> Option<String> {
-        self.child.last_error_line()
+    fn last_error_lines(&mut self) -> Vec<String> {
+        self.child.last_error_lines()
     }
 }
 
