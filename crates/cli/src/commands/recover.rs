@@ -13,7 +13,6 @@ use pbft_command::signing_key::SigningKey;
 use pbft_crypto::Digest;
 use pbft_files::{CommandLine, ServiceConfig, parent_directory};
 use pbft_message::{ClientId, Genesis, ServiceParameters};
-use pbft_node::Home;
 use pbft_process::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_recovery::successor::{NewReplica, RaisedRevision, Recovery, Source, Successor, describe_loss, raise_revision};
@@ -44,8 +43,7 @@ pub struct Recover {
     /// A directory with the lost cluster's genesis.toml. If it is an operator's home, that operator signs.
     #[arg(long, env = "PBFT_HOME", value_name = "DIR")]
     home: PathBuf,
-    /// The command that starts the service's program, in the current directory. The default is the one in the config.toml of --home.
-    /// No command is ever taken from a source.
+    /// The command that starts the service's program, in the current directory. No command is ever taken from a file.
     #[arg(long, value_name = "COMMAND")]
     service: Option<CommandLine>,
     /// Raise the store's revision by exactly this much. By default it jumps to the current time in microseconds, which is above
@@ -146,10 +144,7 @@ impl Recover {
     }
 
     fn start_service(&self, parameters: &ServiceParameters) -> Result<Box<dyn Service>, Failure> {
-        let config = match &self.service {
-            None if parameters.program => Home::read_service(&self.home).map_err(Failure::configuration)?,
-            command => ServiceConfig { command: command.clone(), directory: None },
-        };
+        let config = ServiceConfig { command: self.service.clone(), directory: None };
         pbft_built_in::service(parameters, &config).map_err(|error| match error {
             ServiceError::Unknown(_) => Failure::configuration(format!(
                 "only {} are built in: recover {:?} with pbft_replica::Salvage",

@@ -103,13 +103,8 @@ impl Home {
 
     /// Reads the `[service]` table of `config.toml`. The result always has a directory, which starts from the home.
     pub fn service(&self) -> Result<ServiceConfig, HomeError> {
-        Self::read_service(&self.path)
-    }
-
-    /// Like [`service`](Self::service), for the home at `path`. It needs no access to the secret keys.
-    pub fn read_service(path: &Path) -> Result<ServiceConfig, HomeError> {
-        let ServiceConfig { command, directory } = ExtraTables::read(path)?.service;
-        let directory = directory.map_or_else(|| path.to_owned(), |directory| path.join(directory));
+        let ServiceConfig { command, directory } = self.extra_tables()?.service;
+        let directory = directory.map_or_else(|| self.path.clone(), |directory| self.path.join(directory));
         Ok(ServiceConfig { command, directory: Some(directory) })
     }
 

@@ -53,9 +53,6 @@ pub enum Error {
     /// A snapshot cannot be listed, read or written.
     #[error(transparent)]
     SnapshotIo(SnapshotError),
-    /// The caller cannot construct the service that the genesis names.
-    #[error(transparent)]
-    Service(Box<dyn std::error::Error + Send + Sync>),
     /// A successor's initial state cannot be loaded.
     #[error(transparent)]
     InitialState(#[from] InitialStateError),
@@ -173,12 +170,9 @@ impl CodedError for Error {
                 (ExitCode::Io, "Io")
             }
             Self::NotEmpty(_) => (ExitCode::Io, "Exists"),
-            Self::NoJournal(_)
-            | Self::ForeignJournal(_)
-            | Self::Service(_)
-            | Self::InitialState(_)
-            | Self::RevisionTooHigh(_)
-            | Self::Genesis(_) => (ExitCode::Configuration, "Configuration"),
+            Self::NoJournal(_) | Self::ForeignJournal(_) | Self::InitialState(_) | Self::RevisionTooHigh(_) | Self::Genesis(_) => {
+                (ExitCode::Configuration, "Configuration")
+            }
             Self::JournalFormat(_) | Self::SnapshotFormat(_) => (ExitCode::Configuration, "Format"),
             Self::InvalidBackup(_) | Self::OtherHandOffs(_) | Self::OldEpoch { .. } | Self::NoUsableSource => {
                 (ExitCode::No, "Invalid")

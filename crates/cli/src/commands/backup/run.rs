@@ -1,6 +1,6 @@
 //! `pbft backup run`: saves a backup, verifies it, stores it in a repository and removes the expired ones.
 
-use crate::commands::snapshot::{replica_in, service_in};
+use crate::commands::snapshot::{replica_in, service_of};
 use indicatif::HumanBytes;
 use pbft_backup::{Description, Recipient, Repository, Retention, Staging, Stored, with_metrics};
 use pbft_ceremony::home::STAGING_DIRECTORY;
@@ -104,7 +104,7 @@ impl Run {
         let staging = Staging::lock(&staging, replica.genesis.cluster_id())?;
         let http = self.http.as_ref().map(ToSocketAddrs::to_socket_addrs).transpose();
         replica.http = http.map_err(|error| Failure::configuration(format!("--http: {error}")))?.into_iter().flatten().min();
-        let staged = staging.update(&replica, |genesis| service_in(&self.home, genesis), &print_warning)?;
+        let staged = staging.update(&replica, service_of, &print_warning)?;
         let retention = Retention { keep: self.keep, keep_daily: self.keep_daily };
         run_until_interrupted(async { Ok(repository.store(staged, &recipients, retention).await?) })
     }

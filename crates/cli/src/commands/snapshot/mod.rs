@@ -5,7 +5,7 @@ mod restore;
 mod save;
 mod verify;
 
-pub use save::{replica_in, service_in};
+pub use save::{replica_in, service_of};
 
 use pbft_process::ExitCode;
 

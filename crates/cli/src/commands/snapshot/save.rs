@@ -1,14 +1,12 @@
 //! `pbft snapshot save`: writes a replica's newest stable state and later batches, with their certificates, to a file or a directory.
 
 use indicatif::HumanBytes;
-use pbft_built_in::ServiceError;
 use pbft_command::client_home::read_genesis;
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, by_ok, escape_path, print_text, print_warning};
 use pbft_crypto::Digest;
 use pbft_files::ServiceConfig;
 use pbft_message::Genesis;
-use pbft_node::Home;
 use pbft_process::ExitCode;
 use pbft_protocol::service::Service;
 use pbft_recovery::Error;
@@ -66,8 +64,7 @@ impl Save {
 
     fn save(&self) -> Result<Output, Failure> {
         let replica = replica_in(&self.home, self.http)?;
-        let Saved { extent, copied_bytes, is_complete, warning } =
-            save(&replica, &self.file, |genesis| service_in(&self.home, genesis))?;
+        let Saved { extent, copied_bytes, is_complete, warning } = save(&replica, &self.file, service_of)?;
         if let Some(warning) = &warning {
             print_warning(warning);
         }
@@ -91,11 +88,8 @@ pub fn replica_in(home: &Path, http: Option<SocketAddr>) -> Result<Replica<'_>, 
     Ok(Replica { home, genesis, http, listen })
 }
 
-/// The service of the replica in `home`, for a backup that needs a replay. A program's command comes from that home.
-pub fn service_in(home: &Path, genesis: &Genesis) -> Result<Box<dyn Service>, Error> {
-    let config = if genesis.service.program { Home::read_service(home)? } else { ServiceConfig::default() };
-    pbft_built_in::service(&genesis.service, &config).map_err(|error| match error {
-        ServiceError::Unknown(_) => BackupError::NeedsReplay.into(),
-        error => Error::Service(error.into()),
-    })
+/// The built-in service, for a backup that needs a replay. A program is never started, because the home that names its command
+/// may belong to another user or organisation.
+pub fn service_of(genesis: &Genesis) -> Result<Box<dyn Service>, Error> {
+    pbft_built_in::service(&genesis.service, &ServiceConfig::default()).map_err(|_| BackupError::NeedsReplay.into())
 }

@@ -1,6 +1,6 @@
 //! Tests the operators' commands on a cluster whose service is a program.
 
-use super::{checkout, ledger_network, python};
+use super::{checkout, ledger, ledger_network, python};
 use crate::epochs::wait_for_epoch;
 use crate::harness::{Network, Outcome, assert_contains, assert_error, command, eventually};
 use serde_json::json;
@@ -35,7 +35,7 @@ fn with_service(network: &Network, line: &str, service: &str) -> (i32, serde_jso
 }
 
 #[test]
-fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_source() {
+fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_file() {
     let mut network = ledger_network(None);
     assert_eq!([call(&network, "open"), call(&network, "pay bob 5")], ["1000", "paid"]);
     network.succeed("status --wait-stable");
@@ -47,7 +47,8 @@ fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_source() 
     assert_eq!(network.succeed("snapshot verify backup --genesis net/genesis.toml")["last_sequence"], saved["last_sequence"]);
 
     let replicas = network.successor_replicas();
-    let missing = network.shell().fail(&format!("recover net/replica-1 {replicas} --output successor"), 3, "Configuration");
+    let from_home = format!("recover net/replica-1 {replicas} --output successor --home net/replica-1");
+    let missing = network.shell().fail(&from_home, 3, "Configuration");
     assert_contains(missing, "the service \"ledger\" is a program, which must replay the batches: give --service COMMAND");
     assert!(!network.folder().join("successor").exists());
 
@@ -57,7 +58,9 @@ fn r22_a_backup_needs_no_program_and_recover_takes_its_command_from_no_source() 
     let other = python(&network.folder().join("other.py"));
     let recover = format!("recover backup {replicas} --output other {AS_OPERATOR}");
     assert_error(with_service(&network, &recover, &other), 1, "ReplayDiffers");
-    let recovered = network.succeed(&format!("recover backup {replicas} --output successor --home net/replica-1"));
+    let (code, recovered) =
+        with_service(&network, &format!("recover backup {replicas} --output successor {AS_OPERATOR}"), &ledger());
+    assert_eq!(code, 0, "{recovered}");
     assert_eq!((&recovered["sequence"], &recovered["revisions"]), (&saved["last_sequence"], &json!(null)));
 }
 
@@ -111,7 +114,11 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     let lowered = network.succeed(&format!("change quota 1KiB {AS_OPERATOR}"));
     assert_eq!(lowered["warnings"], json!(["if the service holds more than the quota of 1 KiB, writes that grow it are refused"]));
     wait_for_epoch(&network, 2, 4);
-    network.succeed("snapshot save net/replica-0 backup/");
+    // A backup never starts the command, even while it must wait for the first snapshot after a change.
+    set_command(&network, 0, "touch started");
+    assert_eq!(call(&network, "balance"), "999");
+    eventually("a backup after the change", || (network.line("snapshot save net/replica-0 backup/").code == 0).then_some(()));
+    assert_eq!(network.shell().script("find . -name started"), "");
     network.kill_all();
 
     let replicas = network.successor_replicas();

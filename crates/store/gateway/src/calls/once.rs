@@ -19,7 +19,8 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-/// Calls with a key take at most this fraction of the client's window, so that none is too old once its key is on disk.
+/// Calls with a key take at most this fraction of the client's window, so that they do not make each other too old while
+/// their keys are written to disk. Other calls can still do that.
 const WINDOW_DIVISOR: usize = 4;
 
 /// The calls of all connections.
