@@ -119,6 +119,7 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     assert_eq!(call(&network, "balance"), "999");
     eventually("a backup after the change", || (network.line("snapshot save net/replica-0 backup/").code == 0).then_some(()));
     assert_eq!(network.shell().script("find . -name started"), "");
+    set_command(&network, 0, &second_ledger());
     network.kill_all();
 
     let replicas = network.successor_replicas();
