@@ -28,10 +28,5 @@ def withdraw(state: State, account: str, amount: int) -> None:
     state[account] = str(balance - amount)
 
 
-def accounts(call: Call) -> list[str]:
-    """Names the keys that a payment reads."""
-    return [call.client, *call.operation.split()[1:2]]
-
-
 if __name__ == "__main__":
-    serve("ledger", execute, version=2, prefetch=accounts)
+    serve("ledger", execute, version=2)

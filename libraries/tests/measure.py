@@ -36,7 +36,7 @@ def measure(command, accounts, calls_per_message):
 
 
 with tempfile.TemporaryDirectory() as folder:
-    ledgers = {name: python_program(f"examples/ledger/{name}") for name in ("ledger.py", "ledger_v2.py")}
+    ledgers = {"ledger.py": python_program("examples/ledger/ledger.py")}
     ledgers["ledger.go"] = go_program("examples/ledger", folder)
     for name, command in ledgers.items():
         for accounts, calls in [(1000, 256), (10_000_000, 256), (1000, 1)]:

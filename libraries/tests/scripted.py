@@ -1,9 +1,13 @@
 """A service whose operations are steps, separated by semicolons. go/scripted.go is the same in Go."""
 
+import itertools
+import logging
 import sys
 from contextlib import suppress
 
 from pbft import Refused, serve
+
+RUNS = itertools.count()
 
 
 def execute(state, call):
@@ -57,13 +61,26 @@ def run(state, call, words):
         case ["recurse", depth]:
             state.get(depth)
             run(state, call, ["recurse", str(int(depth) + 1)])
+        case ["deepest", key]:
+            return str(deepest_read(state, key))
+        case ["log", text]:
+            logging.getLogger().warning(text)
+        case ["insist", key]:
+            while True:
+                with suppress(BaseException):
+                    return state.get(key, "absent")
+        case ["count"]:
+            return str(next(RUNS))
     return ""
 
 
-def prefetch(call):
-    if call.operation == "fail":
-        raise ValueError
-    return call.operation.split(";")[0].split(" ")[1:] if call.operation.startswith("hint ") else []
+def deepest_read(state, key, depth=0):
+    """The greatest depth of recursion at which the key can be read."""
+    try:
+        return deepest_read(state, key, depth + 1)
+    except RecursionError:
+        state.get(key)
+        return depth
 
 
-serve("scripted", execute, version=2, prefetch=prefetch)
+serve("scripted", execute, version=2)

@@ -97,14 +97,6 @@ class Library(WithReplica):
         self.replica.read("get first")
         self.assertEqual(self.replica.questions, [{"get": ["first"]}])
 
-    def test_hinted_keys_are_fetched_together(self):
-        self.replica.state = {"a": "1", "c": "3"}
-        self.replica.answer_length = 2
-        self.assertEqual(self.replica.execute("hint a b;get a;get b", "hint b c;get c"), {"results": ok(",1,absent", ",3")})
-        self.assertEqual(self.replica.questions, [{"get": ["a", "b", "c"]}, {"get": ["c"]}])
-        self.replica.execute("hint a " + " ".join(map(str, range(1025))))
-        self.assertEqual([len(question["get"]) for question in self.replica.questions], [1024, 1])
-
     def test_long_keys_and_bounds_stay_within_a_line(self):
         longest = "k" * MIB
         self.replica.state = {longest: "1"}
@@ -133,9 +125,62 @@ class PythonLibrary(Library, unittest.TestCase):
         self.replica.state = {"a": "1"}
         self.assertEqual(self.replica.execute("recurse 0", "get a"), {"results": [FAILED, *ok("1")]})
 
+    def test_the_recursion_limit_does_not_depend_on_the_cache(self):
+        uncached, cached = (self.replica.execute("deepest a") for _ in range(2))
+        self.assertEqual((uncached, self.replica.questions), (cached, []))
+        self.assertEqual(self.replica.execute("set b 1", "deepest b")["results"][1:], cached["results"])
+
+    def asked_keys(self):
+        return ["".join(question.get("get", ["(range)"])) for question in self.replica.questions]
+
+    def test_after_a_miss_the_keys_of_later_calls_are_fetched_together(self):
+        self.replica.state = {"c": "1", "f": "2"}
+        done = self.replica.execute("get a", "get b;get e", "get c;get f", "get c", "get d;get g")
+        self.assertEqual(done, {"results": ok("absent", "absent,absent", "1,2", "1", "absent,absent")})
+        self.assertEqual(self.asked_keys(), ["a", "bcd", "e", "fg"])
+
+    def test_a_dry_run_asks_for_no_range_and_no_unusable_key(self):
+        long = "k" * 2049
+        done = self.replica.execute("get a", "range a b", "invalid key", "get ", "get b", f"get {long}")
+        self.assertEqual(done, {"results": [*ok("absent", ""), NOT_UTF8, *ok("absent") * 3]})
+        self.assertEqual(self.asked_keys(), ["a", "b", "(range)", long])
+
+    def test_a_dry_run_leaves_no_write_and_no_output(self):
+        done = self.replica.execute("get a", "get x", "print;log logged;set x 1;get b;refuse", "insist c", "fail")
+        self.assertEqual(done, {"results": [*ok("absent", "absent"), {"refused": "no"}, *ok("absent"), FAILED]})
+        self.assertEqual([self.replica.logged().count(text) for text in ("printed", "logged", "Traceback")], [1, 1, 1])
+
+    def test_dry_runs_are_bounded(self):
+        def dry_runs(*operations):
+            [before], _, [after] = (self.replica.execute(*calls)["results"] for calls in (["count"], operations, ["count"]))
+            return int(after["ok"]) - int(before["ok"]) - 1 - len(operations)
+
+        self.assertEqual(dry_runs("count;get a", *["count"] * 99), 16)
+        self.assertEqual(dry_runs(*["count;get a"] * 100), 0)
+        self.assertEqual(dry_runs(*["count" + "".join(f";get {call}.{key}" for key in range(9)) for call in range(100)]), 400)
+
+    def test_outcomes_do_not_depend_on_the_cache(self):
+        generator = random.Random(1)
+        steps = ["get {}", "get {}", "set {} v", "delete {}", "swallow get {}", "range {} 3", "refuse", "time"]
+        cold = Replica(self.command)
+        self.addCleanup(cold.stop)
+        for _ in range(100):
+            calls = [";".join(step.format(generator.randrange(40)) for step in generator.choices(steps, k=3)) for _ in range(20)]
+            cold.answer_length = generator.choice([1, 1024])
+            self.assertEqual(cold.read(*calls, forget=True), self.replica.read(*calls))
+            self.assertEqual(cold.execute(*calls, forget=True), self.replica.execute(*calls))
+
 
 class GoLibrary(Library, unittest.TestCase):
     path = "libraries/tests/go"
+
+    def test_hinted_keys_are_fetched_together(self):
+        self.replica.state = {"a": "1", "c": "3"}
+        self.replica.answer_length = 2
+        self.assertEqual(self.replica.execute("hint a b;get a;get b", "hint b c;get c"), {"results": ok(",1,absent", ",3")})
+        self.assertEqual(self.replica.questions, [{"get": ["a", "b", "c"]}, {"get": ["c"]}])
+        self.replica.execute("hint a " + " ".join(map(str, range(1025))))
+        self.assertEqual([len(question["get"]) for question in self.replica.questions], [1024, 1])
 
 
 class Ledger(WithReplica):

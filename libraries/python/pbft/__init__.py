@@ -3,8 +3,8 @@
 `pbft.testing` runs the function without a cluster. The manual is docs/use/programs.md.
 """
 
-from ._calls import Call, Execute, Prefetch
+from ._calls import Call, Execute
 from ._serve import serve
 from ._state import Refused, State
 
-__all__ = ["Call", "Execute", "Prefetch", "Refused", "State", "serve"]
+__all__ = ["Call", "Execute", "Refused", "State", "serve"]

@@ -1,9 +1,10 @@
 """Runs the calls of one `execute` or `read`, and builds its `done`."""
 
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 
+from ._prefetch import Prefetcher
 from ._state import Entries, Message, Refused, State, Stored, check_text
 
 MAX_DONE_BYTES = 8 << 20
@@ -42,24 +43,33 @@ class Call:
 
 
 Execute = Callable[[State, Call], str]
-Prefetch = Callable[[Call], Iterable[str]]
 
 
-def run_calls(stored: Stored, execute: Execute, prefetch: Prefetch | None, request: Message, *, read: bool) -> Message:
+def run_calls(stored: Stored, execute: Execute, request: Message, *, read: bool) -> Message:
     """Returns the body of the `done` that answers `request`."""
     if request.get("forget"):
         stored.forget()
-    if prefetch:
-        stored.prefetch(uncached_keys(stored, prefetch, request))
 
     version = request["version"]
     time = request.get("time")
     writes: Entries = {}
     own: Entries = {}
     state = State(stored, writes, own)
+    calls = request["calls"]
+
+    def dry_run(fields: Message) -> None:
+        own.clear()
+        execute(state, Call(fields["client"], fields["operation"], version, time))
+
+    prefetcher = Prefetcher(stored, calls, dry_run)
     results: list[Message | None] = []
     size = 0
-    for fields in request["calls"]:
+    for position, fields in enumerate(calls):
+        # This happens between calls, so that the function never runs inside itself.
+        if position and stored.has_missed:
+            prefetcher.fetch_from(position)
+        stored.has_missed = False
+        own.clear()
         call = Call(fields["client"], fields["operation"], version, time)
         kind, text = run_call(execute, state, call)
         if read and (own or call._asked_time):
@@ -71,7 +81,6 @@ def run_calls(stored: Stored, execute: Execute, prefetch: Prefetch | None, reque
                 for key, value in own.items():
                     size += utf8_size(value) + (-utf8_size(writes[key]) if key in writes else utf8_size(key))
                     writes[key] = value
-        own.clear()
         if size > MAX_DONE_BYTES or len(writes) > MAX_WRITES:
             return {"too_large": True}
     if not writes:
@@ -99,18 +108,6 @@ def run_call(execute: Execute, state: State, call: Call) -> tuple[str, str]:
         with suppress(Exception):
             sys.excepthook(*sys.exc_info())
         return "refused", FAILED
-
-
-def uncached_keys(stored: Stored, prefetch: Prefetch, request: Message) -> list[str]:
-    keys = []
-    for fields in request["calls"]:
-        # The keys are only a hint, so a failure changes no result.
-        with suppress(BaseException):
-            for key in prefetch(Call(fields["client"], fields["operation"], request["version"], request.get("time"))):
-                if key not in stored.cache:
-                    check_text(key)
-                    keys.append(key)
-    return keys
 
 
 def utf8_size(text: str | None) -> int:

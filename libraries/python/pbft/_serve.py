@@ -6,19 +6,16 @@ import signal
 import sys
 from typing import NoReturn
 
-from ._calls import Execute, Prefetch, run_calls
+from ._calls import Execute, run_calls
 from ._state import Message, Stored
 
 PROTOCOL = 1
-# More than sending a message and receiving the answer need.
-EXCHANGE_FRAMES = 8
 
 
-def serve(service: str, execute: Execute, *, version: int = 1, prefetch: Prefetch | None = None) -> NoReturn:
+def serve(service: str, execute: Execute, *, version: int = 1) -> NoReturn:
     """Answers the replica that started this process, and exits when the replica does.
 
     `service` is the name in the cluster's genesis, and `version` is the highest version that `execute` implements.
-    `prefetch` may name the keys that a call will read, so that those of many calls are fetched together.
     From now on, standard output goes to standard error, and standard input is empty.
     """
     # A KeyboardInterrupt would become the refusal of whichever call is running, on this replica only.
@@ -30,7 +27,7 @@ def serve(service: str, execute: Execute, *, version: int = 1, prefetch: Prefetc
         message = replica.receive()
         read = "read" in message
         request = message["read" if read else "execute"]
-        replica.send({"done": run_calls(stored, execute, prefetch, request, read=read)})
+        replica.send({"done": run_calls(stored, execute, request, read=read)})
 
 
 class Replica:
@@ -61,15 +58,8 @@ class Replica:
         return message
 
     def ask(self, question: Message) -> Message:
-        # A RecursionError between the question and its answer would leave the answer unread.
-        require_frames(EXCHANGE_FRAMES)
         self.send(question)
         return self.receive()
-
-
-def require_frames(count: int) -> None:
-    if count:
-        require_frames(count - 1)
 
 
 def leave() -> NoReturn:

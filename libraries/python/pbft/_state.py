@@ -1,17 +1,19 @@
 """The state as a call sees it: its own writes, over those of earlier calls in the message, over the replica's entries."""
 
+import sys
 from collections.abc import Callable, ItemsView, Iterable, Iterator, MutableMapping, ValuesView
 from typing import Any, TypeVar, overload
 
 # No cluster allows a longer key.
 MAX_KEY_BYTES = 1 << 20
-MAX_KEYS_PER_GET = 1024
-# Keeps a full `get` within the limit of a line.
-MAX_PREFETCHED_KEY = 4096
 FIRST_PAGE = 16
 LARGEST_PAGE = 1024
 CACHE_BYTES = 64 << 20
 CACHE_ENTRY_OVERHEAD = 160
+# More than a question to the replica and its answer need.
+EXCHANGE_FRAMES = 16
+# Enough for `fetch` to raise the recursion limit and restore it.
+FETCH_FRAMES = 2
 
 NOT_UTF8 = "the text is not valid UTF-8"
 
@@ -24,6 +26,17 @@ T = TypeVar("T")
 
 class Refused(Exception):
     """Raise `Refused("reason")` to undo the call's writes and give the client the reason."""
+
+
+class Interrupted(BaseException):
+    """Ends a dry run that needs the replica. Its argument is the key that is not cached, or None for a range."""
+
+
+def require_frames(count: int) -> None:
+    """Raises RecursionError unless the stack has room for this frame and `count` more."""
+    # A comparison would count as a frame too, but only until Python has optimised this code.
+    if count:
+        require_frames(count - 1)
 
 
 def check_text(text: object) -> None:
@@ -43,6 +56,9 @@ class Stored:
         self.ask = ask
         self.cache: Entries = {}
         self.cached_bytes = 0
+        self.has_missed = False
+        # Set for a dry run. It is interrupted only once, because a function may catch that and try again for ever.
+        self.interrupts = False
 
     def forget(self) -> None:
         self.cache.clear()
@@ -61,26 +77,38 @@ class Stored:
             self.forget()
 
     def fetch(self, key: str) -> str | None:
-        check_text(key)
-        if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
-            return None
-        value: str | None = self.ask({"get": [key]})["values"][0]
-        self.remember([(key, value)])
-        return value
+        if self.interrupts:
+            self.interrupts = False
+            raise Interrupted(key)
+        # A replica that has the key cached needs none of these frames, so they must not count towards the limit.
+        limit = sys.getrecursionlimit()
+        sys.setrecursionlimit(limit + EXCHANGE_FRAMES)
+        try:
+            check_text(key)
+            if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
+                return None
+            self.has_missed = True
+            value: str | None = self.ask({"get": [key]})["values"][0]
+            self.remember([(key, value)])
+            return value
+        finally:
+            sys.setrecursionlimit(limit)
 
-    def prefetch(self, keys: Iterable[str]) -> None:
-        missing = [key for key in dict.fromkeys(keys) if 0 < len(key) <= MAX_PREFETCHED_KEY]
-        for start in range(0, len(missing), MAX_KEYS_PER_GET):
-            group = missing[start : start + MAX_KEYS_PER_GET]
-            # Keys that a short answer leaves out are fetched when they are used.
-            self.remember(zip(group, self.ask({"get": group})["values"], strict=False))
+    def fetch_many(self, keys: list[str]) -> None:
+        # Keys that a short answer leaves out are fetched when they are used.
+        self.remember(zip(keys, self.ask({"get": keys})["values"], strict=False))
 
     def scan(self, start: str, stop: str | None) -> Iterator[tuple[str, str]]:
+        if self.interrupts:
+            self.interrupts = False
+            raise Interrupted(None)
         # A bound that is longer than every key still selects the same keys when it is cut.
         request: Message = {"from": start[: MAX_KEY_BYTES + 1], "limit": FIRST_PAGE}
         if stop is not None:
             request["to"] = stop[: MAX_KEY_BYTES + 1]
         while True:
+            # A RecursionError between the question and its answer would leave the answer unread.
+            require_frames(EXCHANGE_FRAMES)
             page = self.ask({"range": request})
             yield from page["entries"]
             if not page["more"]:
@@ -108,6 +136,8 @@ class State(MutableMapping[str, str]):
     @overload
     def get(self, key: str, /, default: T) -> str | T: ...
     def get(self, key: str, /, default: object = None) -> object:
+        # A cached key needs no further frame, but the outcome must not depend on the cache.
+        require_frames(FETCH_FRAMES)
         if key in self._own:
             value = self._own[key]
         elif key in self._earlier:

@@ -32,7 +32,7 @@ class Service:
         request: Message = {"version": self.version, "calls": [{"client": client, "operation": operation}]}
         if not read:
             request["time"] = self.time
-        done = run_calls(Stored(self._answer), self._execute, None, request, read=read)
+        done = run_calls(Stored(self._answer), self._execute, request, read=read)
         if "too_large" in done:
             raise Refused("the result and the writes are too large")
         [result] = done["results"]
