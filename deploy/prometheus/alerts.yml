@@ -48,6 +48,7 @@ groups:
           summary: "{{ $labels.job }}: the cluster has made {{ $value }} of its 1,000 changes"
           action: "After the last, no replica can be replaced. Plan the move to a successor, with pbft recover."
       - alert: PbftViewsChange
+        # The counter leaves out the rotation of primaries.
         expr: max by (job) (increase(pbft_views_entered_total[10m])) > 5
         labels: { severity: warning }
         annotations:
@@ -178,12 +179,13 @@ groups:
   - name: pbft-load
     rules:
       - alert: PbftOrderingSlow
-        expr: histogram_quantile(0.99, rate(pbft_ordering_delay_seconds_bucket[5m])) > pbft_view_timeout_seconds / 8
+        # A higher percentile would measure the requests that meet a rotation of the primary.
+        expr: histogram_quantile(0.9, rate(pbft_ordering_delay_seconds_bucket[5m])) > pbft_view_timeout_seconds / 8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: the 99th percentile of the wait for the primary is {{ $value | humanizeDuration }}"
-          action: "The primary is overloaded, or it delays or skips requests too rarely to be replaced. Compare the replicas, and check pbft_stage_cpu_seconds_total on the primary."
+          summary: "{{ $labels.instance }}: the 90th percentile of the wait for the primary is {{ $value | humanizeDuration }}"
+          action: "The cluster is overloaded, or a replica delays requests in its turns as the primary. Compare the replicas' pbft_stage_cpu_seconds_total."
       - alert: PbftClientsBusy
         expr: sum by (job, instance) (rate(pbft_refused_total{from="client", reason="Busy"}[5m])) > 1 unless on (job, instance) pbft_journal_full == 1
         for: 5m

@@ -128,6 +128,20 @@ tests:
         exp_samples:
           - { labels: '{alertname="PbftEvidence"}', value: 1 }
           - { labels: '{alertname="PbftPeerMisbehaves"}', value: 1 }
+  - name: rotation, which delays a few requests, is no trouble
+    interval: 1m
+    input_series:
+      - { series: 'pbft_view{job="pbft",instance="r0"}', values: '0+10x60' }
+      - { series: 'pbft_rotations_total{job="pbft",instance="r0"}', values: '0+10x60' }
+      - { series: 'pbft_views_entered_total{job="pbft",instance="r0"}', values: '0x60' }
+      - { series: 'pbft_ordering_delay_seconds_bucket{job="pbft",instance="r0",le="0.05"}', values: '0+970x60' }
+      - { series: 'pbft_ordering_delay_seconds_bucket{job="pbft",instance="r0",le="0.2"}', values: '0+1000x60' }
+      - { series: 'pbft_ordering_delay_seconds_bucket{job="pbft",instance="r0",le="+Inf"}', values: '0+1000x60' }
+      - { series: 'pbft_view_timeout_seconds{job="pbft",instance="r0"}', values: '0.5x60' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 59m
+        exp_samples: []
   - name: frequent view changes, restarts and mixed versions
     interval: 1m
     input_series:

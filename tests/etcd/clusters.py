@@ -111,10 +111,17 @@ class Cluster:
         with inside(self._site(replica)):
             return metric(self._port + replica, name, label)
 
-    def view(self) -> int:
-        """The view of most of the correct replicas that are running."""
+    def _common_metric(self, name: str) -> int:
+        """The value at most of the correct replicas that are running."""
         correct = [replica for replica in range(REPLICAS) if replica not in self._liars and self.replicas[replica].is_running()]
-        return int(statistics.median_high(self.metric(replica, "pbft_view") for replica in correct))
+        return int(statistics.median_high(self.metric(replica, name) for replica in correct))
+
+    def view(self) -> int:
+        return self._common_metric("pbft_view")
+
+    def view_changes(self) -> int:
+        """The view changes other than rotation."""
+        return self._common_metric("pbft_views_entered_total")
 
     def primary(self) -> int:
         return self.view() % REPLICAS

@@ -52,7 +52,7 @@ def pbft(space: Workspace, keys: int, value_size: int) -> Iterator[str]:
     homes = [f"--home={space.folder}/net/client-{number}" for number in range(1, MAX_GATEWAYS)]
     system = System(cluster.replicas, space.folder / "net/replica-0/data", homes, cluster.gateways[0], wait_until_serving)
     yield from _load(system, keys, value_size)
-    yield f"view changes: {cluster.view()}"
+    yield f"view changes: {cluster.view_changes()}"
     yield from _restart(system, keys)
 
 
@@ -85,7 +85,7 @@ def snapshot(space: Workspace, keys: int, value_size: int) -> Iterator[str]:
     yield f"saved {file.stat().st_size / MIB:.0f} MiB in {seconds:.0f} s; the gateway's peak resident memory was {peak:.0f} MiB"
     compacted = metric(gateway.port, "etcd_debugging_mvcc_compact_revision")
     status = json.loads(output_of("etcdutl", "snapshot", "status", file, "-w", "json"))
-    yield f"it began at revision {first} and holds {status['revision']}; compacted through {compacted:.0f}; view changes: {cluster.view()}"
+    yield f"it began at revision {first} and holds {status['revision']}; compacted through {compacted:.0f}; view changes: {cluster.view_changes()}"
 
 
 def _load(system: System, keys: int, value_size: int) -> Iterator[str]:

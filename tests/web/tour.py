@@ -24,16 +24,17 @@ def primary(page: Page) -> int:
 
 def normal_case(page: Page, n: int, f: int, quorum: int) -> None:
     text = advance(page, "Normal case: pre-prepare", "#tour-start")
-    expect(f"replica {primary(page)}," in text, text)
+    # The primaries may rotate while the page explains this round.
+    proposer = int(text.split("The primary, replica ")[1].split(",")[0])
     wait_equal("pre-prepares", lambda: page.arrows("pre-prepare"), n - 2)
     expect("three phases of the PBFT paper" in text, text)
-    wait_equal("the dead backup", lambda: page.texts(".replica.down h3"), [f"Replica {(primary(page) - 1) % n}"])
+    wait_equal("the dead backup", lambda: page.texts(".replica.down h3"), [f"Replica {(proposer - 1) % n}"])
     expect_equal("prepares before their step", page.arrows("prepare"), 0)
     expect(re.fullmatch(r"#\d+ put tour = normal case", page.text("#round-title")), page.text("#round-title"))
 
     advance(page, "Normal case: prepare")
     wait_equal("prepared replicas", lambda: page.tallies("prepare"), [f"✓{quorum}/{quorum}"] * (n - 1))
-    expect_equal("the proposer in the certificate", page.texts(".signers .proposer"), [str(primary(page))])
+    expect_equal("the proposer in the certificate", page.texts(".signers .proposer"), [str(proposer)])
     expect_equal("distinct signers", len(set(page.texts('.quorum[data-kind="prepare"] .signed'))), quorum)
     expect_equal("commits before their step", page.arrows("commit"), 0)
 
@@ -64,8 +65,7 @@ def fast_path(page: Page, n: int, f: int) -> None:
 
 
 def dead_primary(page: Page, n: int, quorum: int) -> None:
-    dead = primary(page)
-    advance(page, "Dead primary")
+    dead = int(advance(page, "Dead primary").split()[1])
     expect_equal("the dead replica", page.texts(".replica.down h3"), [f"Replica {dead}"])
     expect_equal("the new primary", primary(page), (dead + 1) % n)
     expect(page.text("#round-title").startswith("Change to view "), page.text("#round-title"))

@@ -5,6 +5,7 @@ mod epochs;
 mod pace;
 mod pacing;
 mod receipts;
+mod reservations;
 
 pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Submission};
 
@@ -14,6 +15,7 @@ use crate::distance::distance;
 use crate::members::Members;
 use crate::reads::Reads;
 use crate::{Accepted, ClientError, ExternalSigner};
+use commands::Queued;
 use pace::Pace;
 use pbft_crypto::PublicKey;
 use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, ReplicaId, ReplicaMessage, Timestamp, codec};
@@ -69,8 +71,8 @@ pub(crate) struct Driver {
     /// The connections that are up.
     connections: BTreeMap<PublicKey, Connection>,
     connected: watch::Sender<BTreeSet<ReplicaId>>,
-    /// Requests waiting for the session's in-flight limit. Each belongs to a caller's future.
-    queued: VecDeque<QueuedRequest>,
+    /// Requests and reservations waiting for the session's in-flight limit. Each belongs to a caller's future.
+    queued: VecDeque<Queued>,
     coalescer: Coalescer<Caller>,
     pace: Pace,
     next_sync_query: Duration,
@@ -81,7 +83,7 @@ pub(crate) struct Driver {
     coalesced: BTreeMap<(ClientId, Timestamp), Vec<ResultSender>>,
     queries: BTreeMap<u64, PendingQuery>,
     reads: Reads,
-    /// One task for each pinned result. It returns the timestamp when the pin ends.
+    /// One task for each pinned result or reservation. It returns the timestamp when the pin ends.
     pins: JoinSet<Timestamp>,
 }
 
@@ -164,7 +166,7 @@ impl Driver {
     /// Handles a command. For `Close`, returns the channel to notify after the shutdown.
     fn on_command(&mut self, command: Command) -> Option<oneshot::Sender<()>> {
         match command {
-            Command::Request(waiting) => self.queued.push_back(waiting),
+            Command::Request(request) => self.on_request(request),
             Command::Operation(operation, caller) => {
                 self.coalescer.push(operation, caller);
                 if !self.coalesced.is_empty() {
@@ -172,7 +174,7 @@ impl Driver {
                 }
             }
             Command::Read(read) => self.reads.push(read),
-            Command::Reserve(done) => _ = done.send(self.session.reserve_timestamp(self.clock.now())),
+            Command::Reserve(done) => self.queued.push_back(Queued::Reservation(done)),
             Command::Query { query, message, answers } => self.on_query(query, message, answers),
             Command::Fetch { fetch, replicas, answers } => {
                 // The others are not asked, because they count as having answered.
@@ -195,15 +197,22 @@ impl Driver {
         if !self.session.has_room() {
             self.drop_cancelled();
         }
+        // Only reservations hold the window now. They have no time limit, so calls that time out behind them must not pile up.
+        if !self.session.has_room() && self.session.in_flight() == 0 {
+            self.coalescer.retain(|caller| !caller.done.is_closed());
+            self.queued.retain(Queued::is_awaited);
+        }
         while self.session.has_room() {
             let coalesced = if self.last_was_coalesced && !self.queued.is_empty() { None } else { self.next_coalesced() };
             self.last_was_coalesced = coalesced.is_some();
             if let Some(operations) = coalesced {
                 self.submit_operations(operations);
-            } else if let Some(waiting) = self.queued.pop_front() {
-                self.submit(waiting);
-            } else {
-                return;
+                continue;
+            }
+            match self.queued.pop_front() {
+                Some(Queued::Request(request)) => self.submit(request),
+                Some(Queued::Reservation(done)) => self.reserve(done),
+                None => return,
             }
         }
     }
@@ -449,7 +458,7 @@ impl Driver {
 
     fn on_message(&mut self, replica: ReplicaId, peer: PublicKey, message: ReplicaMessage) {
         match &message {
-            ReplicaMessage::Replies(_) | ReplicaMessage::Refused { .. } => {
+            ReplicaMessage::Replies(_) | ReplicaMessage::Refused { .. } | ReplicaMessage::View(_) => {
                 self.session.handle_message(self.now(), replica, message);
             }
             ReplicaMessage::Read(answer) => self.reads.handle_answer(self.now(), replica, answer),

@@ -70,7 +70,33 @@ pub enum ClientError {
     Closed,
 }
 
+/// The groups of [`ClientError`]s that call for the same reaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientErrorKind {
+    /// The client's configuration is invalid.
+    Configuration,
+    /// The client has no socket, or is closed.
+    Io,
+    /// A quorum refuses the client's connections for good, and nothing was sent.
+    LockedOut,
+    /// The request was refused, or its results are gone. Repeating it cannot help.
+    Refused,
+    /// Too few replicas answered. Repeating the request can help.
+    Unconfirmed,
+}
+
 impl ClientError {
+    /// The error's group. Take `is_locked_out` from [`Client::is_locked_out`](crate::Client::is_locked_out).
+    pub const fn kind(&self, is_locked_out: bool) -> ClientErrorKind {
+        match self {
+            Self::Genesis(_) | Self::AddressCount { .. } => ClientErrorKind::Configuration,
+            Self::Network(_) | Self::Closed => ClientErrorKind::Io,
+            Self::NoQuorum { timestamp: None, .. } if is_locked_out => ClientErrorKind::LockedOut,
+            Self::Refused(_) | Self::ResultGone(_) | Self::AlreadyInFlight(_) | Self::NoTimestampLeft => ClientErrorKind::Refused,
+            Self::NotSent | Self::OutcomeUnknown { .. } | Self::NoQuorum { .. } | Self::NoAgreement => ClientErrorKind::Unconfirmed,
+        }
+    }
+
     /// The error of a request that was within the limits when it was first sent. `TooLarge` then proves nothing: the replicas that
     /// refuse may not know yet that it ran, and any of them can have it ordered once the limit is raised again (R2).
     pub(crate) fn after_sending(timestamp: Timestamp, error: RequestError) -> Self {

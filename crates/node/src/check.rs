@@ -18,10 +18,11 @@ use crate::telemetry::disk_space::disk_space;
 use crate::telemetry::http::HttpError;
 use pbft_crypto::{SecretKey, key_path};
 use pbft_files::size;
-use pbft_message::{Chain, NEWEST_PROTOCOL};
+use pbft_message::Chain;
 use pbft_network::BindError;
 use pbft_protocol::agreement::NonVotingReason;
-use pbft_protocol::service::{Capabilities, Capability, Service};
+use pbft_protocol::execution::check_versions;
+use pbft_protocol::service::Service;
 use pbft_storage::{ChunkFiles, FileDisk, Identity, LockError, Overlay};
 use rustix::fs::{Access, access};
 use std::io::ErrorKind;
@@ -78,7 +79,8 @@ pub fn check(home: &Home, mut service: Box<dyn Service>, service_warnings: Vec<S
         warnings.push(format!("{}: only {free} are free, and a replica with a full disk does not vote", home.data().display()));
     }
     if is_running {
-        check_versions(home, &chain, &service)?;
+        let unsupported = |reason| HomeError::Config { path: home.path.clone(), reason };
+        check_versions(chain.head(), &service).map_err(|error| unsupported(error.to_string()))?;
         let data = home.data();
         let mut disk = FileDisk::open_unlocked_to_read(&data).map_err(HomeError::Lock)?;
         // A replica that has chunk files unpacked its initial state, and that state may not fit in memory.
@@ -113,17 +115,6 @@ fn fetch_admission(home: &Home, chain: Chain) -> Result<Chain, RunError> {
         Admission::Admitted(chain) => Ok(chain),
         Admission::Unknown(cause) => Err(home.not_a_member(cause).into()),
     }
-}
-
-/// Refuses a build that could not take over from the running one.
-fn check_versions(home: &Home, chain: &Chain, service: &impl Service) -> Result<(), HomeError> {
-    let protocol = chain.head().protocol_version();
-    let version = chain.head().service_version();
-    if protocol > NEWEST_PROTOCOL || (service.has(Capability::GenesisSettings) && version > service.max_version()) {
-        let reason = format!("this build cannot run protocol version {protocol} with service version {version}: upgrade it first");
-        return Err(HomeError::Config { path: home.path.clone(), reason });
-    }
-    Ok(())
 }
 
 /// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote.

@@ -79,7 +79,7 @@ impl Network {
             requested_bodies: requested_bodies.clone(),
             meters: readers.meters.clone(),
         });
-        let followers = Arc::new(Followers::new(readers.epoch.clone(), sender.clone()));
+        let followers = Arc::new(Followers::new(readers.epoch.clone(), &readers.status, sender.clone()));
         Ok(Self { endpoint, sender, access, followers, requested_bodies })
     }
 }

@@ -97,6 +97,7 @@ pub async fn run_with_keys(run: Run, stop: &CancellationToken) -> Result<Ended, 
     let threads = wiring.start(Owned { recovered, hashing, identity, pool, publishers, arrivals }, &mut gauges)?;
     let Network { endpoint, access, followers, .. } = network;
     let peers = Peers::connect(home.clone(), endpoint.clone(), roster.clone())?;
+    tasks.spawn(followers.clone().announce_views());
     tasks.spawn(peers.follow(readers.epoch.watch_roster(), access, followers));
     inspector.started(Running { endpoint: endpoint.clone(), queues: gauges, bandwidth });
     drop(inspector);

@@ -27,6 +27,7 @@ use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::service_queries::QueryServer;
 use crate::pipeline::snapshot::{SnapshotParts, SnapshotWriter};
 use crate::pipeline::transcripts::TranscriptWriter;
+use crate::pipeline::turns::Turns;
 use crate::setup::home::Home;
 use crate::shared::handles::{Publishers, Readers};
 use crate::shared::postings::Postings;
@@ -120,6 +121,7 @@ impl Wiring<'_> {
             events: self.event_log(),
             meters: readers.meters.clone(),
             refusals: readers.refusals.clone(),
+            turns: Turns::default(),
             last_execution: LastExecution::default(),
             stop_deadline: None,
             wakes_at: Duration::ZERO,

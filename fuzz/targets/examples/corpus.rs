@@ -9,8 +9,8 @@ use pbft_fuzz_targets::epochs::chain;
 use pbft_fuzz_targets::{hand_offs, program_lines, proposals, receipts};
 use pbft_message::{
     Blob, Blobs, ChunkPiece, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, FetchState, Hello, Message,
-    NULL_DIGEST, Outcome, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart, StateReply,
-    Status, TimeoutCause, TimeoutReport, View, ViewChange, batch_digest, codec,
+    NULL_DIGEST, Outcome, Pace, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart,
+    StateReply, Status, TimeoutCause, TimeoutReport, View, ViewChange, batch_digest, codec,
 };
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::{Command, Compare, Expected, KeyRange, KvResult, Operation, Put, Range, RangeEnd, Relation, Step, Target};
@@ -128,6 +128,7 @@ fn messages() -> Vec<Message> {
         Message::NewView(cluster().new_view(view, changes(view))),
         Message::Suspect { view },
         Message::Heartbeat { view, counter: 7 },
+        Message::Pace(Pace { wish: Some(view), avoided: vec![ReplicaId(2)], declines: true, suspects: true }),
         Message::Status(status()),
         Message::Request(cluster().request(0, 1, 9)),
         Message::FetchBody { digest },

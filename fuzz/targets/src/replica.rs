@@ -11,7 +11,7 @@ use crate::cluster::{CHECKPOINT_INTERVAL, cluster};
 use crate::input::Input;
 use driver::Driver;
 use pbft_crypto::Digest;
-use pbft_message::{Evidence, Message, ReplicaId, SequenceNumber, Signed, Status, View, ViewChange};
+use pbft_message::{Evidence, Message, Pace, ReplicaId, SequenceNumber, Signed, Status, View, ViewChange};
 
 const EVENT_BYTES: usize = 4;
 const MAX_EVENTS: usize = 96;
@@ -45,6 +45,13 @@ impl EventParams {
     }
 }
 
+/// It may avoid more than f replicas, and ones that do not exist.
+fn pace(view: View, bits: u8) -> Pace {
+    let is_set = |bit: u32| (bits >> bit) & 1 == 1;
+    let avoided = (0..5).filter(|bit| is_set(*bit)).map(ReplicaId).collect();
+    Pace { wish: is_set(5).then_some(view.next()), avoided, declines: is_set(6), suspects: is_set(7) }
+}
+
 fn apply_event(driver: &mut Driver, input: &mut Input<'_>) {
     let kind = input.byte() % 32;
     let params = EventParams::of(driver, input);
@@ -70,7 +77,8 @@ fn apply_event(driver: &mut Driver, input: &mut Input<'_>) {
             driver.deliver(from, Message::NewView(cluster().new_view(view, changes)));
         }
         12 => driver.deliver(from, Message::Suspect { view }),
-        13 => driver.deliver(from, Message::Heartbeat { view, counter: sequence.0 }),
+        13 if choice == 0 => driver.deliver(from, Message::Heartbeat { view, counter: sequence.0 }),
+        13 => driver.deliver(from, Message::Pace(pace(view, input.byte()))),
         14 => driver.deliver(from, Message::Status(status(driver, &params, input.byte()))),
         15 => driver.deliver(from, Message::Request(cluster().request(choice as u64, sequence.0, 1))),
         16 | 17 => driver.request(cluster().request(choice as u64, sequence.0, 1)),

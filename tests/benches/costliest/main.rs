@@ -76,8 +76,14 @@ impl Stage {
         }
     }
 
-    async fn view(&self) -> u64 {
-        self.network.reports(&self.bystander.client).await.values().map(|report| report.view.0).max().expect("a replica answers")
+    async fn view_changes(&self) -> u64 {
+        self.network
+            .reports(&self.bystander.client)
+            .await
+            .values()
+            .map(|report| report.view_changes)
+            .max()
+            .expect("a replica answers")
     }
 
     /// The columns for a command: the costliest size, the time of that request alone, and the bystander's waits.
@@ -113,11 +119,11 @@ async fn main() {
             continue;
         }
         let stage = Stage::start(data, store_version).await;
-        let mut view = stage.view().await;
+        let mut changes = stage.view_changes().await;
         let mut print = async |name: &str, (columns, waits): (String, Waits)| {
-            let before = std::mem::replace(&mut view, stage.view().await);
+            let before = std::mem::replace(&mut changes, stage.view_changes().await);
             let waits = format!("{} ms | {} ms", waits.median.as_millis(), waits.slowest.as_millis());
-            println!("| {} | {name} | {columns} | {waits} | {} |", data.name, view - before);
+            println!("| {} | {name} | {columns} | {waits} | {} |", data.name, changes - before);
         };
         for question in questions {
             let waits = stage.bystander.time_puts(flood_with_questions(&stage.reader, data, question)).await;

@@ -1,6 +1,6 @@
 //! Replicas that are killed and restarted under load. No acknowledged write may be lost.
 
-use crate::{finish_and_audit, highest_view, replica, start_under_load, wait_for_event, wait_for_view_above};
+use crate::{finish_and_audit, highest_view, replace_primary, replica, start_under_load, wait_for_event, wait_for_view_above};
 use pbft_tests::{Plan, rounds, test_rng};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -39,11 +39,8 @@ async fn a_killed_primary_is_replaced_each_time() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 13, 30).await;
     for _ in 0..rounds(4) {
         let view = highest_view(&network, &observer).await;
-        let primary = network.genesis.primary(view);
-        network.kill(primary);
+        let primary = replace_primary(&mut network, &observer, &[]).await;
         load.wait_for_answers(30).await;
-        let survivor = network.others(primary)[0];
-        network.wait_for_report(&observer, survivor, "a higher view", |report| (report.view > view).then_some(())).await;
         network.start(primary);
         wait_for_view_above(&network, &observer, primary, view).await;
     }

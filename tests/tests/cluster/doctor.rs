@@ -5,8 +5,8 @@ use crate::amnesia::append;
 use crate::full_disk::SmallDisk;
 use crate::http::rewrite_config;
 use crate::start::{rewrite_genesis, run_pbftd};
-use crate::{OBSERVER, highest_view, replica, report_of};
-use pbft_message::{ReplicaId, SequenceNumber};
+use crate::{OBSERVER, highest_view, replica, report_of, wait_for_view_above};
+use pbft_message::{ReplicaId, SequenceNumber, View};
 use pbft_node::initialise_data;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::{Command, Response, ResponseBody};
@@ -85,8 +85,7 @@ async fn kill_two(network: &mut Network, distances: [u64; 2]) -> u64 {
         let mut is_as_planned = true;
         for id in network.ids().into_iter().filter(|id| !killed.contains(id)) {
             let report = report_of(network, &observer, id).await;
-            is_as_planned &=
-                if report.active { report.view.0 == view } else { distances.contains(&0) && report.view.0 == view + 1 };
+            is_as_planned &= report.active && report.view.0 == view;
         }
         if is_as_planned {
             return view;
@@ -121,16 +120,39 @@ async fn unreachable_replicas_a_lost_quorum_and_a_stuck_request() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_view_change_without_a_quorum() {
+async fn a_dead_primary_that_no_quorum_can_replace() {
     let (mut network, home) = healthy(&Plan::of(4)).await;
     let view = kill_two(&mut network, [0, 3]).await;
     let [next, other] = [view + 1, view + 2].map(primary_of);
-    let waiting = format!("replicas {} and {}", next.min(other), next.max(other));
-    let message = format!("{waiting} cannot yet enter view {}, whose primary is replica {next}: 2 of 3 VIEW-CHANGEs", view + 1);
-    wait_for_finding(&home, "ViewChange", None, &[&message, "the timer resend expires in"]).await;
+    let message = format!("suspected by replicas {} and {}: the primary sends no heartbeat", next.min(other), next.max(other));
+    wait_for_finding(&home, "Suspected", Some(primary_of(view)), &[&message]).await;
     network.start(primary_of(view + 3));
     wait_for_finding(&home, "Unreachable", Some(primary_of(view)), &[]).await;
     network.start(primary_of(view));
+    wait_for_no_findings(&home).await;
+}
+
+/// Only a primary leaves its view without a quorum. One that declines does so once it has had work for a while.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_change_without_a_quorum() {
+    let mut network = Network::new(&Plan::of(4)).await;
+    for id in network.ids() {
+        let config = network.home(id).join("config.toml");
+        fs::write(&config, fs::read_to_string(&config).unwrap() + "[primary]\ndecline = true\n").unwrap();
+    }
+    network.start_all();
+    let home = network.client_home(DOCTOR);
+    // Replica 0 is the one that is skipped.
+    wait_for_view_above(&network, &network.client(OBSERVER), replica(1), View(0)).await;
+    wait_for_no_findings(&home).await;
+    let view = kill_two(&mut network, [2, 3]).await;
+    let client = network.client(0);
+    let waits = tokio::spawn(async move { client.request(vec![put_command("waits", "long")]).await });
+    let message = format!("replica {} cannot yet enter view ", primary_of(view));
+    wait_for_finding(&home, "ViewChange", None, &[&message, "1 of 3 VIEW-CHANGEs", "A view change needs a quorum"]).await;
+    network.start(primary_of(view + 2));
+    network.start(primary_of(view + 3));
+    waits.await.unwrap().unwrap();
     wait_for_no_findings(&home).await;
 }
 

@@ -1,7 +1,7 @@
 //! The HTTP monitoring endpoints: their content, their documentation, and their limits on misbehaving connections.
 
 use crate::start::{IO, assert_exits, run_pbftd};
-use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica, start_under_load};
+use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replace_primary, replica, start_under_load};
 use pbft_message::{EvidenceKind, ReplicaId};
 use pbft_node::{ReplicaConfig, StatusPage};
 use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, put_command, write_toml};
@@ -116,23 +116,23 @@ async fn metrics_move_with_a_view_change() {
     let (mut network, observer, load) = start_under_load(&Plan::of(4), 82, 50).await;
     let history = load.finish().await;
     wait_until_ready(&network).await;
-    network.kill(replica(0));
-    for id in [replica(1), replica(2), replica(3)] {
-        let entered = |metrics: &Samples| metrics.of("pbft_view") >= 1.0 && metrics.of("pbft_view_active") == 1.0;
+    let killed = replace_primary(&mut network, &observer, &[]).await;
+    for id in network.others(killed) {
+        let entered = |metrics: &Samples| metrics.of("pbft_views_entered_total") >= 1.0 && metrics.of("pbft_view_active") == 1.0;
         let after = network.wait_for_metrics(id, "the next view is entered", entered).await;
         assert!(after.sum("pbft_view_changes_total") >= 1.0);
-        assert!(after.of("pbft_views_entered_total") >= 1.0);
+        assert!(after.of("pbft_view") >= 1.0);
         assert!(after.sum("pbft_timers_expired_total") > 0.0);
     }
-    let reasons = network.metrics(replica(1)).await;
-    let timeouts = ["no_heartbeat", "late_request", "slow_primary", "no_new_view", "late_reproposal"];
-    let known = [timeouts.as_slice(), &["others_suspect", "others_left", "primary_left"]].concat();
+    let survivor = network.others(killed)[0];
+    let reasons = network.metrics(survivor).await;
+    let known = ["no_heartbeat", "late_request", "no_new_view", "others_suspect", "primary_left", "restarted"];
     let left: f64 = known.iter().map(|reason| reasons.of(&format!("pbft_view_changes_total{{reason=\"{reason}\"}}"))).sum();
     assert_eq!(left, reasons.sum("pbft_view_changes_total"));
-    let down = |metrics: &Samples| metrics.of("pbft_peer_up{peer=\"0\"}") == 0.0;
-    network.wait_for_metrics(replica(1), "the killed replica is down", down).await;
+    let down = |metrics: &Samples| metrics.of(&format!("pbft_peer_up{{peer=\"{killed}\"}}")) == 0.0;
+    network.wait_for_metrics(survivor, "the killed replica is down", down).await;
 
-    network.start(replica(0));
+    network.start(killed);
     assert_healthy(&network, &observer, history).await;
 }
 

@@ -1,6 +1,6 @@
 //! The replica's log: one JSON object per line, and no secrets.
 
-use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replica};
+use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replace_primary};
 use pbft_crypto::SecretKey;
 use pbft_message::ReplicaId;
 use pbft_tests::{Load, Network, Plan, eventually, put_command};
@@ -22,27 +22,28 @@ async fn first_event(network: &Network, id: ReplicaId, event: &str) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_line_is_a_json_object_with_an_event_name() {
-    let mut network = Network::new(&Plan::of(4)).await;
+    let (mut network, json) = (Network::new(&Plan::of(4)).await, [("PBFT_LOG_FORMAT", "json")]);
     for id in network.ids() {
-        network.start_with(id, &[("PBFT_LOG_FORMAT", "json")]);
+        network.start_with(id, &json);
     }
     network.wait_for_connections().await;
     let observer = network.client(OBSERVER);
     let mut load = Load::start(&network, 91);
     load.wait_for_answers(50).await;
-    network.kill(replica(0));
+    let killed = replace_primary(&mut network, &observer, &json).await;
+    let survivor = network.others(killed)[0];
     load.wait_for_answers(50).await;
     let history = load.finish().await;
-    let left = first_event(&network, replica(1), "view_change").await;
+    let left = first_event(&network, survivor, "view_change").await;
     assert!(left["view"].as_u64() >= Some(1) && left["reason"].is_string(), "{left}");
     // A slow machine may skip view 1.
-    let entered = first_event(&network, replica(1), "view_entered").await;
+    let entered = first_event(&network, survivor, "view_entered").await;
     assert_eq!(entered["primary"], entered["view"].as_u64().unwrap() % 4);
-    assert_eq!(first_event(&network, replica(1), "peer_up").await["level"], "INFO");
-    for line in lines(&network.log(replica(1))) {
+    assert_eq!(first_event(&network, survivor, "peer_up").await["level"], "INFO");
+    for line in lines(&network.log(survivor)) {
         assert!(line["event"].is_string() && line["level"].is_string() && line["timestamp"].is_string(), "{line}");
     }
-    network.start(replica(0));
+    network.start(killed);
     assert_healthy(&network, &observer, history).await;
 }
 

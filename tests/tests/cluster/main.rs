@@ -30,6 +30,7 @@ mod ports;
 mod reads;
 mod requests;
 mod rolling;
+mod rotation;
 mod signer;
 mod stalls;
 mod start;
@@ -49,7 +50,7 @@ const fn replica(number: u32) -> ReplicaId {
 /// The client that queries the replicas' status. It is not part of the load.
 const OBSERVER: usize = 4;
 
-/// A base timeout that no test reaches. A test that uses it sees no spurious view change on a slow machine, and hangs if
+/// A base timeout that no test reaches. A test that uses it sees no rotation and no spurious view change, and hangs if
 /// progress needs a timeout.
 const NEVER: Duration = Duration::from_secs(3600);
 
@@ -84,6 +85,36 @@ async fn report_of(network: &Network, observer: &Client, id: ReplicaId) -> Repli
 /// The highest view of the replicas that respond.
 async fn highest_view(network: &Network, observer: &Client) -> View {
     eventually("a replica responds", async || network.reports(observer).await.values().map(|report| report.view).max()).await
+}
+
+/// Each replica's count of view changes, which leaves out rotation. All replicas must be running.
+async fn view_changes(network: &Network, observer: &Client) -> Vec<u64> {
+    let mut counts = Vec::new();
+    for id in network.ids() {
+        counts.push(report_of(network, observer, id).await.view_changes);
+    }
+    counts
+}
+
+/// Kills the primary, waits until all others have replaced it as faulty, and returns it. If its term ended first, it is started
+/// again with these environment variables, and the next primary is killed.
+async fn replace_primary(network: &mut Network, observer: &Client, variables: &[(&str, &str)]) -> ReplicaId {
+    loop {
+        let before = view_changes(network, observer).await;
+        let view = highest_view(network, observer).await;
+        let primary = network.genesis.primary(view);
+        network.kill(primary);
+        let mut is_replaced = true;
+        for id in network.others(primary) {
+            wait_for_view_above(network, observer, id, view).await;
+            is_replaced &= report_of(network, observer, id).await.view_changes > before[id.0 as usize];
+        }
+        if is_replaced {
+            return primary;
+        }
+        network.start_with(primary, variables);
+        http::wait_until_ready(network).await;
+    }
 }
 
 /// Waits until a replica's text log contains an event with this name.

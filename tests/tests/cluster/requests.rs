@@ -1,6 +1,6 @@
 //! Invalid, replayed and rate-limited requests, and the typed errors that their senders receive.
 
-use crate::{OBSERVER, assert_healthy_among, highest_view, replica};
+use crate::{OBSERVER, assert_healthy_among, replica, view_changes};
 use pbft_client::{Client, ClientError};
 use pbft_crypto::SecretKey;
 use pbft_message::{
@@ -44,15 +44,15 @@ async fn r19_a_client_over_its_rate_limit_gets_busy_and_is_served_without_a_view
     let (client, observer) = (network.client(0), network.client(OBSERVER));
     client.request(put("first")).await.unwrap();
     // A stalled machine can cause a view change, so retry. If the rate limit caused one, every burst would see it.
-    eventually("a burst is served within one view", async || {
-        let view = highest_view(&network, &observer).await;
+    eventually("a burst is served without a view change", async || {
+        let before = view_changes(&network, &observer).await;
         let mut burst = tokio::task::JoinSet::new();
         for number in 0..40 {
             let client = client.clone();
             burst.spawn(async move { client.request(put(&format!("key {number}"))).await.expect("the client retries after Busy") });
         }
         burst.join_all().await;
-        (highest_view(&network, &observer).await == view).then_some(())
+        (view_changes(&network, &observer).await == before).then_some(())
     })
     .await;
     eventually("a replica has answered Busy", async || {
@@ -182,7 +182,12 @@ async fn a_request_on_a_bare_connection_is_refused_with_its_reason() {
     let _hello = frames.next().await;
     let request = signed(&network, &Keys::generate().unwrap(), 7, put("a key"));
     votes.write_all(&frame(&codec::encode(&ClientMessage::Request(request.clone())))).await.unwrap();
-    match codec::decode(&frames.next().await).unwrap() {
+    let mut answer = codec::decode(&frames.next().await).unwrap();
+    // A slow machine may have changed the view.
+    while let ReplicaMessage::View(_) = answer {
+        answer = codec::decode(&frames.next().await).unwrap();
+    }
+    match answer {
         ReplicaMessage::Refused { client, timestamp, refusal, .. } => {
             assert_eq!((client, timestamp, refusal), (request.client, request.timestamp, RequestRefusal::UnknownClient));
         }

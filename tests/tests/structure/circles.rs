@@ -7,10 +7,6 @@ use petgraph::algo::tarjan_scc;
 use petgraph::graphmap::DiGraphMap;
 use std::path::Path;
 
-const CORE: &str = "engine/protocol/src/agreement/";
-/// The one exception: the timers of the view change keep a field in each peer's record.
-const TIMERS: [&str; 2] = ["status/peer.rs imports view_change/stranded.rs", "view_change/stranded.rs imports status/peer.rs"];
-
 /// The imports that are part of a circle.
 fn circular_imports(checkout: &Path) -> Vec<String> {
     let mut found = Vec::new();
@@ -32,8 +28,8 @@ fn circular_imports(checkout: &Path) -> Vec<String> {
 
 #[test]
 fn no_files_import_each_other() {
-    let found: Vec<String> = circular_imports(&root()).iter().map(|import| import.replace(CORE, "")).collect();
-    assert!(found == TIMERS, "move what both sides need into a file of its own: {found:#?}");
+    let found = circular_imports(&root());
+    assert!(found.is_empty(), "move what both sides need into a file of its own: {found:#?}");
 }
 
 /// The circular imports of a crate in which `a.rs` imports `b/mod.rs`, which imports `b/c.rs`.

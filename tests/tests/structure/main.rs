@@ -94,6 +94,9 @@ fn the_tests_reuse_the_build_of_the_demo() {
     let tests = compiled(&["--edges=normal,build,dev", "--workspace"]);
     assert!(demo.iter().any(|package| package.starts_with("tokio v")), "{demo:?}");
     assert_eq!(Vec::from_iter(demo.difference(&tests)), Vec::<&String>::new(), "the tests enable other features of these");
+
+    let manifest: toml::Table = std::fs::read_to_string(root().join("Cargo.toml")).unwrap().parse().unwrap();
+    assert_eq!(manifest["profile"]["dev"].get("lto"), None, "this also causes a second build: see .cargo/config.toml");
 }
 
 const CORE: &str = "crates/engine/protocol/src/agreement";
@@ -130,7 +133,7 @@ fn the_rules_import_no_tuning() {
 fn the_timers_do_not_import_the_replica_that_uses_them() {
     let sources = sources(&[&format!("{CORE}/liveness")]);
     let all: Vec<String> = sources.iter().flat_map(|(path, text)| imports(path, text)).collect();
-    assert!(all.contains(&"rules::log::Log".to_owned()) && all.contains(&"liveness::debt::Debt".to_owned()), "{all:?}");
+    assert!(all.contains(&"context::Context".to_owned()) && all.contains(&"reason::Reason".to_owned()), "{all:?}");
     assert!(!all.iter().any(|import| import.starts_with("replica")), "{all:?}");
 }
 

@@ -28,6 +28,9 @@ use std::io::{IsTerminal, stdin};
 pub struct Call {
     /// The operation, as one argument. If it is `-` or omitted, it is read from standard input, without a final line break.
     operation: Option<String>,
+    /// The further words of an operation that was not quoted. They are parsed only to give a hint.
+    #[arg(hide = true)]
+    unquoted: Vec<String>,
     /// Only read, in one round trip if the replicas agree. A program cannot write in such a call.
     #[arg(long)]
     read: bool,
@@ -90,6 +93,10 @@ impl Call {
     }
 
     fn operation(&self) -> Result<Vec<u8>, Failure> {
+        if !self.unquoted.is_empty() {
+            let message = r#"OPERATION must be one argument: put it in quotes, as in pbft call "pay bob 5""#;
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
         if let Some(text) = self.operation.as_deref().filter(|text| *text != "-") {
             return argument_bytes("OPERATION", text, self.base64);
         }

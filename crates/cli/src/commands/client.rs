@@ -2,11 +2,10 @@
 
 use super::key;
 use crate::public_keys::KeysFile;
-use crate::session::with_session;
+use crate::session::{change_failure, with_session};
 use clap::{Subcommand, ValueEnum};
-use pbft_ceremony::rotation::is_next_key;
 use pbft_ceremony::{Names, with_name};
-use pbft_changes::{ClientSelector, ListedClient, MIN_KEY_DIGITS, membership_error_name, parse_client_name, role_name};
+use pbft_changes::{ClientSelector, ListedClient, MIN_KEY_DIGITS, MadeBy, membership_error_name, parse_client_name, role_name};
 use pbft_command::client_home::ClientOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_table, print_text};
@@ -201,14 +200,12 @@ impl Revoke {
 impl Rotate {
     fn rotate(&self) -> Result<(Done, ExitCode), Failure> {
         let entry = read_entry(&self.keys)?;
-        let rotated = with_session(&self.client, Names::default(), async |session| session.rotate_client(&entry).await);
-        let already_done = rotated.or_else(|failure| {
-            // An operator that rotates its own key is disconnected and may miss the reply. If the new key connects, it worked.
-            let is_in_effect = (failure.exit == ExitCode::Unknown || failure.code == "ConnectionRefused")
-                && is_next_key(&self.client.home, entry.transport_key)
-                && key::check_next_key(&self.client).is_ok();
-            if is_in_effect { Ok(failure.exit != ExitCode::Unknown) } else { Err(failure) }
+        let rotation = with_session(&self.client, Names::default(), async |session| {
+            let rotation = session.rotate_client(&entry).await;
+            Ok(rotation.map_err(|error| change_failure(&session.client, error)))
         })?;
+        let made_by = rotation.settle(|| key::check_next_key(&self.client).is_ok())?;
+        let already_done = made_by == MadeBy::EarlierAttempt;
         Ok((Done { ok: true, client: entry.signing_key, already_done }, ExitCode::Yes))
     }
 }

@@ -62,8 +62,10 @@ fn a_backup_becomes_the_primary_to_equivocate_even_if_the_path_is_too_long_for_a
     let home = "n".repeat(120);
     let _devnet = start(folder.path(), &["--home", &home]);
     let done = shell.with("PBFT_HOME", format!("{home}/client-0")).succeed("devnet lie 2 equivocate");
-    assert_eq!(done["message"], "Replica 2 now lies, with the strategy equivocate. It is the primary of view 2.");
-    assert_eq!(catch(&shell, &home, 2)["view"], 2);
+    // Its first turn may be skipped, if it was the last to start.
+    let view = catch(&shell, &home, 2)["view"].as_u64().unwrap();
+    assert_eq!(view % 4, 2);
+    assert_eq!(done["message"], format!("Replica 2 now lies, with the strategy equivocate. It is the primary of view {view}."));
 }
 
 #[test]

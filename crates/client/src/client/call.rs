@@ -1,12 +1,13 @@
 //! Calls of any service: one operation, answered with a result or a refusal.
 
 use super::Client;
-use crate::ClientError;
 use crate::driver::Command;
+use crate::{ClientError, Reservation};
 use pbft_message::call::{RESULT_TOO_LARGE, read_only, refusal_text};
 use pbft_message::{Blob, Timestamp};
 use std::pin::pin;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 /// A service's answer to a call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,12 +54,13 @@ impl Client {
         if is_program { read_only(operation) } else { operation.to_vec() }
     }
 
-    /// A timestamp for [`call_at`](Self::call_at), which this client gives to no other request. Use it soon: it is too old once
-    /// the cluster's `requests_in_flight` later requests of this client have run.
-    pub async fn reserve_timestamp(&self) -> Result<Timestamp, ClientError> {
+    /// Reserves a timestamp for [`call_at`](Self::call_at), so that the caller can record it before anything is sent.
+    /// Like a request, it waits while the cluster's `requests_in_flight` are in use.
+    pub async fn reserve_timestamp(&self) -> Result<Reservation, ClientError> {
         let (done, reserved) = oneshot::channel();
         self.commands.send(Command::Reserve(done)).await.map_err(|_| ClientError::Closed)?;
-        reserved.await.map_err(|_| ClientError::Closed)?.ok_or(ClientError::NoTimestampLeft)
+        let answer = timeout(self.timeout, reserved).await.map_err(|_| ClientError::NotSent)?;
+        answer.map_err(|_| ClientError::Closed)?
     }
 
     /// Sends a call in a request of its own, with this timestamp. However often that is repeated, also by a later process, the

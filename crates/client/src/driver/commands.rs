@@ -2,24 +2,41 @@
 
 use crate::coalesce::Caller;
 use crate::reads::PendingRead;
-use crate::{Accepted, ClientError};
+use crate::{Accepted, ClientError, Reservation};
 use pbft_message::{Blob, Chain, ClientMessage, Fetch, ReplicaId, ReplicaMessage, Request, Signed, Timestamp};
 use tokio::sync::{mpsc, oneshot};
 
 /// Receives the first answer of each replica to a query.
 pub(crate) type AnswerSender = mpsc::Sender<(ReplicaId, ReplicaMessage)>;
 
+pub(crate) type ReservationSender = oneshot::Sender<Result<Reservation, ClientError>>;
+
 /// A command from a [`Client`](crate::Client) handle to the driver.
 pub(crate) enum Command {
     Request(QueuedRequest),
     Operation(Blob, Caller),
     Read(PendingRead),
-    Reserve(oneshot::Sender<Option<Timestamp>>),
+    Reserve(ReservationSender),
     Query { query: u64, message: ClientMessage, answers: AnswerSender },
     Fetch { fetch: Fetch, replicas: Vec<ReplicaId>, answers: AnswerSender },
     Repeat(u64),
     Withdraw(u64),
     Close(oneshot::Sender<()>),
+}
+
+/// Work that waits for a place in the session's window.
+pub(crate) enum Queued {
+    Request(QueuedRequest),
+    Reservation(ReservationSender),
+}
+
+impl Queued {
+    pub fn is_awaited(&self) -> bool {
+        match self {
+            Self::Request(request) => !request.done.is_closed(),
+            Self::Reservation(done) => !done.is_closed(),
+        }
+    }
 }
 
 /// A request that has not been passed to the session yet.

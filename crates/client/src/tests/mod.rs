@@ -8,3 +8,4 @@ mod operations;
 mod queries;
 mod receipts;
 mod requests;
+mod reservations;

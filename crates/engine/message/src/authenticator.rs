@@ -349,6 +349,7 @@ impl Authenticator {
             }
             Message::Suspect { view } => VerifiedMessage::Suspect { view },
             Message::Heartbeat { view, counter } => VerifiedMessage::Heartbeat { view, counter },
+            Message::Pace(pace) => VerifiedMessage::Pace(pace),
             Message::Status(status) => VerifiedMessage::Status(status),
             Message::FetchBody { digest } => VerifiedMessage::FetchBody { digest },
             Message::Notice(notice) => VerifiedMessage::Notice(notice),

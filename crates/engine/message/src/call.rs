@@ -8,6 +8,12 @@ const READ_ONLY: &[u8] = b"\xffread:";
 /// The refusal of a call whose result does not fit. If the call shared its request with others, it may fit alone.
 pub const RESULT_TOO_LARGE: &str = "the result is too large";
 
+/// The room that each call needs among its request's results, so that it can be refused with [`RESULT_TOO_LARGE`].
+pub const MIN_RESULT_BYTES: usize = REFUSAL.len() + RESULT_TOO_LARGE.len();
+
+/// The service query for the bytes of a program's state that count towards its quota. The answer is a `u64`.
+pub const USED_BYTES_QUESTION: &[u8] = b"\xffpbft used bytes 1";
+
 /// The result with which a service refuses a call.
 pub fn refusal(reason: &str) -> Vec<u8> {
     [REFUSAL, reason.as_bytes()].concat()

@@ -235,6 +235,8 @@ pub enum ReplicaMessage {
         /// The current postings.
         postings: Vec<Posting>,
     },
+    /// The view that the replica has entered. It is sent unasked, so that a client finds each new primary at once (R2).
+    View(View),
 }
 
 /// The addresses in a replica's `config.toml`. They are only hints, because every connection checks its peer's key.

@@ -2,6 +2,7 @@
 //!
 //! `docs/reference/configuration.md` is generated from the field comments in this file.
 
+use crate::call::MIN_RESULT_BYTES;
 use crate::{ClientId, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::size;
@@ -66,7 +67,8 @@ pub struct Parameters {
     /// replica, so that a change fits with its signatures.
     #[serde(deserialize_with = "size::deserialize")]
     pub max_request_bytes: usize,
-    /// Maximum operations per request; 1 to 65536. Safe: at most 2048.
+    /// Maximum operations per request; 1 to 65536, and for a program at most one for each 32 bytes of
+    /// `service.max_result_bytes`. Safe: at most 2048.
     pub max_operations: usize,
     /// Maximum encoded size of a batch; at least `max_request_bytes` plus 4 KiB, at most 16 MiB.
     #[serde(deserialize_with = "size::deserialize")]
@@ -297,6 +299,9 @@ impl Genesis {
         // The largest message is evidence that holds two new-views with a full log.
         let rule = "small enough for new-view messages to fit the size limit; more replicas need a smaller window";
         first_broken([("log_window", self.max_message_bytes() <= codec::MAX_ENCODED_BYTES, rule)])?;
+        let reserved_bytes = self.parameters.max_operations.saturating_mul(MIN_RESULT_BYTES);
+        let has_room = !self.service.program || reserved_bytes <= self.service.max_result_bytes;
+        first_broken([("max_operations", has_room, "for a program, at most one for each 32 bytes of service.max_result_bytes")])?;
         self.service.check()
     }
 
@@ -500,6 +505,19 @@ mod tests {
         for (number, (change, name)) in cases.into_iter().enumerate() {
             assert_eq!(broken(change), name, "case {number}");
         }
+    }
+
+    #[test]
+    fn a_program_needs_room_to_refuse_every_call_of_a_request() {
+        let mut genesis = genesis(4);
+        genesis.service.name = "ledger".to_owned();
+        genesis.service.max_result_bytes = 32 * 40_000;
+        genesis.parameters.max_operations = 40_001;
+        assert_eq!(genesis.check(), Ok(()));
+        genesis.service.program = true;
+        assert!(matches!(genesis.check(), Err(GenesisError::Parameter { name: "max_operations", .. })));
+        genesis.parameters.max_operations = 40_000;
+        assert_eq!(genesis.check(), Ok(()));
     }
 
     #[test]

@@ -28,6 +28,7 @@ mod hello;
 mod ids;
 mod invalid;
 mod membership;
+mod pace;
 mod plan;
 mod policy;
 mod posting;
@@ -70,6 +71,7 @@ pub use hello::{Hello, HelloRefused, Role, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
 pub use invalid::Invalid;
 pub use membership::{ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
+pub use pace::Pace;
 pub use plan::{NewViewPlan, TooManyFaults};
 pub use policy::{PolicyChange, PolicyRefusal};
 #[doc(hidden)]
@@ -86,5 +88,7 @@ pub use state::{CheckpointState, ChunkPiece, FetchState, OutlinePage, StatePart,
 pub use statement::{Statement, StatementKey, StatementKind};
 pub use transcript::{BATCHES_QUESTION, BatchDigests, Transcript, TranscriptRequest};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
-pub use versions::{FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, PROTOCOL_VERSION, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS};
+pub use versions::{
+    FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, PROTOCOL_VERSION, ROTATION_PROTOCOL, ROTATION_WIRE, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
+};
 pub use wire::{Message, Proposal, VerifiedMessage};

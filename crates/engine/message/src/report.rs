@@ -17,7 +17,7 @@ pub struct ReplicaReport {
     pub version: String,
     /// Its view.
     pub view: View,
-    /// Whether it has entered the view.
+    /// Whether it has entered the view, or is in an ordinary hand-over to it.
     pub active: bool,
     /// Whether it follows without voting (R16).
     pub learner: bool,
@@ -31,7 +31,7 @@ pub struct ReplicaReport {
     pub state_root: Digest,
     /// The replicas that it is connected to.
     pub peers_up: Vec<ReplicaId>,
-    /// The number of times it left a view.
+    /// The number of times that it left a view other than by rotation.
     pub view_changes: u64,
     /// The number of requests executed since it started.
     pub requests_executed: u64,

@@ -3,12 +3,16 @@
 use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 8..=if cfg!(pbft_next_wire) { 9 } else { 8 };
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 8..=if cfg!(pbft_next_wire) { 10 } else { 9 };
+/// The wire version that adds PACE, and tells clients of each view (R10).
+pub const ROTATION_WIRE: u16 = 9;
 
 /// The protocol version that adds the fast path (R31).
 pub const FAST_PATH_PROTOCOL: u16 = 2;
 /// The protocol version that adds the operators' safeguards for any service (R8, R36).
 pub const SAFEGUARDS_PROTOCOL: u16 = 3;
+/// The protocol version in which primaries take turns (R10).
+pub const ROTATION_PROTOCOL: u16 = 3;
 /// The highest protocol version that this build implements. New clusters start with it.
 pub const NEWEST_PROTOCOL: u16 = SAFEGUARDS_PROTOCOL;
 

@@ -2,8 +2,8 @@
 
 use crate::{
     Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, Evidence, FetchState, HandOff, InvalidBatch,
-    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, PrePrepare, Prepare, RecoveryResponse, Request, Signed, StableCertificate,
-    StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
+    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, Pace, PrePrepare, Prepare, ROTATION_WIRE, RecoveryResponse, Request, Signed,
+    StableCertificate, StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -33,12 +33,12 @@ pub enum Message {
     ViewChange(Signed<ViewChange>),
     /// A new-view. Any replica may forward it.
     NewView(Signed<NewView>),
-    /// The sender suspects the primary, because its view timer expired (R10).
+    /// Before protocol version 3: the sender wishes for the next view (R10).
     Suspect {
         /// The suspected view.
         view: View,
     },
-    /// A sign that the primary is alive (R9).
+    /// Before protocol version 3: a sign that the primary is alive (R10).
     Heartbeat {
         /// The primary's view.
         view: View,
@@ -81,6 +81,8 @@ pub enum Message {
     HandOffs(Vec<HandOff>),
     /// Asks for the hand-offs that lead on from the sender's epoch (R22).
     FetchHandOffs,
+    /// The sender's wishes about the next primary (R10).
+    Pace(Pace),
     /// An empty message from a future wire version, for the upgrade test (`--cfg pbft_next_wire`).
     #[cfg(pbft_next_wire)]
     Note,
@@ -91,7 +93,8 @@ impl Message {
     pub const fn wire_version(&self) -> u16 {
         match self {
             #[cfg(pbft_next_wire)]
-            Self::Note => 9,
+            Self::Note => 10,
+            Self::Pace(_) => ROTATION_WIRE,
             _ => *WIRE_VERSIONS.start(),
         }
     }
@@ -120,6 +123,7 @@ impl Message {
             Self::Notice(_) => "notice",
             Self::Certified(_) => "certified",
             Self::HandOffs(_) | Self::FetchHandOffs => "hand-offs",
+            Self::Pace(_) => "pace",
             #[cfg(pbft_next_wire)]
             Self::Note => "note",
         }
@@ -227,6 +231,8 @@ pub enum VerifiedMessage {
     Notice(Notice),
     /// The receiver's chain, extended by [`Message::HandOffs`].
     HandOffs(Chain),
+    /// See [`Message::Pace`].
+    Pace(Pace),
 }
 
 impl VerifiedMessage {

@@ -3,8 +3,9 @@
 //! A new request goes to the primary of the presumed view. The first request is broadcast to all replicas because no view is
 //! known yet, and so is a periodic *sample*, which lets the backups measure the primary (R18). After a timeout or the first
 //! refusal, a request is broadcast repeatedly with backoff. An answer is accepted once `weak_quorum` distinct replicas have
-//! sent it, because one of them is correct. Four details:
+//! sent it, because one of them is correct. Five details:
 //!
+//! - Replicas announce each view. Unanswered requests then go to the new primary, and the oldest small one soon goes to all.
 //! - `Busy` is not an answer. It only delays retransmission to the replica that sent it, so a faulty replica cannot use it to
 //!   keep the request from the others.
 //! - `TooLarge` is not an answer while the request is within this session's limits: the replica is in another epoch, or lies.
@@ -17,6 +18,7 @@ mod epochs;
 mod fetch;
 mod outcome;
 mod pins;
+mod primary;
 mod read;
 mod receipt;
 mod routing;
@@ -93,11 +95,12 @@ pub struct Session {
     /// This client's timestamps from the lowest one in flight or pinned upwards. With more than W (`requests_in_flight`) of them, the
     /// lowest could fall out of the replicas' window (R8).
     used_timestamps: BTreeSet<Timestamp>,
-    /// The timestamps whose results must stay in that window (R27), once for each pin.
+    /// The timestamps that must stay in that window, once for each pin: reserved ones, and those that await a receipt (R27).
     pinned: Vec<Timestamp>,
     /// The highest view that each replica reported. A correct replica's view only increases (R13).
     views: BTreeMap<ReplicaId, View>,
     outstanding: BTreeMap<RequestId, Box<Outstanding>>,
+    oldest: Option<Oldest>,
     /// A lower bound on the next deadline, cached to avoid scanning all requests on every message.
     wake: Option<Duration>,
     bytes_in_flight: usize,
@@ -112,6 +115,13 @@ pub struct Session {
     completed: VecDeque<Completed>,
 }
 
+/// The oldest small request in flight.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Oldest {
+    id: RequestId,
+    broadcast_at: Duration,
+}
+
 /// A request without an accepted answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Outstanding {
@@ -120,7 +130,7 @@ struct Outstanding {
     since: Duration,
     /// The distinct pairs of a replica and the digest of its answer, in order of arrival.
     answers: Vec<(ReplicaId, Digest)>,
-    /// The only replica that the request was sent to, or `None` once it has been broadcast.
+    /// The last primary that the request was sent to, or `None` once it has been broadcast.
     primary: Option<ReplicaId>,
     /// The time of the first broadcast.
     broadcast_at: Option<Duration>,
@@ -158,6 +168,7 @@ impl Session {
             pinned: Vec::new(),
             views: BTreeMap::new(),
             outstanding: BTreeMap::new(),
+            oldest: None,
             wake: None,
             bytes_in_flight: 0,
             bandwidth: Bandwidth::default(),
@@ -180,7 +191,7 @@ impl Session {
         let timestamp = self.next_timestamp(wall_micros).ok_or(SubmitError::NoTimestampLeft)?;
         let request = self.sign(timestamp, operations)?;
         self.genesis.parameters.check_request(&request).map_err(SubmitError::Refused)?;
-        let primary = self.genesis.primary(self.view());
+        let primary = self.primary();
         let is_due = self.routing.is_sample_due(now);
         let is_quick = self.bandwidth.transmission_time(request.size()) <= LARGE_TRANSMISSION.saturating_mul(2);
         let is_sample = is_due && is_quick && request.size() <= MAX_SAMPLE_BYTES;
@@ -197,12 +208,6 @@ impl Session {
         self.last_timestamp.0.checked_add(1).map(|next| Timestamp(next.max(wall_micros)))
     }
 
-    /// Takes the next timestamp for a request that the caller signs later.
-    pub fn reserve_timestamp(&mut self, wall_micros: u64) -> Option<Timestamp> {
-        self.last_timestamp = self.next_timestamp(wall_micros)?;
-        Some(self.last_timestamp)
-    }
-
     /// Signs a request with a timestamp of the caller's choice, for [`resubmit`](Self::resubmit).
     /// Fails with [`SubmitError::Refused`] if it exceeds the limits of every epoch so far.
     pub fn sign(&self, timestamp: Timestamp, operations: Vec<Blob>) -> Result<Signed<Request>, SubmitError> {
@@ -216,16 +221,20 @@ impl Session {
     /// Broadcasts a request that is already signed. Replicas that have executed it answer from their reply caches.
     /// The request is not checked, and may belong to any client.
     pub fn resubmit(&mut self, now: Duration, request: Signed<Request>) -> Result<(), SubmitError> {
-        self.check_capacity()?;
+        if request.client != self.client || !self.is_pinned(request.timestamp) {
+            self.check_capacity()?;
+        }
         self.insert(now, request, None)
     }
 
     /// Stops sending a request and forgets it. It may still take effect.
     pub fn abandon(&mut self, client: ClientId, timestamp: Timestamp) {
         self.remove((client, timestamp));
+        // The time is unknown here, so the next request's wait runs from its submission.
+        self.watch_oldest(Duration::ZERO);
     }
 
-    /// Handles a message from a replica's authenticated connection. Ignores all but replies and refusals.
+    /// Handles a message from a replica's authenticated connection. Ignores all but replies, refusals and views.
     pub fn handle_message(&mut self, now: Duration, from: ReplicaId, message: ReplicaMessage) {
         if self.genesis.replica(from).is_none() {
             return;
@@ -235,6 +244,7 @@ impl Session {
             ReplicaMessage::Refused { client, timestamp, view, refusal } => {
                 self.on_refused(now, from, (client, timestamp), view, refusal);
             }
+            ReplicaMessage::View(view) => self.learn_view(now, from, view),
             _ => {}
         }
     }
@@ -255,6 +265,7 @@ impl Session {
     /// Queues the retransmissions that are due.
     pub fn handle_timeout(&mut self, now: Duration) {
         let first = self.first_delay();
+        let primary = self.primary();
         // Large requests share the links, so each may have to wait for the largest.
         let longest = self.outstanding.values().map(|outstanding| outstanding.transit).max().unwrap_or_default();
         for (id, outstanding) in &mut self.outstanding {
@@ -272,10 +283,15 @@ impl Session {
             if is_reachable && outstanding.transit.is_zero() {
                 self.routing.record_timeout(outstanding.since, now);
             }
-            outstanding.send_to_all(&self.genesis, *id, now, &mut self.to_send);
+            if outstanding.is_with_other_than(primary) && !self.disconnected.contains(&primary) {
+                outstanding.redirect(primary, *id, now, &mut self.to_send);
+            } else {
+                outstanding.send_to_all(&self.genesis, *id, now, &mut self.to_send);
+            }
             outstanding.set_timer(now, first);
         }
-        self.wake = self.outstanding.values().map(|outstanding| outstanding.due()).min();
+        self.broadcast_oldest_if_due(now);
+        self.schedule_wake();
     }
 
     /// The time at which to call [`handle_timeout`](Self::handle_timeout). It may be early if a request has completed since.
@@ -301,13 +317,6 @@ impl Session {
     /// The client.
     pub const fn client(&self) -> ClientId {
         self.client
-    }
-
-    /// The presumed view: the (f+1)-th highest reported, so that f faulty replicas cannot raise it (R2).
-    pub fn view(&self) -> View {
-        let mut views: Vec<View> = self.views.values().copied().collect();
-        views.sort_unstable_by(|one, other| other.cmp(one));
-        views.get(self.genesis.max_faulty()).copied().unwrap_or_default().max(self.chain().first_view())
     }
 
     /// The cluster's parameters, which include the limits on requests.
@@ -381,6 +390,7 @@ impl Session {
         outstanding.set_timer(now, self.first_delay());
         self.wake_by(outstanding.deadline);
         self.outstanding.insert(id, Box::new(outstanding));
+        self.watch_oldest(now);
         if id.0 == self.client {
             self.used_timestamps.insert(id.1);
             self.last_timestamp = self.last_timestamp.max(id.1);
@@ -390,7 +400,7 @@ impl Session {
 
     fn on_reply(&mut self, now: Duration, from: ReplicaId, reply: Reply) {
         let id = (reply.client, reply.timestamp);
-        self.learn_view(from, reply.view);
+        self.learn_view(now, from, reply.view);
         let Some(outstanding) = self.outstanding.get_mut(&id) else { return };
         if reply.request != outstanding.digest {
             // Ours can never run if the other request is recorded (R8). Any other refusal of that one says nothing about ours.
@@ -420,11 +430,11 @@ impl Session {
         }
         self.average_latency = self.average_latency.saturating_mul(7).saturating_add(latency).checked_div(8).unwrap_or_default();
         self.last_answer = now;
-        self.complete(id, result);
+        self.complete(now, id, result);
     }
 
     fn on_refused(&mut self, now: Duration, from: ReplicaId, id: RequestId, view: View, refusal: RequestRefusal) {
-        self.learn_view(from, view);
+        self.learn_view(now, from, view);
         let first = self.first_delay();
         let Some(outstanding) = self.outstanding.get_mut(&id) else { return };
         if let RequestRefusal::Busy { retry_after_ms } = refusal {
@@ -438,7 +448,7 @@ impl Session {
         let is_about_other_limits = matches!(refusal, RequestRefusal::TooLarge { .. })
             && self.genesis.parameters.check_request(&outstanding.request).is_ok();
         if !is_about_other_limits && outstanding.count(from, answer) >= self.genesis.weak_quorum() {
-            return self.complete(id, Err(RequestError::Refused(refusal)));
+            return self.complete(now, id, Err(RequestError::Refused(refusal)));
         }
         if outstanding.primary.is_some() {
             outstanding.send_to_all(&self.genesis, id, now, &mut self.to_send);
@@ -452,8 +462,9 @@ impl Session {
         self.wake = Some(self.wake.map_or(due, |wake| wake.min(due)));
     }
 
-    fn complete(&mut self, id: RequestId, result: Result<Accepted, RequestError>) {
+    fn complete(&mut self, now: Duration, id: RequestId, result: Result<Accepted, RequestError>) {
         self.remove(id);
+        self.watch_oldest(now);
         self.completed.push_back(Completed { client: id.0, timestamp: id.1, result });
     }
 
@@ -486,17 +497,6 @@ impl Session {
             None => self.used_timestamps.clear(),
         }
     }
-
-    fn learn_view(&mut self, from: ReplicaId, view: View) {
-        if self.views.get(&from).is_some_and(|highest| *highest >= view) {
-            return;
-        }
-        let before = self.view();
-        self.views.insert(from, view);
-        if self.view() > before {
-            self.routing.forget_timeouts();
-        }
-    }
 }
 
 impl Outstanding {
@@ -521,6 +521,17 @@ impl Outstanding {
     /// Whether the request is large, and may still be on its way to the primary or from there to the backups.
     fn is_in_transit(&self, now: Duration, longest: Duration) -> bool {
         !self.transit.is_zero() && now < self.queued_until.saturating_add(longest.saturating_mul(TRANSIT_FACTOR))
+    }
+
+    /// Whether the request has gone only to primaries, and last to another than this one.
+    fn is_with_other_than(&self, primary: ReplicaId) -> bool {
+        self.primary.is_some_and(|recipient| recipient != primary)
+    }
+
+    fn redirect(&mut self, primary: ReplicaId, id: RequestId, now: Duration, to_send: &mut BTreeSet<(RequestId, ReplicaId)>) {
+        self.primary = Some(primary);
+        self.queued_until = now;
+        self.send_to(primary, id, now, to_send);
     }
 
     fn send_to_all(&mut self, genesis: &Genesis, id: RequestId, now: Duration, to_send: &mut BTreeSet<(RequestId, ReplicaId)>) {

@@ -1,6 +1,7 @@
 //! Backups: a replica's newest stable state and the batches committed after it, each with its certificate.
 
 mod contents;
+mod epoch_end;
 mod error;
 mod extract;
 mod records;

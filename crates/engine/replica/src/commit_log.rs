@@ -10,6 +10,20 @@ use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::Ordered;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Removes the checkpoints that the operator has withdrawn from the records of one journal (R9).
+///
+/// A withdrawal does not name its replica, so this must be done before the records are merged with those of another journal.
+pub fn without_withdrawn(journal: Vec<Record>) -> Vec<Record> {
+    let mut kept = Vec::with_capacity(journal.len());
+    for record in journal {
+        if let Record::Withdrawn(last) = record {
+            kept.retain(|earlier| !matches!(earlier, Record::Checkpoint(own) if own.sequence <= last));
+        }
+        kept.push(record);
+    }
+    kept
+}
+
 /// The bodies and certificates that a journal holds from one epoch.
 #[derive(Default)]
 pub struct CommitLog {
@@ -110,7 +124,12 @@ impl CommitLog {
     pub fn highest_certified(&self, authenticator: &Authenticator) -> SequenceNumber {
         let committed = self.committed.keys().copied().rfind(|sequence| self.is_committed(*sequence, authenticator));
         let prepared = self.prepared.values().flatten().rfind(|one| authenticator.verify_prepared((*one).clone()).is_ok());
+        committed.max(prepared.map(|one| one.sequence)).unwrap_or_default().max(self.highest_stable(authenticator))
+    }
+
+    /// The highest sequence number with a valid stable certificate.
+    pub fn highest_stable(&self, authenticator: &Authenticator) -> SequenceNumber {
         let stable = self.stable.values().flatten().rfind(|one| authenticator.verify_stable((*one).clone()).is_ok());
-        committed.max(prepared.map(|one| one.sequence)).max(stable.map(|one| one.sequence)).unwrap_or_default()
+        stable.map(|one| one.sequence).unwrap_or_default()
     }
 }

@@ -62,8 +62,8 @@ impl ClientIngress {
                     self.query_limiter.disconnected(&peer, now);
                     continue;
                 }
-                Inbound::Up { connection, .. } => {
-                    self.followers.add(connection);
+                Inbound::Up { connection, hello, .. } => {
+                    self.followers.add(connection, &hello);
                     continue;
                 }
             };

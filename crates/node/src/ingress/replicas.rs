@@ -17,7 +17,7 @@ use crate::telemetry::cpu::CpuClock;
 use bytes::Bytes;
 use crossbeam_channel::{SendTimeoutError, Sender};
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Envelope, Epoch, Hello, Message, Notice, ReplicaId, Role, VerifiedMessage, codec};
+use pbft_message::{Blob, Envelope, Epoch, Hello, Message, Notice, ReplicaId, Role, Status, VerifiedMessage, codec};
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::ExecutorCommand;
 use std::collections::BTreeMap;
@@ -62,16 +62,23 @@ impl Ingress {
         if burst.is_empty() {
             return true;
         }
+        let view = self.context.status.current().view;
+        self.peer_limits.verify_budget.follow_view(view, self.context.roster().members());
         let mut cpu = self.context.cpu_clock();
         let now = self.context.clock.now().monotonic;
         let mut messages = Vec::with_capacity(burst.len());
         let mut sent: BTreeMap<ReplicaId, usize> = BTreeMap::new();
         for inbound in burst {
             match inbound {
-                Inbound::Up { peer, hello, .. } => {
+                Inbound::Up { peer, connection, hello } => {
+                    // This comes first, because the key may belong to an epoch that ingress has yet to enter.
+                    let status = self.read_hello(peer, connection, &hello);
                     let Some(from) = self.context.roster().peer_with(&peer) else { continue };
                     tracing::info!(event = "peer_up", peer = %from, "connected to a replica");
-                    self.handle_hello(from, peer, &hello);
+                    if let Some(status) = status {
+                        let message = Box::new(VerifiedMessage::Status(status));
+                        self.send_to_core(CoreMessage::Message { epoch: Epoch(0), from, message });
+                    }
                     if !self.peer_limits.within_budget(&self.context, from, CONNECTION_COST, now) {
                         continue;
                     }
@@ -79,8 +86,8 @@ impl Ingress {
                         return false;
                     }
                 }
-                Inbound::Down { peer, reason, .. } => {
-                    self.context.sender.set_wire_version(peer, None);
+                Inbound::Down { peer, connection, reason } => {
+                    self.context.sender.forget_wire_version(&peer, connection);
                     if let Some(from) = self.context.roster().peer_with(&peer) {
                         tracing::info!(event = "peer_down", peer = %from, %reason, "lost the connection to a replica");
                     }
@@ -146,12 +153,11 @@ impl Ingress {
         self.peer_limits.enter_epoch(&roster);
     }
 
-    fn handle_hello(&mut self, from: ReplicaId, peer: PublicKey, hello: &Bytes) {
-        let Ok(Hello { wire_max, role: Role::Replica { status, .. }, .. }) = codec::decode(hello) else { return };
-        self.context.sender.set_wire_version(peer, Some(wire_max));
-        let Some(status) = status else { return };
-        let message = Box::new(VerifiedMessage::Status(status));
-        self.send_to_core(CoreMessage::Message { epoch: Epoch(0), from, message });
+    /// Records the peer's wire version, and returns the status in its hello.
+    fn read_hello(&self, peer: PublicKey, connection: ConnectionId, hello: &Bytes) -> Option<Status> {
+        let Ok(Hello { wire_max, role: Role::Replica { status, .. }, .. }) = codec::decode(hello) else { return None };
+        self.context.sender.set_wire_version(peer, connection, wire_max);
+        status
     }
 
     /// Waits until the core accepts a replica's message. Clients are served meanwhile, so that a replica with a hung disk can

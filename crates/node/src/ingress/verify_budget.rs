@@ -2,7 +2,7 @@
 
 use crate::shared::core_status::CoreStatus;
 use crate::shared::requested_bodies::RequestedBodies;
-use pbft_message::{Message, Proposal, ReplicaId, VerifiedMessage, batch_digest};
+use pbft_message::{Genesis, Message, Proposal, ReplicaId, VerifiedMessage, View, batch_digest};
 use pbft_protocol::Bucket;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,12 +18,23 @@ const MIN_BURST_BYTES: usize = 20 << 20;
 pub struct VerifyBudget {
     burst: Duration,
     buckets: BTreeMap<ReplicaId, Bucket>,
+    view: View,
 }
 
 impl VerifyBudget {
     /// `in_flight` is the number of bytes that a correct primary may have in flight when its view ends.
     pub fn new(in_flight: usize) -> Self {
-        Self { burst: time(in_flight.max(MIN_BURST_BYTES)), buckets: BTreeMap::new() }
+        Self { burst: time(in_flight.max(MIN_BURST_BYTES)), buckets: BTreeMap::new(), view: View(0) }
+    }
+
+    /// Renews the budgets of both primaries of a view change. The old one's last proposals come late and the new one's first may
+    /// come early, at every rotation. A liar gains no more than it can waste in its turn anyway.
+    pub fn follow_view(&mut self, view: View, members: &Genesis) {
+        if view != self.view {
+            self.buckets.remove(&members.primary(self.view));
+            self.buckets.remove(&members.primary(view));
+            self.view = view;
+        }
     }
 
     /// Takes `bytes` from the peer's budget. While the peer is in debt this fails even for zero bytes, so useful messages are
@@ -70,8 +81,30 @@ mod tests {
     use crate::shared::core_status::ReplicaStatus;
     use crate::shared::publisher::Publisher;
     use crate::shared::requested_bodies::MAX_REQUESTED;
-    use pbft_crypto::Digest;
-    use pbft_message::{Blob, CommitCertificate, SequenceNumber, View};
+    use pbft_crypto::{Digest, SecretKey};
+    use pbft_message::{Blob, CommitCertificate, ReplicaEntry, SequenceNumber};
+
+    #[test]
+    fn r19_a_view_change_renews_the_budgets_of_its_two_primaries_only() {
+        let key = SecretKey::from_seed(&[1; 32]).public();
+        let members = Genesis {
+            name: "test".into(),
+            test_network: true,
+            parameters: Default::default(),
+            service: Default::default(),
+            replicas: vec![ReplicaEntry { signing_key: key, transport_key: key }; 4],
+            operators: Vec::new(),
+            clients: Vec::new(),
+        };
+        let mut budget = VerifyBudget::new(0);
+        let mut spend_all_in = |view| {
+            budget.follow_view(View(view), &members);
+            [0, 1, 2, 3].map(|peer| budget.admits(ReplicaId(peer), MIN_BURST_BYTES, Duration::ZERO))
+        };
+        assert_eq!(spend_all_in(0), [true; 4]);
+        assert_eq!(spend_all_in(0), [false; 4]);
+        assert_eq!(spend_all_in(2), [true, false, true, false]);
+    }
 
     #[test]
     fn r19_body_is_useful_once_per_request() {

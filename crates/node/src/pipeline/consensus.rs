@@ -4,6 +4,7 @@ use crate::clock::Clock;
 use crate::pipeline::backlog::Backlog;
 use crate::pipeline::channels::{CoreMessage, DurablePosition, ExecutorMessage, ExecutorReport, send_client_query};
 use crate::pipeline::sender::MessageSender;
+use crate::pipeline::turns::Turns;
 use crate::shared::core_status::{CoreStatus, ReplicaStatus, StatusDetails};
 use crate::shared::epoch_state::EpochState;
 use crate::shared::held_evidence::HeldEvidence;
@@ -16,7 +17,9 @@ use crate::telemetry::cpu::CpuClock;
 use crate::telemetry::log::events::{EventLog, log_timeout};
 use crossbeam_channel::{Receiver, Sender, TryRecvError, TrySendError};
 use pbft_crypto::PublicKey;
-use pbft_message::{Chain, ClientId, ReplicaId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage};
+use pbft_message::{
+    Chain, ClientId, ROTATION_PROTOCOL, ReplicaId, ReplicaMessage, RequestRefusal, SequenceNumber, Timestamp, VerifiedMessage,
+};
 use pbft_network::ConnectionId;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Effects, Event, Rejection, Replica, Unpersisted};
@@ -70,6 +73,7 @@ pub struct Core {
     pub events: EventLog,
     pub meters: Arc<Meters>,
     pub refusals: Arc<Refusals>,
+    pub turns: Turns,
     pub last_execution: LastExecution,
     /// Monotonic deadline for the handover, set once a stop is requested.
     pub stop_deadline: Option<Duration>,
@@ -325,10 +329,19 @@ impl Core {
             Action::Send(to, message) => self.sender.send(to, message),
             // The journal thread logs it, once it is durable.
             Action::Tell(Event::EpochEntered(chain)) => return self.enter_epoch(chain),
-            Action::Tell(event) => self.events.log(&event),
+            Action::Tell(event) => self.report(&event),
             Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
         }
         true
+    }
+
+    fn report(&mut self, event: &Event) {
+        let rotates = self.replica.chain().head().protocol_version() >= ROTATION_PROTOCOL;
+        if self.turns.follow(event, self.clock.monotonic(), rotates) {
+            self.events.log_rotation(event);
+        } else {
+            self.events.log(event);
+        }
     }
 
     fn enter_epoch(&mut self, chain: Chain) -> bool {
@@ -365,9 +378,11 @@ impl Core {
     /// Copies the replica's status and evidence into the shared state.
     fn publish(&mut self, now: Now) {
         let stable = self.replica.stable_certificate();
+        let timeout = self.status.details().as_ref().map_or(Duration::ZERO, |details| details.progress.timeout);
         self.status.set_current(ReplicaStatus {
             view: self.replica.view(),
             active: self.replica.is_active(),
+            is_rotating: self.turns.is_rotating(now.monotonic, timeout),
             non_voting: self.replica.non_voting_reason(),
             halted: self.replica.halted(),
             executed: self.replica.executed(),

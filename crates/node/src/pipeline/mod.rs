@@ -21,3 +21,4 @@ pub mod service_queries;
 pub mod snapshot;
 mod time_slice;
 pub mod transcripts;
+pub mod turns;

@@ -27,8 +27,8 @@ pub struct MessageSender {
 struct Inner {
     endpoint: Endpoint,
     clock: Clock,
-    /// The highest wire version of each peer. A peer without an entry is assumed to speak the lowest.
-    versions: RwLock<BTreeMap<PublicKey, u16>>,
+    /// The highest wire version of each peer, and the connection that told it. A peer without an entry is assumed to speak the lowest.
+    versions: RwLock<BTreeMap<PublicKey, (ConnectionId, u16)>>,
     access: Arc<AccessList>,
     outbound: Option<Mutex<Outbound>>,
     requested_bodies: Arc<RequestedBodies>,
@@ -74,19 +74,23 @@ impl MessageSender {
         self.roster = self.roster.next(chain);
     }
 
-    /// Records the highest wire version that a connected replica speaks, or forgets it.
-    pub fn set_wire_version(&self, peer: PublicKey, version: Option<u16>) {
+    /// Records the highest wire version that a connected replica speaks.
+    pub fn set_wire_version(&self, peer: PublicKey, connection: ConnectionId, version: u16) {
+        self.inner.versions.write().unwrap_or_else(PoisonError::into_inner).insert(peer, (connection, version));
+    }
+
+    /// Forgets it, unless another connection has replaced the closed one. The replica would then never get a PACE again.
+    pub fn forget_wire_version(&self, peer: &PublicKey, closed: ConnectionId) {
         let mut versions = self.inner.versions.write().unwrap_or_else(PoisonError::into_inner);
-        match version {
-            Some(version) => versions.insert(peer, version),
-            None => versions.remove(&peer),
-        };
+        if versions.get(peer).is_some_and(|(connection, _)| *connection == closed) {
+            versions.remove(peer);
+        }
     }
 
     /// The highest wire version that a replica speaks.
     fn wire_version(&self, replica: ReplicaId) -> u16 {
         let versions = self.inner.versions.read().unwrap_or_else(PoisonError::into_inner);
-        self.roster.others.get(&replica).and_then(|key| versions.get(key)).copied().unwrap_or(*WIRE_VERSIONS.start())
+        self.roster.others.get(&replica).and_then(|key| versions.get(key)).map_or(*WIRE_VERSIONS.start(), |(_, version)| *version)
     }
 
     /// The shortest round trip to a connected replica.
@@ -273,6 +277,11 @@ mod tests {
     use pbft_message::{
         Blob, Blobs, ClientId, Domain, Epoch, Evidence, PrePrepare, Request, SequenceNumber, Signer, Timestamp, View, sign_request,
     };
+
+    #[test]
+    fn r10_a_wish_travels_in_order_with_the_votes() {
+        assert_eq!(lane(&Message::Pace(pbft_message::Pace::default())), Lane::Votes);
+    }
 
     #[test]
     fn r19_requests_and_evidence_do_not_use_the_votes_lane() {

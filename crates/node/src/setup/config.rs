@@ -78,11 +78,11 @@ impl From<ConfigFile> for ReplicaConfig {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct TimingConfig {
-    /// Minimum time allowed for ordering a request, for a heartbeat or for a NEW-VIEW before the primary is suspected.
-    /// Measured delays and view changes raise the timeout from this value. Safe: at least 250ms.
+    /// Minimum time allowed for the primary's heartbeat. A small request or a NEW-VIEW may take twice as long, and a primary's term
+    /// twelve times. Measured delays and failed views raise the timeout from this value. Safe: at least 250ms.
     #[serde(with = "duration")]
     pub base_timeout: Duration,
-    /// Limit up to which a slow disk, a busy CPU or slow links raise the timeout. Repeated view changes can double the timeout
+    /// Limit up to which a slow disk, a busy CPU or slow links raise the timeout. Repeated failed views can double the timeout
     /// beyond it, and the replica then logs a warning. Safe: at least 2s.
     #[serde(with = "duration")]
     pub max_timeout: Duration,
@@ -151,8 +151,8 @@ pub struct StorageConfig {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct PrimaryConfig {
-    /// Whether this replica passes the primary's role on to the next one. Set it at a distant site. The replica still votes, and
-    /// it leads if the others have no quorum without it.
+    /// Whether this replica asks the others to skip its turn as the primary. Set it at a distant site. The replica still votes.
+    /// At most f replicas are skipped, and any further one takes a short turn.
     pub decline: bool,
 }
 

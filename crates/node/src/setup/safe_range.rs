@@ -21,7 +21,7 @@ const MIN_IDLE_CHECKPOINT: Duration = Duration::from_millis(100);
 const MIN_CLOCK_DRIFT: Duration = Duration::from_millis(500);
 /// A request waits for all batches in flight, and its deadline does not grow with their number.
 const PIPELINE: RangeInclusive<u64> = 1..=16;
-/// A backup takes a batch for full at a quarter of its own limit (R18), so no two replicas' limits may differ by more than that.
+/// Smaller batches cost too many votes for each request, and larger ones take too much of the backups' patience (R18).
 const BATCH_REQUESTS: RangeInclusive<usize> = 512..=2048;
 /// In a smaller pool, most requests of a burst are refused as `Busy`, and wait for their retries.
 const MIN_PENDING_REQUESTS: usize = 1024;

@@ -7,11 +7,13 @@ use pbft_protocol::agreement::{Alarm, Held, NonVotingReason, PeerProgress, Progr
 use std::ops::Deref;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// Each part has its own lock, so that a reader of one does not delay the core's update of another.
 #[derive(Debug, Default)]
 pub struct CoreStatus {
     current: Mutex<ReplicaStatus>,
+    entered_view: watch::Sender<View>,
     read_barrier: Mutex<Option<ReadBarrier>>,
     details: Mutex<Option<StatusDetails>>,
 }
@@ -19,6 +21,11 @@ pub struct CoreStatus {
 impl CoreStatus {
     pub fn current(&self) -> impl Deref<Target = ReplicaStatus> {
         lock(&self.current)
+    }
+
+    /// The last view that the core has entered.
+    pub fn watch_entered_view(&self) -> watch::Receiver<View> {
+        self.entered_view.subscribe()
     }
 
     /// The core's barrier for unordered reads (R21).
@@ -34,6 +41,9 @@ impl CoreStatus {
 
 impl Publisher<CoreStatus> {
     pub fn set_current(&self, status: ReplicaStatus) {
+        if status.active && *self.entered_view.borrow() != status.view {
+            self.entered_view.send_replace(status.view);
+        }
         *lock(&self.current) = status;
     }
 
@@ -51,6 +61,8 @@ impl Publisher<CoreStatus> {
 pub struct ReplicaStatus {
     pub view: View,
     pub active: bool,
+    /// Whether an ordinary hand-over to this view has begun only a moment ago.
+    pub is_rotating: bool,
     pub non_voting: Option<NonVotingReason>,
     /// The alarm that stopped the replica from voting.
     pub halted: Option<Alarm>,
@@ -61,6 +73,11 @@ pub struct ReplicaStatus {
 }
 
 impl ReplicaStatus {
+    /// Whether operators see the view as entered. An ordinary hand-over counts, or every rotation would look like an outage.
+    pub const fn appears_active(&self) -> bool {
+        self.active || self.is_rotating
+    }
+
     /// Describes the alarm that stopped the replica from voting, and whether a repair is under way.
     pub fn alarm(&self) -> Option<String> {
         let under_repair = if let Some(NonVotingReason::Repairing(_)) = self.non_voting { "under repair: " } else { "" };

@@ -91,10 +91,12 @@ pub struct Meters {
     pub core_turns: Counter,
     /// Timers that expired, by name.
     pub timers_expired: Counters,
-    /// Views left, by reason.
+    /// Views left other than by rotation, by reason.
     pub view_changes: Counters,
-    /// Views entered.
+    /// Views entered other than by rotation.
     pub views_entered: Counter,
+    /// Views entered by rotation.
+    pub rotations: Counter,
     /// Checkpoints that became stable.
     pub checkpoints: Counter,
     /// Alarms, by name.
@@ -182,8 +184,9 @@ impl Default for Meters {
             ignored: Counters::new("reason", []),
             core_turns: Counter::default(),
             timers_expired: Counters::new("timer", Timer::ALL.map(Timer::name)),
-            view_changes: Counters::new("reason", Reason::ALL.map(Reason::name)),
+            view_changes: Counters::new("reason", Reason::ALL.into_iter().filter(|reason| !reason.is_rotation()).map(Reason::name)),
             views_entered: Counter::default(),
+            rotations: Counter::default(),
             checkpoints: Counter::default(),
             alarms: Counters::new("alarm", Alarm::NAMES),
             proposed_time_ahead: AtomicI64::new(0),
@@ -250,8 +253,13 @@ impl Meters {
         registry.register("messages_ignored", help, ignored);
         registry.register("core_turns", "Iterations of the core's loop, one per burst of messages", self.core_turns.clone());
         registry.register("timers_expired", "Timers that expired, by timer", self.timers_expired.family.clone());
-        registry.register("view_changes", "Views that this replica left, by reason", self.view_changes.family.clone());
-        registry.register("views_entered", "Views that this replica entered", self.views_entered.clone());
+        registry.register(
+            "view_changes",
+            "Views that this replica left other than by rotation, by reason",
+            self.view_changes.family.clone(),
+        );
+        registry.register("views_entered", "Views that this replica entered other than by rotation", self.views_entered.clone());
+        registry.register("rotations", "Views that this replica entered by rotation", self.rotations.clone());
         registry.register("checkpoints_stable", "Checkpoints that became stable", self.checkpoints.clone());
         registry.register("alarms", "Alarms raised, by alarm; a correct cluster raises none", self.alarms.family.clone());
     }
@@ -307,7 +315,7 @@ mod tests {
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();
         for line in [
-            "# HELP pbft_view_changes_total Views that this replica left, by reason.",
+            "# HELP pbft_view_changes_total Views that this replica left other than by rotation, by reason.",
             "# TYPE pbft_view_changes_total counter",
             "pbft_view_changes_total{reason=\"no_heartbeat\"} 2",
             "pbft_view_changes_total{reason=\"late_request\"} 0",

@@ -2,7 +2,7 @@
 //!
 //! | state | writer | readers besides telemetry |
 //! |---|---|---|
-//! | `CoreStatus` | core | ingress, handshakes, executor, the log of events |
+//! | `CoreStatus` | core | ingress, handshakes, executor, followers, the log of events |
 //! | `HeldEvidence` | core | ingress |
 //! | `EpochState` | core | ingress, handshakes, snapshots, postings, access list, followers, the tasks of `epoch` |
 //! | `JournalState` | journal | core, ingress, executor |

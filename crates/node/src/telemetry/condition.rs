@@ -19,7 +19,7 @@ impl Inspector {
             pid: std::process::id(),
             version: crate::VERSION.to_owned(),
             view: status.view,
-            active: status.active,
+            active: status.appears_active(),
             learner: status.non_voting == Some(NonVotingReason::Learner),
             alarm: status.alarm(),
             executed: status.executed,

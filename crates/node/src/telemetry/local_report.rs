@@ -1,5 +1,6 @@
 //! The JSON document served at `/report`, which `pbft status`, `top` and `doctor` read when given a replica's home.
 
+use crate::shared::core_status::ReplicaStatus;
 use crate::telemetry::healthcheck::get;
 use crate::telemetry::inspector::Inspector;
 use pbft_crypto::Digest;
@@ -46,7 +47,7 @@ pub struct PeerStatus {
     pub replica: ReplicaId,
     /// Its view.
     pub view: View,
-    /// Whether it has entered the view.
+    /// Whether it has entered the view, or is in an ordinary hand-over to it.
     pub active: bool,
     /// Its last executed sequence number.
     pub executed: SequenceNumber,
@@ -68,7 +69,9 @@ pub fn local_report(address: SocketAddr) -> io::Result<LocalReport> {
 
 /// Renders the document.
 pub(super) fn page(inspector: &Inspector) -> String {
-    let peers = inspector.readers.status.details().iter().flat_map(|details| &details.peers).filter_map(peer_status).collect();
+    let own = inspector.readers.status.current().clone();
+    let details = inspector.readers.status.details().clone();
+    let peers = details.iter().flat_map(|details| &details.peers).filter_map(|peer| peer_status(peer, &own)).collect();
     let lies = inspector.lies();
     let document = LocalReport {
         cluster: inspector.chain().cluster_id(),
@@ -87,12 +90,12 @@ pub(super) fn page(inspector: &Inspector) -> String {
     serde_json::to_string(&document).unwrap_or_default() + "\n"
 }
 
-fn peer_status(peer: &PeerProgress) -> Option<PeerStatus> {
+fn peer_status(peer: &PeerProgress, own: &ReplicaStatus) -> Option<PeerStatus> {
     let status = peer.status.as_ref()?;
     Some(PeerStatus {
         replica: peer.replica,
         view: status.view,
-        active: status.active,
+        active: status.active || (own.is_rotating && status.view == own.view),
         executed: status.executed,
         stable_checkpoint: status.low_watermark,
         votes: status.votes,

@@ -113,7 +113,7 @@ impl ReadinessInputs<'_> {
             Some(NonVotingReason::Recovering) => return Some(Unready::Recovering),
             Some(NonVotingReason::Learner) | None => {}
         }
-        if !self.status.active {
+        if !self.status.appears_active() {
             return Some(Unready::ViewChange { view: progress.view.0, primary: progress.primary.0 });
         }
         if let Some(target) = progress.transferring {
@@ -209,6 +209,11 @@ mod tests {
     fn healthy_replica_and_up_to_date_learner_are_ready() {
         assert_eq!(with(|_, _, _| {}), None);
         assert_eq!(with(|status, _, _| status.non_voting = Some(NonVotingReason::Learner)), None);
+    }
+
+    #[test]
+    fn a_replica_stays_ready_during_an_ordinary_hand_over() {
+        assert_eq!(with(|status, _, _| (status.active, status.is_rotating) = (false, true)), None);
     }
 
     #[test]

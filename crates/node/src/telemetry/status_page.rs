@@ -152,7 +152,7 @@ fn status(inspector: &Inspector) -> StatusPage {
         unready: unready.map(|reason| reason.to_string()),
         role: role(inspector, &status, details.as_ref()).to_owned(),
         view: status.view.0,
-        active: status.active,
+        active: status.appears_active(),
         view_changes: status.view_changes,
         alarm: status.alarm(),
         executed: status.executed.0,

@@ -5,7 +5,7 @@ use crate::cluster_file::{Addresses, ClusterFile};
 use crate::codes::CONFIGURATION;
 use crate::genesis_checks::{ImpossibleAccounts, check_accounts};
 use crate::profile::Profile;
-use crate::service_options::{QuotaWithoutStore, ServiceOptions};
+use crate::service_options::{ServiceOptions, UnusedQuota};
 use pbft_message::{Chain, Genesis, GenesisError, Parameters, ServiceParameters};
 use pbft_process::{CodedError, ExitCode};
 use pbft_services::kv::Founders;
@@ -31,7 +31,7 @@ pub enum CombineError {
     Accounts(#[from] ImpossibleAccounts),
     /// The service has no quota.
     #[error(transparent)]
-    Quota(#[from] QuotaWithoutStore),
+    Quota(#[from] UnusedQuota),
 }
 
 impl CodedError for CombineError {

@@ -8,7 +8,7 @@ use crate::document::InvalidFile;
 use crate::draft_text;
 use crate::genesis_checks::{ImpossibleAccounts, check_accounts, is_open, warnings};
 use crate::keys::development_keys;
-use crate::service_options::{QuotaWithoutStore, ServiceOptions};
+use crate::service_options::{ServiceOptions, UnusedQuota};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::paths::{PathError, write_file};
 use pbft_files::{Kind, Limit, ReadError, parent_directory, parse_toml, read_text};
@@ -49,7 +49,7 @@ pub enum DraftError {
     Open,
     /// The service has no quota.
     #[error(transparent)]
-    Quota(#[from] QuotaWithoutStore),
+    Quota(#[from] UnusedQuota),
     /// A value cannot be expressed in TOML.
     #[error(transparent)]
     Encode(#[from] toml::ser::Error),

@@ -9,12 +9,10 @@ use pbft_services::kv::{NEWEST_STORE_VERSION, is_store};
 /// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;
 
-const PROGRAM_QUOTA: &str = ": once the cluster runs, set the quota of a program with pbft change quota";
-
 /// The quota and the protocol version of a new cluster. Its store always has the newest version.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ServiceOptions {
-    /// The quota on the store, or `None` for the default.
+    /// The quota on the store or on a program's state, or `None` for the default.
     pub quota_bytes: Option<u64>,
     /// The version of the protocol, or `None` for the newest.
     pub protocol_version: Option<u16>,
@@ -22,15 +20,13 @@ pub struct ServiceOptions {
 
 /// A quota was given for a service that has none.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("--quota applies only to the key-value store (kv), not to {service:?}{}", if *is_program { PROGRAM_QUOTA } else { "" })]
-pub struct QuotaWithoutStore {
+#[error("--quota applies only to the key-value store (kv) and to programs, not to {service:?}")]
+pub struct UnusedQuota {
     /// The service's name.
     pub service: String,
-    /// Whether it is a program, whose quota only a change can set.
-    pub is_program: bool,
 }
 
-impl CodedError for QuotaWithoutStore {
+impl CodedError for UnusedQuota {
     fn codes(&self) -> (ExitCode, &'static str) {
         USAGE
     }
@@ -43,18 +39,20 @@ impl ServiceOptions {
     }
 
     /// Writes the settings into the genesis of a new cluster. A successor keeps the versions that its state needs.
-    pub fn apply(self, genesis: &mut Genesis) -> Result<(), QuotaWithoutStore> {
+    pub fn apply(self, genesis: &mut Genesis) -> Result<(), UnusedQuota> {
         let present = genesis.service_settings();
         let (version, protocol) = match genesis.initial_state() {
             Some(_) => (present.version, genesis.protocol_version()),
             None => (NEWEST_STORE_VERSION, NEWEST_PROTOCOL),
         };
+        // A draft that was copied from a genesis keeps that genesis's quota.
+        let quota_bytes = self.quota_bytes.unwrap_or(present.quota_bytes);
         if is_store(genesis) {
-            // A draft that was copied from a genesis keeps that genesis's quota.
-            let quota_bytes = self.quota_bytes.unwrap_or(present.quota_bytes);
             genesis.set_service_settings(ServiceSettings { version, quota_bytes });
+        } else if genesis.service.program {
+            genesis.set_service_settings(ServiceSettings { quota_bytes, ..present });
         } else if self.quota_bytes.is_some() {
-            return Err(QuotaWithoutStore { service: genesis.service.name.clone(), is_program: genesis.service.program });
+            return Err(UnusedQuota { service: genesis.service.name.clone() });
         }
         genesis.set_protocol_version(self.protocol_version.unwrap_or(protocol));
         Ok(())

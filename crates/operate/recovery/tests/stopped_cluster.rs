@@ -3,17 +3,20 @@
 #![cfg(test)]
 
 use pbft_ceremony::profile::Profile;
+use pbft_changes::Proposal;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_message::{Approval, Chain, ClientEntry, ClientId, Genesis, Parameters, ReplicaEntry, ServiceParameters};
 use pbft_node::initialise_data;
+use pbft_process::{CodedError, ExitCode};
 use pbft_protocol::service::Service;
 use pbft_recovery::snapshot::{self, Replica};
-use pbft_recovery::successor::{NewReplica, Recovered, Recovery, raise_revision};
+use pbft_recovery::successor::{NewReplica, Recovered, Recovery, raise_revision, write_genesis};
 use pbft_recovery::{Error, audit, journal};
 use pbft_replica::BackupError;
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
 use pbft_storage::FileDisk;
+use std::fs;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tempfile::TempDir;
@@ -111,6 +114,24 @@ fn r22_a_service_of_any_name_gets_a_successor() {
     let successor = plan.write([Approval { operator: ClientId(key(OPERATOR)), signature }], &|_| {}).unwrap();
     assert_eq!(successor.genesis, Some(cluster.path("successor/genesis.toml")));
     assert_eq!((successor.sources.len(), successor.cluster_file), (4, None));
+}
+
+#[test]
+fn r22_a_successor_s_genesis_can_be_written_again_but_replaces_no_other_file() {
+    let cluster = Cluster::new("ledger");
+    let recovered = cluster.recover(NullService);
+    let plan = recovered.plan(&new_replicas([5, 6, 7, 8]), cluster.folder.path(), Profile::Lan, &|_| {}).unwrap();
+    let approval = Approval::sign(&plan.digest(), &SecretKey::from_seed(&[OPERATOR; 32]));
+    let successor = plan.write([approval], &|_| {}).unwrap();
+    let file = successor.genesis.unwrap();
+    let proposal = Proposal::read(&successor.proposal).unwrap();
+    let repeat = || write_genesis(&proposal, &Chain::new(cluster.genesis.clone()), &cluster.path("successor"));
+    assert_eq!(repeat().unwrap(), (file.clone(), successor.cluster_id));
+
+    let other = pbft_ceremony::draft::finalised(&cluster.genesis).unwrap();
+    fs::write(&file, &other).unwrap();
+    assert_eq!(repeat().unwrap_err().codes(), (ExitCode::Io, "Exists"));
+    assert_eq!(fs::read_to_string(&file).unwrap(), other);
 }
 
 #[test]

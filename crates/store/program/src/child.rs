@@ -226,6 +226,13 @@ impl Program for ChildProgram {
         String::from_utf8(line).map_err(|error| ProgramError::malformed(&String::from_utf8_lossy(error.as_bytes()), &"not UTF-8"))
     }
 
+    fn check_running(&mut self) -> Result<(), ProgramError> {
+        match self.process.try_wait()? {
+            Some(status) => Err(ProgramError::Ended(status.to_string())),
+            None => Ok(()),
+        }
+    }
+
     fn last_error_lines(&mut self) -> Vec<String> {
         self.kill();
         self.last_error_lines.recv_timeout(REPORT_TIMEOUT).unwrap_or_default()

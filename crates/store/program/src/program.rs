@@ -14,6 +14,11 @@ pub trait Program: Send {
     /// Waits for the program's next line.
     fn receive(&mut self) -> Result<String, ProgramError>;
 
+    /// Fails if the program has ended. It does not wait.
+    fn check_running(&mut self) -> Result<(), ProgramError> {
+        Ok(())
+    }
+
     /// Ends a program that has failed, and returns its last lines of standard error.
     fn last_error_lines(&mut self) -> Vec<String> {
         Vec::new()

@@ -2,7 +2,7 @@
 
 use crate::lines::{Call, CallResult, MAX_CALLS, MAX_TEXT_BYTES};
 use pbft_message::ClientId;
-use pbft_message::call::{RESULT_TOO_LARGE, as_read_only, refusal};
+use pbft_message::call::{MIN_RESULT_BYTES, RESULT_TOO_LARGE, as_read_only, refusal};
 use pbft_protocol::service::GroupedRequest;
 
 /// The way in which an operation is handled.
@@ -61,7 +61,6 @@ pub(crate) fn encode(result: &CallResult) -> Vec<u8> {
 ///
 /// Each call has room reserved for the refusal [`RESULT_TOO_LARGE`]. A refusal that was cut off could pass for a success.
 pub(crate) struct Results {
-    reserved_bytes: usize,
     requests: Vec<RequestResults>,
 }
 
@@ -72,19 +71,19 @@ struct RequestResults {
 }
 
 impl Results {
-    /// Queues the operations of a group. A request that has no room for its refusals does not run, and gets no results.
+    /// Queues the operations of a group. A valid genesis leaves room for the refusals of any request.
+    /// A request without that room does not run, and gets no results.
     pub fn prepare<'a>(group: &[GroupedRequest<'a>]) -> (Self, Vec<Queued<'a>>) {
-        let reserved_bytes = refusal(RESULT_TOO_LARGE).len();
         let mut requests = Vec::with_capacity(group.len());
         let mut queue = Vec::with_capacity(group.len());
         for (index, &GroupedRequest { context, operations }) in group.iter().enumerate() {
-            let spare_bytes = context.max_result_bytes.checked_sub(reserved_bytes.saturating_mul(operations.len()));
+            let spare_bytes = context.max_result_bytes.checked_sub(MIN_RESULT_BYTES.saturating_mul(operations.len()));
             if spare_bytes.is_some() {
                 queue.extend(operations.each().map(|operation| Queued::new(index, context.client, operation)));
             }
             requests.push(RequestResults { results: Vec::new(), spare_bytes: spare_bytes.unwrap_or(0) });
         }
-        (Self { reserved_bytes, requests }, queue)
+        (Self { requests }, queue)
     }
 
     /// Whether these results of the next calls fit their requests.
@@ -95,7 +94,7 @@ impl Results {
             if request.replace(call.request) != Some(call.request) {
                 spare_bytes = self.requests.get(call.request).map_or(0, |request| request.spare_bytes);
             }
-            let Some(left) = spare_bytes.saturating_add(self.reserved_bytes).checked_sub(result.len()) else { return false };
+            let Some(left) = spare_bytes.saturating_add(MIN_RESULT_BYTES).checked_sub(result.len()) else { return false };
             spare_bytes = left;
         }
         true
@@ -104,7 +103,7 @@ impl Results {
     /// Adds the next call's result, or the refusal [`RESULT_TOO_LARGE`] if that does not fit.
     pub fn push(&mut self, call: &Queued<'_>, result: Vec<u8>) {
         let Some(request) = self.requests.get_mut(call.request) else { return };
-        let room = request.spare_bytes.saturating_add(self.reserved_bytes);
+        let room = request.spare_bytes.saturating_add(MIN_RESULT_BYTES);
         let result = if result.len() <= room { result } else { refusal(RESULT_TOO_LARGE) };
         request.spare_bytes = room.saturating_sub(result.len());
         request.results.push(result);

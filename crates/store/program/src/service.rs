@@ -9,12 +9,12 @@ use crate::queue::{Kind, Queued, Results, encode, split_message};
 use crate::session::{Fault, Session};
 use crate::state::{State, Writes};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, Sizes};
-use pbft_message::call::{RESULT_TOO_LARGE, as_read_only, refusal};
-use pbft_message::{Blobs, ClientId, DEFAULT_QUOTA_BYTES, ServiceParameters};
+use pbft_message::call::{RESULT_TOO_LARGE, USED_BYTES_QUESTION, as_read_only, refusal};
+use pbft_message::{Blobs, ClientId, DEFAULT_QUOTA_BYTES, ServiceParameters, codec};
 use pbft_protocol::capabilities;
 use pbft_protocol::service::{
-    Context, GenesisSettings, GroupedRequest, Groups, OnDisk, Quota, Readout, Reads, RestoreError, Service, Snapshot, Usage,
-    WriteLog,
+    Context, GenesisSettings, GroupedRequest, Groups, OnDisk, Queries, Quota, Readout, Reads, RestoreError, Service, Snapshot,
+    Usage, WriteLog,
 };
 use std::cell::{OnceCell, RefCell};
 use std::fmt;
@@ -155,7 +155,7 @@ impl fmt::Debug for ProgramService {
 }
 
 impl Service for ProgramService {
-    capabilities!(Groups, Reads, Quota, OnDisk, GenesisSettings);
+    capabilities!(Groups, Reads, Queries, Quota, OnDisk, GenesisSettings);
 
     fn execute(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
         let results = self.execute_group(&[GroupedRequest { context: *context, operations: &Blobs::new(&[operation]) }]);
@@ -234,6 +234,16 @@ impl Reads for ProgramService {
     }
 }
 
+impl Queries for ProgramService {
+    fn query(&self, _client: ClientId, question: &[u8], _bookmark: &mut u64) -> Option<Vec<u8>> {
+        Some(if question == USED_BYTES_QUESTION { codec::encode(&self.state.used_bytes()) } else { Vec::new() })
+    }
+
+    fn is_open_to_operators(&self, question: &[u8]) -> bool {
+        question == USED_BYTES_QUESTION
+    }
+}
+
 impl Quota for ProgramService {
     fn first_version_with_quota(&self) -> u32 {
         1
@@ -259,7 +269,12 @@ impl OnDisk for ProgramService {
     }
 
     /// A restore does not clear it, because the program has ended, or has been left in the middle of a message.
+    /// An idle replica also asks for it regularly, and so learns that its program has ended.
     fn storage_failure(&self) -> Option<StorageError> {
+        let running = self.session.borrow_mut().check_running();
+        if let Err(fault) = running {
+            self.fail(fault, "between calls");
+        }
         self.failure.get().cloned()
     }
 }

@@ -56,6 +56,10 @@ impl Session {
         Err(ProgramError::Protocol(mistake).into())
     }
 
+    pub fn check_running(&mut self) -> Result<(), Fault> {
+        Ok(self.program.check_running()?)
+    }
+
     /// Converts a fault to the failure that stops the replica. `moment` says when it happened.
     pub fn failure(&mut self, fault: Fault, moment: &str) -> StorageError {
         match fault {

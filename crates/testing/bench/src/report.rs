@@ -244,6 +244,7 @@ impl Measured {
 
 impl<'a> PerOperation<'a> {
     fn new(target: &Target, measured: &'a Measured) -> Self {
+        // Primaries rotate, so in a run of several terms each replica has had both roles.
         let primary = measured.most_advanced().map(|report| target.genesis.primary(report.view));
         let honest = measured.replicas.keys().copied().filter(|id| !target.liars.contains_key(id)).collect();
         Self { measured, operations: measured.readings.operations as f64, primary, honest }

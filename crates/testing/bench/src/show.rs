@@ -76,7 +76,9 @@ impl Report {
         let cpu = [("all", cpu.total), ("clients", cpu.client), ("primary", cpu.primary), ("backup", cpu.backup)];
         let bytes =
             [("journal", self.journal_bytes_per_op), ("all files", self.written_bytes_per_op), ("sent", self.sent_bytes_per_op)];
-        let view = self.view.map_or("-".to_owned(), |view| format!("{view} (changes after the warm-up: {})", self.view_changes));
+        let view = self.view.map_or("-".to_owned(), |view| {
+            format!("{view} (changes after the warm-up, other than rotation: {})", self.view_changes)
+        });
         let mut rows = vec![
             ("throughput", format!("{:.0} operations/s", self.throughput_ops_per_s)),
             ("latency, ms", latency),

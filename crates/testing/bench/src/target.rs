@@ -7,6 +7,7 @@ use super::process::ResourceUsage;
 use super::service::Service;
 use pbft_byzantine::Lie;
 use pbft_ceremony::profile::Profile;
+use pbft_ceremony::service_options::ServiceOptions;
 use pbft_client::Client;
 use pbft_command::client_home::{client_failure, connect, load_client_home};
 use pbft_command::failure::Failure;
@@ -78,7 +79,8 @@ impl Target {
         let addresses = free_ports(plan.replicas)?;
         let links = plan.link.map(|link| start_links(&addresses, &free_ports(plan.replicas)?, link)).transpose()?;
         let tuning = plan.profile.tuning().with_base_timeout(timeout);
-        let mut cluster = make_cluster(folder, addresses, links, plan.clients, &plan.service, plan.protocol_version, tuning)?;
+        let options = ServiceOptions::with_protocol(plan.protocol_version);
+        let mut cluster = make_cluster(folder, addresses, links, plan.clients, &plan.service, options, tuning)?;
         let direct = start_all(&mut cluster, &plan.liars, START_TIMEOUT).await?;
         let clients =
             (0..plan.clients as usize).map(|number| configured_client(&cluster, number)).collect::<Result<Vec<_>, _>>()?;

@@ -27,7 +27,7 @@ impl Lie {
         self.outbound_with_timeout(context, Timing::default().base_timeout)
     }
 
-    /// Builds the hook for a cluster with this base timeout, which determines the delay of `slow-primary`.
+    /// Builds the hook for a cluster with this base timeout, which determines the delays of the slow primaries.
     pub fn outbound_with_timeout(self, context: &Context, base_timeout: Duration) -> Outbound {
         let outbound = self.strategy.outbound_with_timeout(context, base_timeout);
         if self.intermittent { intermittent(outbound) } else { outbound }

@@ -1,16 +1,22 @@
 //! Keeps a strategy from defeating itself.
 //!
-//! The replica behind the hook is honest. It would send evidence against itself, and it would halt if a peer's recovery response
-//! showed it a vote that the strategy had invented (R16).
+//! The replica behind the hook is honest. It would send evidence against itself and wish to end its own view for that (R10). It would
+//! also halt if a peer's recovery response showed it a vote that the strategy had invented (R16).
 
-use crate::support::Context;
-use pbft_message::{Message, RecoveryResponse, Votes};
+use crate::support::{Context, ViewTracker};
+use pbft_message::{Message, RecoveryResponse, View, Votes};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
-/// Drops evidence against the strategy's own replica, and empties the recovery responses that it receives.
+/// Drops evidence against the strategy's own replica and its suspicion of itself, and empties the recovery responses that it receives.
 pub fn without_self_harm(context: &Context, mut lie: Outbound) -> Outbound {
     let own = context.signer.replica();
+    let context = context.clone();
+    let mut tracker = ViewTracker::default();
+    let mut leads = context.is_primary(View(0));
     Box::new(move |now, traffic| {
+        if let Traffic::Leaving { message, .. } = &traffic {
+            leads = context.is_primary(tracker.observe(message));
+        }
         let emptied = match &traffic {
             Traffic::Received { message: Message::Witness(response), .. } => {
                 Some(RecoveryResponse { asked: response.asked, votes: Votes::default() })
@@ -18,10 +24,16 @@ pub fn without_self_harm(context: &Context, mut lie: Outbound) -> Outbound {
             _ => None,
         };
         let mut outgoing = lie(now, traffic);
-        outgoing.retain(|one| match one {
+        outgoing.retain_mut(|one| match one {
             // A message to its own replica would replace the received one.
             Outgoing::Replica(to, _) if *to == own => false,
             Outgoing::Replica(_, Message::Evidence(evidence)) => evidence.accused().0 != own,
+            Outgoing::Replica(_, Message::Suspect { .. }) => !leads,
+            Outgoing::Replica(_, Message::Pace(pace)) if leads && pace.suspects => {
+                pace.wish = None;
+                pace.suspects = false;
+                true
+            }
             _ => true,
         });
         outgoing.extend(emptied.map(|response| Outgoing::Replica(own, Message::Witness(Box::new(response)))));

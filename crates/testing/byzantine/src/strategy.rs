@@ -19,7 +19,7 @@ macro_rules! strategies {
 
         impl Strategy {
             /// All strategies.
-            pub const ALL: [Self; 41] = [$(Self::$variant),*];
+            pub const ALL: [Self; 42] = [$(Self::$variant),*];
 
             /// The name on the command line.
             pub const fn name(self) -> &'static str {
@@ -65,7 +65,7 @@ strategies! {
     CertificateForger, "certificate-forger", "sends invalid commit and checkpoint certificates";
     FalseWitness, "false-witness", "accuses correct replicas falsely, and shows them votes that they never cast";
     BadSigner, "bad-signer", "corrupts the signature on half of its signed messages and forwarded requests";
-    StatusLiar, "status-liar", "misreports its progress, suspects every primary and fakes the primary's heartbeats";
+    StatusLiar, "status-liar", "misreports its progress, and tells each peer other wishes about the next primary";
     Flooder, "flooder", "floods peers with requests for retransmissions and batch bodies";
     WrongReplier, "wrong-replier", "sends clients false replies and false events";
     SmallScopeMutator, "small-scope-mutator", "slightly alters one field in some messages";
@@ -78,6 +78,7 @@ strategies! {
     VoteInventor, "vote-inventor", "reports votes that it never cast in its view changes";
     VoteWithholder, "vote-withholder", "sends every third PREPARE to only one replica, and sends no COMMIT";
     Swapper, "swapper", "as primary, holds its proposals for most of the timeout, then sends them in reverse order";
+    Padder, "padder", "as primary, pads its batches, and orders one small request of each client just in time";
 }
 
 /// The error for an unknown strategy name.
@@ -116,7 +117,8 @@ impl Strategy {
             | Self::SplitCommit
             | Self::Deserter
             | Self::Trickler
-            | Self::Swapper => Some(0),
+            | Self::Swapper
+            | Self::Padder => Some(0),
             Self::NewViewLiar | Self::NewViewForger | Self::NewViewSplitter => Some(1),
             _ => None,
         }
@@ -127,7 +129,7 @@ impl Strategy {
         self.outbound_with_timeout(context, Timing::default().base_timeout)
     }
 
-    /// Builds the hook for a cluster with this base timeout, which determines the delay of `slow-primary`.
+    /// Builds the hook for a cluster with this base timeout, which determines the delays of the slow primaries.
     #[doc(hidden)]
     pub fn outbound_with_timeout(self, context: &Context, base_timeout: Duration) -> Outbound {
         let lie = match self {
@@ -171,6 +173,7 @@ impl Strategy {
             Self::VoteInventor => view_change::vote_inventor::outbound(context),
             Self::VoteWithholder => votes::vote_withholder::outbound(context),
             Self::Swapper => primary::swapper::outbound(context, base_timeout),
+            Self::Padder => primary::padder::outbound(context, base_timeout),
             // Its evidence against itself is invalid, and must be sent.
             Self::Splicer => return splicer::outbound(context),
         };

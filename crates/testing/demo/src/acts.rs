@@ -28,8 +28,8 @@ pub async fn run_acts(home: &Path, narrator: &Narrator) -> Result<Report, Failur
 
 pub(crate) async fn acts(context: &mut Context) -> Result<(), Failure> {
     normal::act(context).await?;
-    dead_primary::act(context).await?;
-    lying_primary::act(context).await?;
+    let crashed = dead_primary::act(context).await?;
+    lying_primary::act(context, crashed).await?;
     refusals::act(context).await?;
     eviction::act(context).await?;
     agreement::act(context).await?;

@@ -4,6 +4,7 @@ use super::checks::Checks;
 use super::load::Writer;
 use super::narrator::Narrator;
 use pbft_ceremony::profile::Tuning;
+use pbft_ceremony::service_options::ServiceOptions;
 use pbft_client::Client;
 use pbft_command::failure::Failure;
 use pbft_command::output::escape_path;
@@ -38,8 +39,15 @@ impl Context {
     pub async fn set_up(home: &Path, narrator: Narrator) -> Result<Self, Failure> {
         narrator.print(&format!("{REPLICAS} replicas, each a process with its own keys and journal, in {}", escape_path(home)));
         narrator.step("starting the replicas");
-        let mut cluster =
-            make_cluster(home, free_ports(REPLICAS)?, None, CLIENTS, pbft_services::kv::NAME, None, Tuning::default())?;
+        let mut cluster = make_cluster(
+            home,
+            free_ports(REPLICAS)?,
+            None,
+            CLIENTS,
+            pbft_services::kv::NAME,
+            ServiceOptions::default(),
+            Tuning::default(),
+        )?;
         for replica in cluster.replicas() {
             start_replica(&mut cluster, replica, None)?;
         }

@@ -12,13 +12,14 @@ use std::time::{Duration, Instant};
 const ANSWERS: usize = 200;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(15);
 
-pub async fn act(context: &mut Context) -> Result<(), Failure> {
+/// Returns the replica that was killed.
+pub async fn act(context: &mut Context) -> Result<ReplicaId, Failure> {
     context.narrator.heading("Act 2: the primary crashes");
     let all: Vec<ReplicaId> = context.cluster.replicas().collect();
-    let view = context.wait_for_view(&all, None).await?;
-    let primary = context.primary(view);
     let load = Load::steady(&context.writers);
     context.wait_for_answers(ANSWERS).await;
+    let view = context.wait_for_view(&all, None).await?;
+    let primary = context.primary(view);
 
     let pid = context.cluster.pid(primary).unwrap_or_default();
     context
@@ -46,7 +47,7 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
         Err(problem) => (Err(problem), None),
     };
     context.check("restarted_replica_caught_up", outcome, time);
-    Ok(())
+    Ok(primary)
 }
 
 /// The longest interval without an accepted answer between `since` and now.

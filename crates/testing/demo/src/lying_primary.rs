@@ -20,11 +20,13 @@ const ANSWERS: usize = 100;
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(4);
 const MAX_ATTEMPTS: usize = 5;
 
-pub async fn act(context: &mut Context) -> Result<(), Failure> {
+pub async fn act(context: &mut Context, crashed: ReplicaId) -> Result<(), Failure> {
     context.narrator.heading("Act 3: the primary lies");
     let all: Vec<ReplicaId> = context.cluster.replicas().collect();
     let view = context.wait_for_view(&all, None).await?;
-    let liar = context.primary(view.next());
+    // The others skip a primary that has failed recently.
+    let next = context.primary(view.next());
+    let liar = if next == crashed { context.primary(view.next().next()) } else { next };
     context.narrator.print(&format!("  replica {liar}, the next primary, is replaced by a liar with the same keys"));
     context.narrator.step("the liar follows the protocol until it is primary");
     restart(context, liar, Some(Strategy::Equivocate.into())).await?;

@@ -137,6 +137,10 @@ impl Node {
         match event {
             Event::Deliver(id) => {
                 let entry = context.table.get(id);
+                // A wish that is fulfilled only shows that its sender is alive, which would multiply the states.
+                if matches!(entry.message, Message::Suspect { view } if view < self.view()) {
+                    return None;
+                }
                 // The real driver also drops messages that the core rejects.
                 let _ = next.replica.as_mut()?.handle_message(now, ReplicaId(entry.from), entry.verified.clone());
             }

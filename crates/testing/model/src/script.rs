@@ -4,7 +4,7 @@ use crate::model::{PbftModel, Step};
 use crate::node::Event;
 use crate::table::Entry;
 use pbft_crypto::Digest;
-use pbft_message::{Message, SequenceNumber};
+use pbft_message::{Message, SequenceNumber, View};
 
 impl PbftModel {
     /// The digest of value 0 or 1.
@@ -17,14 +17,28 @@ impl PbftModel {
         self.apply(replica, Event::Request(index))
     }
 
-    /// Expires a replica's view change timers.
+    /// Lets a replica's time run out, so that it wishes for the next view.
     pub fn timeout(self, replica: u32) -> Self {
         self.apply(replica, Event::Timeout)
+    }
+
+    /// Makes three replicas leave their view. Two of them time out, the third seconds their wish, and so each sees a quorum (R10).
+    pub fn leave_view(self, [one, other]: [u32; 2], third: u32) -> Self {
+        let mut model = self.timeout(one).timeout(other);
+        for (from, to) in [(one, third), (other, third), (other, one), (third, one), (one, other), (third, other)] {
+            model = model.deliver(from, to, "suspect");
+        }
+        model
     }
 
     /// Delivers all available messages of type `name` from one replica to another. Panics if none has an effect.
     pub fn deliver(self, from: u32, to: u32, name: &str) -> Self {
         self.deliver_where(to, |entry| entry.from == from && entry.message.name() == name)
+    }
+
+    /// Like [`deliver`](Self::deliver), for the SUSPECT of one view.
+    pub fn deliver_suspect(self, from: u32, to: u32, view: u64) -> Self {
+        self.deliver_where(to, |entry| entry.from == from && entry.message == Message::Suspect { view: View(view) })
     }
 
     /// Like [`deliver`](Self::deliver), for the messages about one value.

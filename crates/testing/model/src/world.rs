@@ -15,9 +15,9 @@ use std::time::Duration;
 /// Number of replicas.
 pub const REPLICAS: u32 = 4;
 
-/// The clock's step: the timeout for suspecting the primary and for awaiting a NEW-VIEW.
+/// The clock's step: the timeout for suspecting the primary.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The time that passes when timers expire. It exceeds every timeout that backoff can reach in a model.
+/// The time that passes when timers expire. It exceeds the longest term that a model can reach.
 const TIME_STEP: Duration = Duration::from_secs(100);
 /// An interval long enough to disable a timer.
 const NEVER: Duration = Duration::from_secs(1_000_000_000);

@@ -86,9 +86,8 @@ struct Sim {
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     program: Option<u64>,
     /// Run this many searches for the schedule with which liars delay clients the most, starting at --seed-start. A search fails if it
-    /// exceeds the protocol's bound. Its seed selects 4 or 7 replicas, the profile, and whether to delay a request, a queue or a
-    /// read, or to replace correct primaries, with liars or by clients alone. 26 seeds cover all combinations, and each takes up to
-    /// several minutes.
+    /// exceeds the protocol's bound. Its seed selects 4 or 7 replicas, the profile, and the goal: to delay a request, a queue or a read,
+    /// to lower the throughput, or to replace correct primaries. 32 seeds cover all combinations, and each takes up to several minutes.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "membership", "store", "accounts"])]
     #[arg(conflicts_with_all = ["replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]

@@ -1,10 +1,10 @@
-//! `hunt FIRST COUNT [twins|accounts]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
+//! `hunt FIRST COUNT [twins|accounts|program]`: runs up to COUNT seeds or Twins scenarios from FIRST, on all cores, until one fails.
 //!
 //! Prints the number of seeds that it took and the violated invariant. Exits with 1 if none failed. The mutation tests use it: see
 //! mutants/README.md.
 
 #![allow(clippy::unwrap_used, reason = "a tool for tests")]
-use pbft_simulator::{Options, Violation, run, run_accounts, run_twins};
+use pbft_simulator::{Options, Violation, run, run_accounts, run_program, run_twins};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::sync::Mutex;
@@ -30,6 +30,7 @@ fn main() -> ExitCode {
             let outcome = match arguments.get(2).map(String::as_str) {
                 Some("twins") => run_twins(seed, false),
                 Some("accounts") => run_accounts(seed, false),
+                Some("program") => run_program(seed, false),
                 _ => run(seed, &options, false),
             };
             if let Some(violation) = outcome.violation {

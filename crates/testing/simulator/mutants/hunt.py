@@ -19,7 +19,7 @@ GROUP_SEED_SECONDS: int = 30
 class Mutant:
     number: int
     patch: Path
-    # "seeds" or "twins"
+    # "seeds", "twins", "accounts" or "program"
     kind: str
     limit: int
 

@@ -34,7 +34,7 @@ fn r18_an_unfair_primary_of_a_large_cluster_is_replaced() {
         let outcome = run(seed, &options, true);
         assert_eq!(outcome.violation, None);
         let after_start = outcome.lines.iter().skip_while(|line| !line.contains("scenario UnfairPrimary")).skip(1);
-        after_start.take_while(|line| !line.contains(" scenario ")).any(|line| line.contains("reason: SlowPrimary"))
+        after_start.take_while(|line| !line.contains(" scenario ")).any(|line| line.contains("reason: LateRequest"))
     });
     assert!(is_played);
 }

@@ -57,7 +57,7 @@ pub fn make_cluster(
     links: Option<Links>,
     clients: u32,
     service: &str,
-    protocol_version: Option<u16>,
+    service_options: ServiceOptions,
     tuning: Tuning,
 ) -> Result<Cluster, Failure> {
     let reach = links.as_ref().map_or(&addresses[..], Links::proxies);
@@ -69,7 +69,7 @@ pub fn make_cluster(
         reach: reach.clone(),
         reach_clients: reach,
         service: service.to_owned(),
-        service_options: ServiceOptions::with_protocol(protocol_version),
+        service_options,
         tuning,
     };
     Cluster::new(output, network::make(output, &plan)?.genesis, addresses, links).map_err(Failure::io)

@@ -33,6 +33,7 @@ impl Names {
             Message::Commit(commit) => format!("COMMIT({})", self.slot(commit.view, commit.sequence, commit.digest)),
             Message::Checkpoint(checkpoint) => format!("CHECKPOINT(seq {})", checkpoint.sequence),
             Message::Suspect { view } => format!("SUSPECT(view {view})"),
+            Message::Pace(pace) => format!("PACE(wish for view {})", pace.wish?),
             Message::ViewChange(change) => self.view_change(change),
             Message::NewView(new_view) => self.new_view(new_view),
             Message::Committed { certificate, .. } | Message::Certified(certificate) => self.certificate(certificate),

@@ -30,8 +30,8 @@ const EXAMPLES: [&str; 16] = [
     "show",
     "journal on",
 ];
-const LOSABLE: [&str; 10] =
-    ["all", "request", "pre-prepare", "prepare", "commit", "checkpoint", "suspect", "view-change", "new-view", "committed"];
+const LOSABLE: [&str; 11] =
+    ["all", "request", "pre-prepare", "prepare", "commit", "checkpoint", "pace", "suspect", "view-change", "new-view", "committed"];
 
 pub enum Line {
     /// A comment, or an empty line.

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::output::{Format, print_warning};
 use crate::signing_key::OpenSshKey;
-use pbft_client::{Client, ClientError, ClientHome, HomeError};
+use pbft_client::{Client, ClientError, ClientErrorKind, ClientHome, HomeError};
 use pbft_crypto::{key_path, read_secret_key};
 use pbft_files::{Limit, address_mistake, duration};
 use pbft_message::{Chain, Genesis, Timestamp};
@@ -169,16 +169,12 @@ pub fn timestamp_if_possibly_sent(error: &ClientError) -> Option<Timestamp> {
 }
 
 fn failure(error: &ClientError, is_locked_out: bool) -> Failure {
-    let exit = match error {
-        ClientError::Genesis(_) | ClientError::AddressCount { .. } => ExitCode::Configuration,
-        ClientError::Network(_) | ClientError::Closed => ExitCode::Io,
-        ClientError::NoQuorum { timestamp: None, .. } if is_locked_out => return not_accepted(),
-        ClientError::NotSent | ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } | ClientError::NoAgreement => {
-            ExitCode::Unknown
-        }
-        ClientError::Refused(_) | ClientError::ResultGone(_) | ClientError::AlreadyInFlight(_) | ClientError::NoTimestampLeft => {
-            ExitCode::Refused
-        }
+    let exit = match error.kind(is_locked_out) {
+        ClientErrorKind::Configuration => ExitCode::Configuration,
+        ClientErrorKind::Io => ExitCode::Io,
+        ClientErrorKind::LockedOut => return not_accepted(),
+        ClientErrorKind::Refused => ExitCode::Refused,
+        ClientErrorKind::Unconfirmed => ExitCode::Unknown,
     };
     // The error can only guess why replicas refuse the client. The caller adds the true cause.
     match *error {

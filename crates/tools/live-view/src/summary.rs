@@ -45,6 +45,11 @@ impl Summary {
             Message::ViewChange(change) => Statement::ViewChange(Box::new(change.clone())),
             Message::NewView(new_view) => Statement::NewView(Box::new(new_view.clone())),
             Message::Suspect { view } => return Some(Self { view: Some(*view), ..Self::new(Kind::Suspect) }),
+            // A wish without a suspicion is rotation. The page files a suspicion under the view before the wished one.
+            Message::Pace(pace) if pace.suspects => {
+                let view = View(pace.wish?.0.saturating_sub(1));
+                return Some(Self { view: Some(view), ..Self::new(Kind::Suspect) });
+            }
             Message::Evidence(evidence) => {
                 let (_, view, sequence) = evidence.accused();
                 return Some(Self { view: Some(view), sequence, digest: Some(evidence.id()), ..Self::new(Kind::Evidence) });

@@ -15,4 +15,4 @@ pub use names::{find_names, home_names};
 pub use observer::{ObserverOptions, load_replica, observer_failure, seen_by_note};
 pub use profile::profile_parser;
 pub use role::role_parser;
-pub use service::{ServiceArguments, parse_quota, protocol_help, quota_range};
+pub use service::{ServiceArguments, parse_quota, protocol_help, quota_help, quota_range};

@@ -20,9 +20,10 @@ impl From<ServiceArguments> for ServiceOptions {
     }
 }
 
-fn quota_help() -> String {
+/// The help of `--quota`.
+pub fn quota_help() -> String {
     let default = size::display(DEFAULT_QUOTA_BYTES);
-    format!("The quota on the key-value store, such as 512MiB: {}. The default is {default}", quota_range())
+    format!("The quota on the key-value store or on a program's state, such as 512MiB: {}. The default is {default}", quota_range())
 }
 
 /// The help of the option that sets a new cluster's protocol version.

@@ -1,8 +1,10 @@
 //! A release that shares a wire version with this build: its clients keep working, and its replicas upgrade one at a time.
 
 use super::{released, released_plan, stdout};
-use crate::{OBSERVER, assert_healthy};
-use pbft_tests::{Load, Network, Plan, eventually, pbft};
+use crate::{OBSERVER, assert_healthy, highest_view, wait_for_view_above};
+use pbft_message::ReplicaId;
+use pbft_tests::{Load, Network, Plan, Samples, eventually, pbft};
+use std::collections::BTreeSet;
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the programs of a release"]
@@ -45,6 +47,50 @@ async fn a_released_cluster_upgrades_one_replica_at_a_time_under_load() {
         network.start_and_wait(&observer, id).await;
     }
     load.wait_for_answers(100).await;
+    assert_healthy(&network, &observer, load.finish().await).await;
+    network.audit_journals();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the programs of a release"]
+async fn r10_a_half_upgraded_cluster_replaces_primaries_of_both_builds_and_rotates_after_the_change() {
+    let is_released = |id: ReplicaId| id.0.is_multiple_of(2);
+    let start = |network: &mut Network, id| match is_released(id) {
+        true => network.spawn(id, released("pbftd").arg("start")),
+        false => network.start(id),
+    };
+    let mut network = Network::new(&released_plan()).await;
+    network.ids().into_iter().for_each(|id| start(&mut network, id));
+    let observer = network.client(OBSERVER);
+    let mut load = Load::start(&network, 29);
+    let mut replaced_builds = BTreeSet::new();
+    while replaced_builds.len() < 2 {
+        network.wait_for_connections().await;
+        load.wait_for_answers(50).await;
+        let view = highest_view(&network, &observer).await;
+        let primary = network.genesis.primary(view);
+        network.kill(primary);
+        load.wait_for_answers(50).await;
+        start(&mut network, primary);
+        for id in network.ids() {
+            wait_for_view_above(&network, &observer, id, view).await;
+        }
+        replaced_builds.insert(is_released(primary));
+    }
+
+    for id in network.ids().into_iter().filter(|id| is_released(*id)) {
+        network.wait_for_connections().await;
+        assert_eq!(network.drain(id), Some(0));
+        network.start_and_wait(&observer, id).await;
+    }
+    // A released client would close each connection on which it is told of the view.
+    stdout(released("pbft").args(["status", "--timeout=90s"]).env("PBFT_HOME", network.client_home(3)));
+    let change = ["change", "version", "--protocol-version", "3", "--timeout", "90s"];
+    stdout(pbft().args(change).env("PBFT_HOME", network.operator_home()));
+    for id in network.ids() {
+        let rotates = |metrics: &Samples| metrics.of("pbft_rotations_total") >= 2.0;
+        network.wait_for_metrics(id, "the primaries rotate", rotates).await;
+    }
     assert_healthy(&network, &observer, load.finish().await).await;
     network.audit_journals();
 }

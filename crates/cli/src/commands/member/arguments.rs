@@ -2,11 +2,19 @@
 
 use crate::public_keys::KeysFile;
 use pbft_ceremony::{Card, Role, parse_name};
-use pbft_changes::{Error, Target, announced_address};
+use pbft_changes::{Error, MIN_KEY_DIGITS, Target, announced_address};
 use pbft_command::failure::Failure;
 use pbft_files::address_mistake;
 use pbft_message::{Address, Configuration, ReplicaEntry, ReplicaId};
 use std::path::Path;
+
+/// The help of an argument that names a replica.
+pub fn replica_help() -> String {
+    format!(
+        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
+         of a key are enough"
+    )
+}
 
 /// Accepts an organisation's name, an id or a key. The chain is needed to look it up.
 pub fn parse_replica(text: &str) -> Result<String, String> {

@@ -8,9 +8,9 @@ pub use arguments::parse_address;
 
 use crate::propose::ProposeOptions;
 use crate::public_keys::KeysFile;
-use arguments::{Place, parse_replica};
+use arguments::{Place, parse_replica, replica_help};
 use pbft_ceremony::Role;
-use pbft_changes::{MIN_KEY_DIGITS, Target};
+use pbft_changes::Target;
 use pbft_command::failure::Failure;
 use pbft_message::Amendment;
 use pbft_process::ExitCode;
@@ -62,11 +62,7 @@ struct Add {
     after_help = "Examples:\n  pbft member remove SIGNING-KEY --post --home net/operator\n  pbft member remove 4 --post --home net/operator"
 )]
 struct Remove {
-    #[arg(help = format!(
-        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
-         of a key are enough"
-    ))]
-    #[arg(value_parser = parse_replica)]
+    #[arg(help = replica_help(), value_parser = parse_replica)]
     replica: String,
     #[command(flatten)]
     options: ProposeOptions,
@@ -83,11 +79,7 @@ struct Remove {
         \n  pbft member replace delta --with epsilon/epsilon.card --post --home alpha/operator\
         \n  pbftd start --home epsilon/replica   # once the others have approved")]
 struct Replace {
-    #[arg(help = format!(
-        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
-         of a key are enough"
-    ))]
-    #[arg(value_parser = parse_replica)]
+    #[arg(help = replica_help(), value_parser = parse_replica)]
     replica: String,
     /// The new replica's card, or its public keys as printed by `pbft keygen --replica`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]
@@ -104,11 +96,7 @@ struct Replace {
         \n  pbft key rotate --home net/replica-2 > next.toml\
         \n  pbft member rotate 2 --with next.toml --post --home net/operator")]
 struct Rotate {
-    #[arg(help = format!(
-        "The replica's organisation, id or signing key, as shown by `pbft member list`. The first {MIN_KEY_DIGITS} digits \
-         of a key are enough"
-    ))]
-    #[arg(value_parser = parse_replica)]
+    #[arg(help = replica_help(), value_parser = parse_replica)]
     replica: String,
     /// File with the new public keys, as printed by `pbft key rotate`; `-` is standard input.
     #[arg(long, value_name = "KEYS")]

@@ -6,7 +6,7 @@ mod shown;
 use crate::outcome::report;
 use crate::session::with_session;
 use pbft_changes::{Proposal, Review, Subject};
-use pbft_command::client_home::{ClientOptions, known_chain, parse_time, read_genesis};
+use pbft_command::client_home::{ClientOptions, known_chain, parse_time};
 use pbft_command::failure::Failure;
 use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
 use pbft_command::signing_key::SigningKey;
@@ -172,16 +172,7 @@ impl Submit {
     fn succeed(&self, proposal: &Proposal) -> Result<Succeeded, Failure> {
         let chain = proposal.chain(&known_chain(None, Some(&self.client.home))?, &print_warning)?;
         let folder = self.files.first().map_or(Path::new("."), |file| parent_directory(file));
-        let (genesis, cluster_id) = write_genesis(proposal, &chain, folder).map_err(Failure::from).or_else(|failure| {
-            // An earlier run may have written the same genesis.
-            let file = folder.join("genesis.toml");
-            match (&proposal.subject, failure.code) {
-                (Subject::Succession(succession), "Exists") if read_genesis(&file).as_ref() == Ok(&succession.successor) => {
-                    Ok((file, succession.successor.cluster_id()))
-                }
-                _ => Err(failure),
-            }
-        })?;
+        let (genesis, cluster_id) = write_genesis(proposal, &chain, folder)?;
         Ok(Succeeded { ok: true, cluster_id, genesis })
     }
 }

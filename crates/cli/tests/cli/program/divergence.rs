@@ -13,8 +13,6 @@ import time
 from pbft import serve
 
 def execute(state, call):
-    if call.operation == "hang":
-        time.sleep(60)
     if call.operation == "stamp":
         state["count"] = str(int(state.get("count", "0")) + 1)
         state["stamp"] = str(STAMP)
@@ -126,10 +124,23 @@ fn r09_a_cluster_that_stalls_on_the_clock_continues_with_the_corrected_program_a
 
 #[test]
 #[ignore = "a long scenario"]
-fn doctor_says_that_a_program_hangs() {
-    let stamps = Stamps::start("0");
-    stamps.network.json(&["call", "hang", "--timeout", "1s"]);
+fn a_program_that_hangs_is_named_and_costs_only_its_replica() {
+    let mut stamps = Stamps::start("0");
+    stamps.set_program(3, "time.sleep(3600)");
+    stamps.network.restart(3);
+    stamps.network.wait_for_connections();
+    assert_eq!(stamps.network.succeed("call stamp --timeout 60s")["result"], "1");
     let finding = stamps.finding("ProgramHangs");
     assert_eq!(finding["severity"], "critical");
+    assert_eq!(finding["replica"], 3);
     assert_contains(finding["message"].as_str().unwrap(), "for its program, which hangs after batch");
+
+    assert_eq!(stamps.network.succeed("call stamp --timeout 60s")["result"], "2");
+    let (_, diagnosis) = stamps.network.json(&["doctor"]);
+    let hanging = diagnosis["findings"].as_array().unwrap().iter().filter(|finding| finding["code"] == "ProgramHangs");
+    assert_eq!(hanging.map(|finding| &finding["replica"]).collect::<Vec<_>>(), [3]);
+
+    stamps.set_program(3, "0");
+    stamps.network.restart(3);
+    stamps.assert_continues_at(3);
 }

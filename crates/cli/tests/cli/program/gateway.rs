@@ -2,14 +2,20 @@
 
 use super::ledger_network;
 use crate::gateway::http::Gateway;
-use crate::harness::{Network, assert_contains, command, eventually, path};
+use crate::gateway::{CA, CERTIFICATE, KEY};
+use crate::harness::{Network, assert_contains, command, eventually, is_installed, path};
 use pbft_localnet::{Process, Signal};
 use serde_json::{Value, json};
+use std::process::Command;
 use std::{fs, thread};
 
 fn start(network: &Network, timeout: &str) -> Gateway {
+    start_with(network, timeout, &[])
+}
+
+fn start_with(network: &Network, timeout: &str, options: &[&str]) -> Gateway {
     let mut command = command();
-    command.args(["gateway", "--listen", "127.0.0.1:0", "--timeout", timeout, "--home", path(&network.client())]);
+    command.args(["gateway", "--listen", "127.0.0.1:0", "--timeout", timeout, "--home", path(&network.client())]).args(options);
     let log = tempfile::NamedTempFile::new_in(network.folder()).unwrap().keep().unwrap().1;
     let mut gateway = Gateway::wait_for(Process::spawn(&mut command, log).unwrap(), "Serving calls at ");
     gateway.url = gateway.url.replace("/v1/call", "");
@@ -42,6 +48,69 @@ fn the_gateway_answers_calls_under_its_guards() {
     assert_eq!(gateway.error("kv/put", "{}"), "501 12 pbft: this cluster's service is not the key-value store: use POST /v1/call");
     assert_eq!(["/health", "/readyz", "/v1/call"].map(|path| gateway.get(path).0), [200, 200, 405]);
     assert_contains(gateway.get("/metrics").1, "pbft_gateway_requests_total{method=\"Call\",code=\"Ok\"} 3\n");
+}
+
+#[test]
+fn an_oversize_call_is_told_the_limit() {
+    let network = ledger_network(None);
+    let gateway = start(&network, "60s");
+    let message =
+        "pbft: the call is too large: its JSON may have 1572864 bytes, unless the gateway's --max-request-bytes is raised";
+    // The second is refused before it has been read whole.
+    for bytes in [2 << 20, 4 << 20] {
+        let (status, error) = post(&gateway, "", json!({ "operation": "x".repeat(bytes) }));
+        assert_eq!((status, &error["message"]), (400, &json!(message)));
+    }
+}
+
+#[test]
+fn calls_over_tls_need_a_trusted_certificate_and_each_caller_has_its_own_keys() {
+    if !is_installed("curl") {
+        return;
+    }
+    let network = ledger_network(None);
+    network.succeed("call open");
+    let kind = |name: &str| format!("{}/tests/cli/gateway/tls/kinds/{name}.crt", env!("CARGO_MANIFEST_DIR"));
+    let trusted = kind("trusted");
+    let options = ["--cert-file", CERTIFICATE, "--key-file", KEY, "--client-cert-auth", "--trusted-ca-file", &trusted];
+    let gateway = start_with(&network, "60s", &options);
+    let pay = |certificate: Option<&str>| {
+        let mut curl = Command::new("curl");
+        curl.args(["--silent", "--noproxy", "*", "--cacert", CA, "--write-out", " %{http_code}"]);
+        curl.args(["--header", "Idempotency-Key: a", "--data", r#"{"operation": "pay bob 5"}"#]);
+        if let Some(certificate) = certificate {
+            curl.args(["--cert", certificate, "--key", KEY]);
+        }
+        String::from_utf8(curl.arg(format!("{}/v1/call", gateway.url)).output().unwrap().stdout).unwrap()
+    };
+    let balance = || network.json(&["call", "--read", "balance bob"]).1["result"].clone();
+
+    // Without a certificate, or with one from an unknown authority, the handshake fails.
+    assert_eq!([pay(None), pay(Some(CERTIFICATE))], [" 000", " 000"]);
+    let wrongly_issued = pay(Some(&kind("server-only")));
+    assert!(wrongly_issued.ends_with(" 401"), "{wrongly_issued}");
+    assert_eq!(balance(), "0");
+
+    for (caller, expected) in [("sha512", "5"), ("sha512", "5"), ("from-p521", "10")] {
+        assert_eq!(pay(Some(&kind(caller))), r#"{"ok":true,"result":"paid"} 200"#);
+        assert_eq!(balance(), expected);
+    }
+}
+
+#[test]
+fn keyed_calls_beyond_the_window_all_run_once_beside_other_calls() {
+    let network = ledger_network(None);
+    network.succeed("call open");
+    let gateway = &start(&network, "60s");
+    thread::scope(|scope| {
+        for number in 0..300 {
+            scope.spawn(move || {
+                assert_eq!(once(gateway, &number.to_string(), "pay bob 1"), done("paid"));
+                assert_eq!(post(gateway, "", json!({ "operation": "pay bob 1" })), done("paid"));
+            });
+        }
+    });
+    assert_eq!(post(gateway, "", json!({ "operation": "balance bob" })), done("600"));
 }
 
 #[test]

@@ -44,7 +44,10 @@ fn a_devnet_runs_a_program_beside_a_liar_and_restarts_from_its_folder() {
     let (home, ledger) = (folder.path().join("net"), ledger());
     let base_port = consecutive_ports(4)[0].port().to_string();
     let devnet = ["devnet", "--home", path(&home), "--base-port", &base_port];
-    let first = (&["--service", &ledger, "--byzantine", "3=wrong-replier"][..], &[("open", "1000"), ("pay bob 5", "paid")][..]);
+    let first = (
+        &["--service", &ledger, "--quota", "1MiB", "--byzantine", "3=wrong-replier"][..],
+        &[("open", "1000"), ("pay bob 5", "paid")][..],
+    );
     let second = (&[][..], &[("balance bob", "5")][..]);
     for (run, (options, calls)) in [first, second].into_iter().enumerate() {
         let mut process = Process::spawn(command().args(devnet).args(options), folder.path().join(format!("{run}.log"))).unwrap();
@@ -60,10 +63,27 @@ fn a_devnet_runs_a_program_beside_a_liar_and_restarts_from_its_folder() {
         assert!(process.wait().unwrap().success());
     }
     assert_error(pbft_json(&[&devnet[..], &["--service", "kv"]].concat()), 6, "Exists");
+    assert_error(pbft_json(&[&devnet[..], &["--quota", "2MiB"]].concat()), 6, "Exists");
+    assert_contains(fs::read_to_string(home.join("genesis.toml")).unwrap(), "first_quota_bytes = 1048576\n");
 }
 
 #[test]
-fn a_testnet_is_not_created_for_an_unusable_program_or_with_a_quota() {
+fn a_program_starts_with_its_quota_and_doctor_sees_the_usage_from_every_home() {
+    let network = Network::start_with(None, &["--service", &ledger(), "--quota", "1KiB"]);
+    assert_eq!(call(&network.client(), "open"), "1000");
+    assert_eq!(call(&network.client(), &format!("pay {} 1", "x".repeat(804))), "paid");
+    assert_eq!(network.json(&["call", "pay bob 1"]).1["refused"], "the state would exceed its quota");
+    for home in ["client-0", "operator", "replica-0"] {
+        let finding = eventually("a finding about the quota", || {
+            let diagnosis = network.line(&format!("doctor --home net/{home} -o json")).json();
+            diagnosis["findings"].as_array()?.iter().find(|finding| finding["code"] == "StoreFull").cloned()
+        });
+        assert_contains(finding["message"].as_str().unwrap(), "the program's state uses 97% of its quota of 1 KiB (1000 bytes)");
+    }
+}
+
+#[test]
+fn a_testnet_is_not_created_for_an_unusable_program() {
     let folder = tempfile::tempdir().unwrap();
     let output = folder.path().join("net");
     let named_kv = format!("sh -c 'echo \"$0\"; read line' '{}'", HELLO.replace("ledger", "kv"));
@@ -71,7 +91,6 @@ fn a_testnet_is_not_created_for_an_unusable_program_or_with_a_quota() {
         (&["--service", "kvv"][..], 3, "the built-in services are kv and null, so --service `kvv` was run as a program: "),
         (&["--service", "sh 'x"], 2, "--service: the command has an unclosed quotation mark"),
         (&["--service", &named_kv], 3, "the program calls its service \"kv\", which is the name of a built-in one"),
-        (&["--service", &ledger(), "--quota", "1GiB"], 2, "set the quota of a program with pbft change quota"),
     ] {
         let outcome = pbft(&[&["testnet", "--replicas", "4", "--output", path(&output)], options].concat());
         assert_contains(&outcome.stderr, message);
@@ -88,10 +107,11 @@ fn the_ceremony_writes_the_command_only_into_the_local_replicas_home() {
     for name in ["a", "b", "c", "d"] {
         shell.succeed(&format!("ceremony card {name} --address {name}.example.org:7100"));
     }
-    let combine = "ceremony combine a/a.card b/b.card c/c.card d/d.card --service ./ledger";
+    let combine = "ceremony combine a/a.card b/b.card c/c.card d/d.card --service ./ledger --quota 1GiB";
     shell.fail(&format!("{combine} --accounts"), 2, "Usage");
     let summary = shell.succeed(combine);
     assert_eq!(summary["description"][2], "Its service is the program \"ledger\", which decides what each client may do.");
+    assert_contains(summary["description"][3].as_str().unwrap(), "The service has version 1, quota 1 GiB.");
     assert_eq!(summary["warnings"], serde_json::json!([]));
     let adopt = format!("ceremony adopt cluster.toml a --words {}", summary["words"].as_str().unwrap().replace(' ', "-"));
     let warning = "a/replica needs the command of the service's program: give --service COMMAND, or set command under [service] in \
@@ -134,6 +154,18 @@ fn a_program_that_crashes_or_prints_rubbish_costs_only_its_replica() {
     restart_with(&mut network, Some(&["sh", "-c", &format!("exec {}", ledger())]));
     network.kill(2);
     assert_eq!(call(&network.client(), "pay bob 5"), "paid");
+}
+
+#[test]
+fn an_idle_replica_reports_that_its_program_has_ended() {
+    let mut network = ledger_network(None);
+    let script = format!("echo '{HELLO}'; until test -e end; do sleep 0.05; done; echo 'out of luck' >&2; exit 42");
+    restart_with(&mut network, Some(&["sh", "-c", &script]));
+    network.wait_for_connections();
+    fs::write(network.home(3).join("end"), "").unwrap();
+    let (code, message) = last_message(&mut network);
+    assert_contains(message, "between calls, the program ended (exit status: 42); its standard error ends with: out of luck");
+    assert_eq!(code, Some(6));
 }
 
 #[test]

@@ -105,7 +105,8 @@ fn r22_a_second_version_and_a_quota_outlast_a_recovery() {
     let mut network = ledger_network(None);
     assert_eq!(call(&network, "open"), "1000");
     let raise = format!("change version --service-version 2 {AS_OPERATOR}");
-    network.refuse(&raise, "Unsupported");
+    let refusal = network.shell().fail(&raise, 4, "Unsupported");
+    assert_contains(refusal, "the program \"ledger\" has service version 1, not 2: upgrade it first");
     (0..4).for_each(|replica| set_command(&network, replica, &second_ledger()));
     network.restart_all();
     assert_eq!(call(&network, "burn 1"), "unknown operation");

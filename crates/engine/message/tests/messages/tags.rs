@@ -1,4 +1,4 @@
-//! Pins the tags of wire version 8. A variant's tag is its position, so a new variant goes last, and an unused one keeps its place.
+//! Pins the tags of wire versions 8 and 9. A variant's tag is its position, so a new variant goes last, and an unused one keeps its place.
 
 use pbft_message::{ClientMessage, FetchState, Message, Notice, ReplicaMessage, StateReply};
 use serde::Deserialize;
@@ -16,7 +16,7 @@ fn the_messages_keep_their_tags() {
     assert_eq!(
         variants::<Message>(),
         "PrePrepare Prepare Commit Checkpoint ViewChange NewView Suspect Heartbeat Status Request FetchBody Body Committed \
-         Stable Evidence FetchState State Witness Notice Certified HandOffs FetchHandOffs"
+         Stable Evidence FetchState State Witness Notice Certified HandOffs FetchHandOffs Pace"
     );
     assert_eq!(variants::<Notice>(), "Offer Pull Proposing Sending Cancel");
     assert_eq!(variants::<FetchState>(), "Outline Chunks OutlinePage File");
@@ -29,6 +29,6 @@ fn the_messages_keep_their_tags() {
     assert_eq!(
         variants::<ReplicaMessage>(),
         "Replies Refused RequestStatus Report Evidence TimestampFloor Links Epoch HandOffs Ready PastEvidence ServiceAnswer \
-         Attestation Read Addresses FastPath Timeout Fetched Postings"
+         Attestation Read Addresses FastPath Timeout Fetched Postings View"
     );
 }

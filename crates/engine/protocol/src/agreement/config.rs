@@ -17,7 +17,7 @@ pub struct Config {
 /// A replica's timeouts and intervals (R10, R23). They may differ between replicas. The defaults suit a single site.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timing {
-    /// Time to wait for a watched request, a heartbeat or a new-view before suspecting the primary.
+    /// Time to wait for a heartbeat before suspecting the primary. The patience and the term are multiples of it.
     pub base_timeout: Duration,
     /// The highest timeout to which measured delays lead. Repeated view changes can raise the timeout further.
     pub max_timeout: Duration,
@@ -27,7 +27,7 @@ pub struct Timing {
     pub status: Duration,
     /// Interval between status broadcasts while idle.
     pub idle_status: Duration,
-    /// Interval between retransmissions of SUSPECT and VIEW-CHANGE.
+    /// Interval between retransmissions of a wish and of VIEW-CHANGE.
     pub resend: Duration,
     /// Time to wait for a missing batch body before asking the next replica.
     pub fetch: Duration,

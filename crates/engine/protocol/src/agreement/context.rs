@@ -2,12 +2,9 @@
 
 use super::config::Config;
 use super::epoch::state::Retirement;
-use super::liveness::backoff::Backoff;
 use super::liveness::local_delays::LocalDelays;
 use super::members::Members;
 use super::rules::voter::Voter;
-use super::view_change::hold::Hold;
-use super::view_change::suspicion::Suspicion;
 use super::voting::{NonVotingReason, VotingState};
 use crate::{Bandwidth, Now};
 use pbft_message::{Chain, Parameters, ReplicaId, View};
@@ -25,14 +22,13 @@ pub(crate) struct Context {
     pub now: Now,
     pub members: Members,
     pub voter: Voter,
-    /// This replica's suspicion of the current primary.
-    pub suspicion: Option<Suspicion>,
-    /// The total number of view changes that this replica has started.
+    /// The total number of view changes that this replica has started, other than by rotation.
     pub view_change_count: u64,
-    pub backoff: Backoff,
+    /// The number of times that the pacemaker has doubled the timeout (R10).
+    pub doublings: u32,
+    /// The time at which this replica last sent PACE.
+    pub paced_at: Duration,
     pub local_delays: LocalDelays,
-    /// Set if this replica declines to lead (R10).
-    pub resigns_after: Option<Hold>,
     pub voting: VotingState,
     /// Set once a change has removed this replica's key (R22).
     pub retirement: Option<Retirement>,
@@ -47,11 +43,10 @@ impl Context {
             bandwidth: Bandwidth::default(),
             now,
             voter,
-            suspicion: None,
             view_change_count: 0,
-            backoff: Backoff::new(now.monotonic),
+            doublings: 0,
+            paced_at: Duration::ZERO,
             local_delays: LocalDelays::default(),
-            resigns_after: None,
             voting: VotingState::default(),
             retirement: None,
         }

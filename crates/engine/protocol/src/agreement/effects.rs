@@ -70,13 +70,6 @@ pub enum Event {
     },
     /// A condition that never occurs in a healthy cluster.
     Alarm(Alarm),
-    /// A peer waits alone in the next view, and this replica asks the others to move up to it (R10).
-    PeerStranded {
-        /// The peer.
-        peer: ReplicaId,
-        /// The view that it waits for.
-        view: View,
-    },
     /// The replica entered the newest epoch of this chain (R22). The event comes twice, among the immediate actions and among
     /// those that wait for the journal. In each, the actions after it belong to the new epoch.
     EpochEntered(Chain),

@@ -4,7 +4,6 @@ use super::alarm::Alarm;
 use super::config::Config;
 use super::effects::{Action, Deferred, Effects, JournalPosition};
 use super::evidence::cache::statement_of;
-use super::reason::Reason;
 use super::rejection::Rejection;
 use super::replica::Replica;
 use super::rules::voter::Voter;
@@ -27,14 +26,11 @@ impl Replica {
         replica
     }
 
-    /// Starts the status timer. In an active view, a backup also starts to watch the primary, and the primary opens the view.
+    /// Starts the status timer and the pacemaker. The primary of an entered view opens it, unless it has done so before.
     pub(super) fn start(&mut self) {
         self.timers.set(Timer::Status, self.context.now.monotonic);
-        if !self.context.is_active() {
-            return;
-        }
-        self.begin_watching();
-        if self.context.is_primary() && self.context.is_voting() {
+        self.restart_pacemaker();
+        if self.context.is_active_primary() && self.context.is_voting() && !self.context.voter.has_opened_view() {
             self.as_primary().open_view();
         }
     }
@@ -83,12 +79,11 @@ impl Replica {
             VerifiedMessage::Checkpoint(checkpoint) => self.on_checkpoint(checkpoint),
             VerifiedMessage::ViewChange(change) => self.on_view_change(change),
             VerifiedMessage::NewView(new_view) => self.on_new_view(&new_view),
-            VerifiedMessage::Suspect { view } => self.view_changer().on_suspect(from, view),
-            VerifiedMessage::Heartbeat { view, counter } => self.on_heartbeat(from, view, counter),
+            VerifiedMessage::Pace(pace) => self.on_pace(from, pace),
+            VerifiedMessage::Suspect { view } => self.on_suspect(from, view),
+            VerifiedMessage::Heartbeat { view, .. } => self.on_heartbeat(from, view),
             VerifiedMessage::Status(status) => {
-                if status.asks.is_some() {
-                    self.context.backoff.peer_restarted(from);
-                }
+                self.judge_status(from, &status);
                 self.responder().on_status(from, status)?;
                 self.lag_detector().fetch_state_if_batch_is_gone();
                 Ok(())
@@ -210,10 +205,9 @@ impl Replica {
             return self.output.take(None, false);
         }
         self.fill_window();
-        self.decline_if_due();
+        self.keep_pace();
         self.as_primary().propose();
         self.relayer().relay_new_lowest();
-        self.watch_primary();
         self.timers.set_at_most(Timer::Status, self.context.now.monotonic.saturating_add(self.status_period()));
         let (base, adopt) = self.compactor().poll_compaction();
         self.output.take(base, adopt)
@@ -234,7 +228,7 @@ impl Replica {
         if self.retirement().is_some() {
             return;
         }
-        self.watch_primary();
+        self.keep_pace();
         self.send_delayed_commits();
         self.proposer.next_batch_at.take_if(|due| *due <= now.monotonic);
         let mut expired = Vec::new();
@@ -248,18 +242,9 @@ impl Replica {
 
     fn on_timer(&mut self, timer: Timer) {
         match timer {
-            Timer::Heartbeat => self.as_primary().send_heartbeat(),
-            // `watch_primary` has acted on the deadlines of these.
-            Timer::PrimaryAlive | Timer::Request | Timer::Reproposed | Timer::CatchUp => {}
-            Timer::Measure => {
-                let per_client = self.watcher().relays_per_client();
-                self.relayer().relay_overdue(per_client);
-            }
-            // A proven liar's silence must not count towards a longer timeout.
-            Timer::NewView => {
-                let reason = if self.accuser().is_primary_convicted() { Reason::Evidence } else { Reason::NoNewView };
-                self.view_changer().leave_view(reason);
-            }
+            Timer::Heartbeat => self.send_heartbeat(),
+            // `keep_pace` has acted on this deadline.
+            Timer::Pace => {}
             Timer::Resend => self.on_resend_timeout(),
             Timer::Status => self.on_status_timeout(),
             Timer::Fetch => self.downloader().on_fetch_timeout(),
@@ -300,14 +285,14 @@ impl Replica {
     }
 
     /// Reports that the driver is this late for the deadline from [`poll_timeout`](Self::poll_timeout), because its thread did not
-    /// run or was busy. The replica then does not blame that time on the primary (R18), and may raise its timeout (R10).
+    /// run or was busy. The replica then does not count that time as its peers' silence, and may raise its timeout (R10).
     pub fn handle_stall(&mut self, now: Now, stall: Duration) {
         self.context.now = now;
         // A replica's start is slow for other reasons.
         if self.context.is_voting() {
             self.context.local_delays.stall.record(stall, &self.context.config.timing);
         }
-        self.monitor.skip(stall, now.monotonic);
+        self.pacemaker.skip(stall, now.monotonic);
     }
 
     /// Reports the round-trip time to `peer`. Without it, only view changes adapt the timeout to slow links (R10).

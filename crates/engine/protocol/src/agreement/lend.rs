@@ -3,7 +3,6 @@
 use super::checkpoint::compaction::Compactor;
 use super::context::Context;
 use super::evidence::accuse::Accuser;
-use super::liveness::watch::Watcher;
 use super::ordering::dispatch::Dispatcher;
 use super::ordering::memory::BodyMemory;
 use super::ordering::propose::Primary;
@@ -17,7 +16,6 @@ use super::status::lag::LagDetector;
 use super::status::respond::Responder;
 use super::transfer::receive::Downloader;
 use super::transfer::send::Sender;
-use super::view_change::leave_view::ViewChanger;
 
 impl Replica {
     pub(super) fn rules(&mut self) -> Rules<'_> {
@@ -45,7 +43,6 @@ impl Replica {
             times,
             proposer,
             requests,
-            monitor,
             timers,
             output,
             ..
@@ -63,7 +60,6 @@ impl Replica {
             times,
             proposer,
             requests,
-            monitor,
             timers,
             output,
         }
@@ -85,8 +81,8 @@ impl Replica {
     }
 
     pub(super) fn dispatcher(&mut self) -> Dispatcher<'_> {
-        let Self { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output, .. } = self;
-        Dispatcher { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output }
+        let Self { context, bodies, checkpoints, ordering, requests, catch_up, output, .. } = self;
+        Dispatcher { context, bodies, checkpoints, ordering, requests, catch_up, output }
     }
 
     pub(super) fn compactor(&mut self) -> Compactor<'_> {
@@ -94,51 +90,16 @@ impl Replica {
         Compactor { context, log, ordering, checkpoints, view_changes, evidence, epochs, bodies, compaction, output }
     }
 
-    pub(super) fn view_changer(&mut self) -> ViewChanger<'_> {
-        let Self { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output, .. } = self;
-        ViewChanger { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output }
-    }
-
-    pub(super) fn watcher(&mut self) -> Watcher<'_> {
-        let Self { log, bodies, ordering, requests, peers, epochs, context, monitor, timers, .. } = self;
-        Watcher { log, bodies, ordering, requests, peers, epochs, context, monitor, timers }
-    }
-
     pub(super) fn responder(&mut self) -> Responder<'_> {
         let Self {
-            context,
-            log,
-            bodies,
-            ordering,
-            waiting_votes,
-            times,
-            requests,
-            monitor,
-            checkpoints,
-            view_changes,
-            peers,
-            output,
-            ..
+            context, log, bodies, ordering, waiting_votes, times, requests, checkpoints, view_changes, peers, output, ..
         } = self;
-        Responder {
-            context,
-            log,
-            bodies,
-            ordering,
-            waiting_votes,
-            times,
-            requests,
-            monitor,
-            checkpoints,
-            view_changes,
-            peers,
-            output,
-        }
+        Responder { context, log, bodies, ordering, waiting_votes, times, requests, checkpoints, view_changes, peers, output }
     }
 
     pub(super) fn lag_detector(&mut self) -> LagDetector<'_> {
-        let Self { context, log, bodies, checkpoints, peers, ordering, requests, monitor, catch_up, output, .. } = self;
-        LagDetector { context, log, bodies, checkpoints, peers, ordering, requests, monitor, catch_up, output }
+        let Self { context, log, bodies, checkpoints, peers, ordering, requests, catch_up, output, .. } = self;
+        LagDetector { context, log, bodies, checkpoints, peers, ordering, requests, catch_up, output }
     }
 
     pub(super) fn sender(&mut self) -> Sender<'_> {
@@ -147,8 +108,8 @@ impl Replica {
     }
 
     pub(super) fn downloader(&mut self) -> Downloader<'_> {
-        let Self { context, log, ordering, requests, view_changes, bodies, monitor, peers, timers, output, .. } = self;
-        Downloader { context, log, ordering, requests, view_changes, bodies, monitor, peers, timers, output }
+        let Self { context, log, ordering, times, requests, view_changes, bodies, peers, timers, output, .. } = self;
+        Downloader { context, log, ordering, times, requests, view_changes, bodies, peers, timers, output }
     }
 
     pub(super) fn rollback_check(&self) -> RollbackCheck<'_> {
@@ -157,34 +118,7 @@ impl Replica {
     }
 
     pub(super) fn accuser(&mut self) -> Accuser<'_> {
-        let Self {
-            equivocation_cache,
-            epochs,
-            context,
-            log,
-            bodies,
-            ordering,
-            checkpoints,
-            view_changes,
-            peers,
-            evidence,
-            timers,
-            output,
-            ..
-        } = self;
-        Accuser {
-            equivocation_cache,
-            epochs,
-            context,
-            log,
-            bodies,
-            ordering,
-            checkpoints,
-            view_changes,
-            peers,
-            evidence,
-            timers,
-            output,
-        }
+        let Self { equivocation_cache, epochs, log, ordering, view_changes, context, pacemaker, evidence, output, .. } = self;
+        Accuser { equivocation_cache, epochs, log, ordering, view_changes, context, pacemaker, evidence, output }
     }
 }

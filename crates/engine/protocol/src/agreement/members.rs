@@ -1,6 +1,6 @@
 //! The members of the current epoch.
 
-use pbft_message::{Authenticator, FAST_PATH_PROTOCOL, Genesis, NEWEST_PROTOCOL};
+use pbft_message::{Authenticator, FAST_PATH_PROTOCOL, Genesis, NEWEST_PROTOCOL, ROTATION_PROTOCOL};
 use std::ops::Deref;
 use std::sync::Arc;
 
@@ -20,6 +20,11 @@ impl Members {
 
     pub const fn has_fast_path(&self) -> bool {
         self.protocol_version >= FAST_PATH_PROTOCOL
+    }
+
+    /// Whether the primaries take turns (R10).
+    pub const fn rotates(&self) -> bool {
+        self.protocol_version >= ROTATION_PROTOCOL
     }
 
     /// Whether this build implements the epoch's protocol version.

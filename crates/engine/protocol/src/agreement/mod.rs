@@ -8,8 +8,8 @@
 //! - `requests`: a backup relays a client's request to the primary, and notes how long it waits (R2).
 //! - `ordering`: the primary forms batches. A backup accepts them as its memory allows, and verifies votes in groups (R19, R33).
 //! - `checkpoint`: a stable checkpoint frees memory and compacts the journal (R9).
-//! - `liveness`: backups measure how long the primary lets work wait, against a timeout that adapts to the cluster (R10, R18).
-//! - `view_change`: backups suspect a primary that is late, and leave its view once a weak quorum does (R10).
+//! - `liveness`: the pacemaker gives primaries equal turns, and ends the turn of one that is silent or late (R10, R18).
+//! - `view_change`: a replica exchanges wishes, leaves its view when the pacemaker says so, and enters the next (R10).
 //! - `status`: replicas exchange their progress and retransmit what a peer lacks (R23).
 //! - `transfer`: a large body is announced and sent once (R24).
 //! - `evidence`: two contradictory messages of one signer are stored and broadcast once (R17).
@@ -31,7 +31,7 @@
 //! # Differences from the paper
 //!
 //! Every message is signed, as in its public-key variant. A commit certificate alone lets a replica in any view execute (R6). A
-//! view is left only when a weak quorum suspects its primary (R10). The low watermark follows certificates, not local
+//! view is left when its term is over, and only once a quorum wishes for that (R10). The low watermark follows certificates, not local
 //! execution (R9). Protocol version 2 adds the fast path (R31, R32).
 
 mod alarm;

@@ -9,7 +9,7 @@ use super::context::Context;
 use super::effects::Output;
 use super::epoch::state::Epochs;
 use super::evidence::cache::EquivocationCache;
-use super::liveness::monitor::PrimaryMonitor;
+use super::liveness::pacemaker::Pacemaker;
 use super::ordering::fast_path::FastPath;
 use super::ordering::state::Proposer;
 use super::ordering::times::StepTimes;
@@ -57,7 +57,7 @@ pub struct Replica {
     pub(super) fast_path: FastPath,
     pub(super) proposer: Proposer,
     pub(super) requests: RequestPool,
-    pub(super) monitor: PrimaryMonitor,
+    pub(super) pacemaker: Pacemaker,
     pub(super) checkpoints: Checkpoints,
     pub(super) later_checkpoints: LaterCheckpoints,
     pub(super) compaction: Compaction,
@@ -86,7 +86,7 @@ impl Replica {
             fast_path: FastPath::default(),
             proposer: Proposer::default(),
             requests: RequestPool::new(members, limits.pending_requests, limits.pending_bytes),
-            monitor: PrimaryMonitor::default(),
+            pacemaker: Pacemaker::default(),
             checkpoints: Checkpoints::starting_at(chain.start_certificate()),
             later_checkpoints: LaterCheckpoints::default(),
             compaction: Compaction::default(),
@@ -137,7 +137,7 @@ impl Replica {
         self.requests.size_unproposed().1
     }
 
-    /// The number of view changes that this replica has started.
+    /// The number of view changes that this replica has started, other than by rotation.
     pub fn view_change_count(&self) -> u64 {
         self.context.view_change_count
     }
@@ -155,7 +155,6 @@ impl Replica {
     /// Sets the bandwidth from which deadlines and retransmission delays are computed. The default is [`Bandwidth::LAN`].
     pub fn set_min_bandwidth(&mut self, bandwidth: Bandwidth) {
         self.context.bandwidth = bandwidth;
-        self.requests.set_relay_time(self.context.relay_time());
     }
 
     /// The hand-offs that lead to this replica's epoch.

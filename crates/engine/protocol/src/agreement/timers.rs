@@ -8,15 +8,9 @@ use std::time::Duration;
 pub enum Timer {
     /// Primary: send a heartbeat.
     Heartbeat,
-    /// Backup: the primary has been silent for too long (R10).
-    PrimaryAlive,
-    /// Never runs: [`Request`](Self::Request) covers the re-proposals too.
-    Reproposed,
-    /// Never runs: a lagging replica gets no grace period (R18).
-    CatchUp,
-    /// A quorum asked for the view, but its new-view has not arrived (R10).
-    NewView,
-    /// Retransmit SUSPECT or VIEW-CHANGE.
+    /// The pacemaker's deadline: wish for the next view (R10).
+    Pace,
+    /// Retransmit a wish or a VIEW-CHANGE.
     Resend,
     /// Broadcast this replica's status (R23).
     Status,
@@ -26,44 +20,23 @@ pub enum Timer {
     Parked,
     /// Primary: pad the log to the next checkpoint (R9).
     IdleCheckpoint,
-    /// Backup: a request or a sequence number has waited too long (R18).
-    Request,
-    /// Backup: relay the overdue requests again (R18).
-    Measure,
 }
 
 impl Timer {
     /// All timers.
-    pub const ALL: [Self; 12] = [
-        Self::Heartbeat,
-        Self::PrimaryAlive,
-        Self::Reproposed,
-        Self::CatchUp,
-        Self::NewView,
-        Self::Resend,
-        Self::Status,
-        Self::Fetch,
-        Self::Parked,
-        Self::IdleCheckpoint,
-        Self::Request,
-        Self::Measure,
-    ];
+    pub const ALL: [Self; 7] =
+        [Self::Heartbeat, Self::Pace, Self::Resend, Self::Status, Self::Fetch, Self::Parked, Self::IdleCheckpoint];
 
     /// The timer's name, used as a metric label.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Heartbeat => "heartbeat",
-            Self::PrimaryAlive => "primary_alive",
-            Self::Reproposed => "reproposed",
-            Self::CatchUp => "catch_up",
-            Self::NewView => "new_view",
+            Self::Pace => "pace",
             Self::Resend => "resend",
             Self::Status => "status",
             Self::Fetch => "fetch",
             Self::Parked => "parked",
             Self::IdleCheckpoint => "idle_checkpoint",
-            Self::Request => "request",
-            Self::Measure => "measure",
         }
     }
 }

@@ -43,6 +43,7 @@ pub use limits::MAX_CHUNK_BYTES;
 pub use merkle::{MerkleTree, root_of};
 pub use pbft_chunkmap::chunk_digest;
 pub use poison::Poison;
+pub use service_setup::check_versions;
 pub use state_transfer::{ReplyOutcome, Transfer};
 pub(crate) use window::Admission;
 pub use window::RequestWindow;

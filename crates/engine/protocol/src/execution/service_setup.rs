@@ -13,14 +13,16 @@ pub(super) fn service_version(configuration: &Configuration, service: &impl Serv
 }
 
 /// Checks that this build and its service can run a configuration.
-pub(super) fn check_versions(configuration: &Configuration, service: &impl Service) -> Result<(), ChangeError> {
+pub fn check_versions(configuration: &Configuration, service: &impl Service) -> Result<(), ChangeError> {
+    let parameters = &configuration.genesis().service;
+    let implementer = if parameters.program { format!("the program {:?}", parameters.name) } else { "this build".to_owned() };
     let versions = [
-        ("protocol", u32::from(configuration.protocol_version()), u32::from(NEWEST_PROTOCOL)),
-        ("service", service_version(configuration, service), service.max_version()),
+        ("this build", "protocol", u32::from(configuration.protocol_version()), u32::from(NEWEST_PROTOCOL)),
+        (implementer.as_str(), "service", service_version(configuration, service), service.max_version()),
     ];
-    match versions.into_iter().find(|(_, wanted, max)| wanted > max) {
-        Some((kind, wanted, max)) => {
-            Err(ChangeError::Unsupported(format!("this build has {kind} version {max}, not {wanted}: upgrade it first")))
+    match versions.into_iter().find(|(_, _, wanted, max)| wanted > max) {
+        Some((subject, kind, wanted, max)) => {
+            Err(ChangeError::Unsupported(format!("{subject} has {kind} version {max}, not {wanted}: upgrade it first")))
         }
         None => Ok(()),
     }

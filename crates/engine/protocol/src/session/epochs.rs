@@ -30,6 +30,6 @@ impl Session {
             outstanding.send_to_all(&self.genesis, *id, now, &mut self.to_send);
             outstanding.set_timer(now, first);
         }
-        self.wake = self.outstanding.values().map(|outstanding| outstanding.due()).min();
+        self.schedule_wake();
     }
 }

@@ -4,6 +4,8 @@
 
 mod large_requests;
 mod lying_primary;
+mod reservations;
+mod rotation;
 
 use super::*;
 use pbft_crypto::PublicKey;
@@ -285,6 +287,7 @@ fn r02_f_faulty_replicas_cannot_raise_the_presumed_view() {
     assert_eq!(report(2, 3), View(3));
     assert_eq!(report(2, 1), View(3), "an older report does not lower the view");
     assert_eq!(report(3, 3), View(3));
+    assert_eq!(receivers(&mut session), [2, 3], "the unanswered request follows the view");
     let next = session.submit(ms(0), WALL, vec![Blob::from(&b"get"[..])]).unwrap();
     let to: Vec<_> = sent(&mut session).into_iter().map(|(replica, request)| (replica, request.timestamp)).collect();
     assert_eq!(to, [(3, next)], "the primary of view 3");
@@ -323,6 +326,8 @@ fn r02_bytes_in_flight_extend_later_retries_but_the_first_is_capped() {
     let mut session = session(4);
     session.bytes_in_flight = 32 << 20;
     submit(&mut session, ms(0));
+    session.handle_timeout(ms(500));
+    assert_eq!(receivers(&mut session), [0, 1, 2, 3], "it is the oldest");
     let mut now = ms(0);
     for wait in [4000, 8000, 16_301, 16_301] {
         let due = session.poll_timeout().unwrap();
@@ -360,7 +365,7 @@ fn r02_the_first_retry_delay_adapts_to_latency() {
         now += ms(idle);
         session.submit(now, WALL, vec![Blob::from(&b"put"[..])]).unwrap();
         let request = sent(&mut session).remove(0).1;
-        let due = session.poll_timeout().unwrap().saturating_sub(now);
+        let due = session.outstanding[&(request.client, request.timestamp)].deadline.saturating_sub(now);
         now += ms(latency);
         for replica in [0, 1] {
             let message = ReplicaMessage::Replies(vec![reply(&session, &request, 0, b"done")]);

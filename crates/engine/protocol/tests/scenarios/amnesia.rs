@@ -17,6 +17,7 @@ fn is_vote(message: &Message) -> bool {
             | Message::ViewChange(_)
             | Message::Suspect { .. }
             | Message::Heartbeat { .. }
+            | Message::Pace(_)
             | Message::NewView(_)
     )
 }
@@ -254,7 +255,7 @@ fn r16_a_recovering_replica_does_not_suspect_the_primary() {
     cluster.cut.clear();
     cluster.sent.clear();
     cluster.run_until(2_000, |cluster| cluster.requests_executed(2) == 1);
-    assert!(!cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Suspect { .. })));
+    assert_eq!(cluster.suspicions(), 0);
     assert_eq!(cluster.replica(2).view(), View(0));
 }
 

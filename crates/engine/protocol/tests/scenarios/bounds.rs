@@ -1,7 +1,6 @@
 //! Tests that a Byzantine replica cannot make the others exceed their limits on memory and traffic (R19).
 
 use crate::cluster::{Cluster, signed::*};
-use crate::stranded::strand;
 use pbft_message::*;
 use pbft_protocol::agreement::Limits;
 
@@ -60,9 +59,7 @@ fn r19_conflicting_bodies_for_executed_sequence_numbers_stay_within_the_limit() 
 #[test]
 fn r19_a_slow_replica_alone_in_a_higher_view_stays_within_its_limits() {
     let mut cluster = with_little_memory(&[3]);
-    // The others never learn of its view change, so they do not follow.
-    cluster.drop_messages(|_, _, message| matches!(message, Message::ViewChange(_)));
-    strand(&mut cluster, 3);
+    cluster.strand(3);
     cluster.nodes[3].executor.stalled = true;
     for number in 0..20 {
         cluster.submit(0, &large(&number.to_string())).unwrap();

@@ -45,7 +45,7 @@ fn r23_a_lost_message_on_a_slow_network_causes_no_suspicion() {
         cluster.drop_messages(move |_, to, message| to == 1 && message.name() == kind && std::mem::take(&mut is_first));
         cluster.submit_to_all("one more");
         cluster.run(1000);
-        let is_suspected = cluster.sent.iter().any(|(_, _, message)| matches!(message, Message::Suspect { .. }));
+        let is_suspected = cluster.suspicions() > 0;
         assert!(cluster.all_executed(21) && !is_suspected, "{kind}, {pause}: {}", cluster.describe());
     }
 }

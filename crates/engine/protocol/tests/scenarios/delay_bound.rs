@@ -1,9 +1,10 @@
 //! Tests of how long a faulty primary stays in office. The test plays replica 0, beside three cores with the default settings (R18).
+//!
+//! The patience is 1 s. A term is 6 s, and then waits at most 0.75 s for a checkpoint.
 
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
 use pbft_protocol::Bandwidth;
-use std::time::Duration;
 
 type Requests = Vec<Verified<Signed<Request>>>;
 
@@ -15,18 +16,21 @@ struct Liar {
 
 impl Liar {
     fn new() -> Self {
-        Self::with(Parameters::default())
+        Self::in_version(NEWEST_PROTOCOL)
     }
 
-    fn with(parameters: Parameters) -> Self {
-        let mut cluster = Cluster::with(4, parameters);
+    fn in_version(version: u16) -> Self {
+        Self::leading(Cluster::with(4, Parameters::default()).with_protocol_version(version))
+    }
+
+    fn leading(mut cluster: Cluster) -> Self {
         cluster.crash(0);
         Self { cluster, last: 0 }
     }
 
-    /// With this bandwidth, little padding pays for much time.
-    fn on_slow_links() -> Self {
-        let mut liar = Self::new();
+    /// With this bandwidth, little padding may take long to send.
+    fn on_slow_links(version: u16) -> Self {
+        let mut liar = Self::in_version(version);
         (1..4).for_each(|id| _ = liar.cluster.with_replica(id, |replica, _| replica.set_min_bandwidth(Bandwidth::new(1 << 10))));
         liar
     }
@@ -55,10 +59,11 @@ impl Liar {
 
     /// Acts at the end of each period until the view changes. Returns the time in office, in tenths of a second.
     fn tenths_in_office(&mut self, period: u64, mut act: impl FnMut(&mut Self, usize)) -> u64 {
+        let start = self.cluster.now;
         for millis in (10..500_000).step_by(10) {
             self.cluster.run(10);
             if self.cluster.views() != [0; 3] {
-                return millis / 100;
+                return u64::try_from((self.cluster.now - start).as_millis() / 100).unwrap();
             }
             if millis % 100 == 0 {
                 self.send(&[1, 2, 3], &Message::Heartbeat { view: View(0), counter: 1_000 + millis });
@@ -72,43 +77,65 @@ impl Liar {
 }
 
 #[test]
-fn r18_null_requests_and_replays_pay_nothing() {
+fn r18_null_requests_and_replays_gain_no_time() {
     for replays in [0, 100] {
         let mut liar = Liar::new();
         let old = liar.cluster.request(0, "old");
         liar.propose(vec![old.clone()]);
         liar.cluster.run(10);
         liar.queue(1, 1);
-        assert_eq!(liar.tenths_in_office(10, |liar, _| liar.propose(vec![old.clone(); replays])), 5);
+        assert_eq!(liar.tenths_in_office(10, |liar, _| liar.propose(vec![old.clone(); replays])), 10);
     }
 }
 
 #[test]
-fn r18_a_trickle_of_turns_adds_up_for_small_and_large_requests() {
-    let tenths = [1, LARGE_BODY_BYTES].map(|bytes| {
-        let mut liar = Liar::new();
-        let queue = liar.queue(16, bytes);
-        liar.tenths_in_office(400, |liar, round| {
-            liar.propose_at(liar.last + 2, vec![queue[round].clone()], &[1, 2, 3]);
-            liar.propose(vec![]);
-            liar.last += 1;
-        })
-    });
-    assert_eq!(tenths, [5, 11]);
+fn r18_a_trickle_of_turns_lasts_one_term_in_whichever_order_the_proposals_arrive() {
+    for (bytes, is_swapped) in [(1, false), (1, true), (LARGE_BODY_BYTES, true)] {
+        let tenths = [2, 3].map(|version| {
+            let mut liar = Liar::in_version(version);
+            let queue = liar.queue(20, bytes);
+            let tenths = liar.tenths_in_office(480, |liar, round| {
+                let (first, second) = if is_swapped { (2, 1) } else { (1, 2) };
+                liar.propose_at(liar.last + first, vec![queue[round].clone()], &[1, 2, 3]);
+                liar.propose_at(liar.last + second, vec![], &[1, 2, 3]);
+                liar.last += 2;
+            });
+            liar.cluster.run_until(100, |cluster| cluster.all_executed(20));
+            tenths
+        });
+        assert_eq!(tenths, [60, 67], "{bytes}, {is_swapped}");
+    }
 }
 
 #[test]
-fn r21_a_proposal_above_a_gap_blocks_reads_for_about_one_timeout() {
-    let mut liar = Liar::new();
-    liar.propose_at(256, vec![], &[1, 2, 3]);
-    assert_eq!(liar.tenths_in_office(20, |liar, _| liar.propose(vec![])), 5);
+fn r21_a_proposal_above_a_gap_blocks_reads_for_one_term() {
+    let can_read = |cluster: &Cluster| {
+        (1..4).map(|id| cluster.replica(id)).all(|replica| replica.read_barrier().unwrap().sequence() <= replica.executed())
+    };
+    let tenths = [2, 3].map(|version| {
+        let mut liar = Liar::in_version(version);
+        liar.propose_at(128, vec![], &[1, 2, 3]);
+        let tenths = liar.tenths_in_office(100, |liar, _| {
+            assert!(!can_read(&liar.cluster));
+            let request = liar.cluster.request(0, "served at once");
+            liar.propose(vec![request]);
+        });
+        liar.cluster.run_until(100, can_read);
+        tenths
+    });
+    assert_eq!(tenths, [60, 64]);
 }
 
 #[test]
 fn r22_a_primary_that_crawls_to_the_end_of_the_epoch_is_replaced() {
-    let mut liar = Liar::new();
-    (1..4).for_each(|id| _ = liar.cluster.with_replica(id, |replica, now| replica.handle_end_of_epoch(now, SequenceNumber(64))));
-    assert_eq!(liar.tenths_in_office(300, |liar, _| liar.propose(vec![])), 8);
+    let tenths = [2, 3].map(|version| {
+        let mut liar = Liar::in_version(version);
+        for id in 1..4 {
+            liar.cluster.with_replica(id, |replica, now| replica.handle_end_of_epoch(now, SequenceNumber(64)));
+        }
+        liar.tenths_in_office(300, |liar, _| liar.propose(vec![]))
+    });
+    assert_eq!(tenths, [60, 67]);
 }
 
 #[test]
@@ -118,77 +145,92 @@ fn r18_relaying_ever_lower_requests_gains_no_time() {
         let request = liar.cluster.request_at(0, 1_000 - round as u64, "hoarded");
         liar.send(&[1, 2, 3], &Message::Request(request.into_inner()));
     });
-    assert_eq!(tenths, 5);
+    assert_eq!(tenths, 10);
+}
+
+/// Commits an interval of null requests without backup 2 or 3, in turn. With `has_gap`, it commits one more near the high watermark.
+fn leave_one_behind(liar: &mut Liar, round: usize, has_gap: bool) {
+    let ahead = [1, 2 + round as u32 % 2];
+    let signer = liar.cluster.signer(0);
+    let end = liar.last + 64;
+    for sequence in (liar.last + 1..=end).chain(has_gap.then_some(end + 191)) {
+        liar.propose_at(sequence, vec![], &ahead);
+        let commit = Commit { view: View(0), sequence: SequenceNumber(sequence), digest: NULL_DIGEST, replica: ReplicaId(0) };
+        liar.send(&ahead, &Message::Commit(signer.sign(commit).into_inner()));
+    }
+    liar.last = end;
+    liar.cluster.run(10);
+    let digest = liar.cluster.nodes[1].executor.state;
+    let checkpoint = Checkpoint { sequence: SequenceNumber(end), digest, replica: ReplicaId(0) };
+    liar.send(&[1, 2, 3], &Message::Checkpoint(signer.sign(checkpoint).into_inner()));
 }
 
 #[test]
-fn r18_keeping_the_backups_behind_in_turn_gains_little_time() {
-    let mut liar = Liar::new();
-    liar.queue(1, 1);
-    let tenths = liar.tenths_in_office(200, |liar, round| {
-        let ahead = [1, 2 + round as u32 % 2];
-        let signer = liar.cluster.signer(0);
-        for sequence in liar.last + 1..=liar.last + 64 {
-            liar.propose_at(sequence, vec![], &ahead);
-            let commit = Commit { view: View(0), sequence: SequenceNumber(sequence), digest: NULL_DIGEST, replica: ReplicaId(0) };
-            liar.send(&ahead, &Message::Commit(signer.sign(commit).into_inner()));
-        }
-        liar.last += 64;
-        liar.cluster.run(10);
-        let digest = liar.cluster.nodes[1].executor.state;
-        let checkpoint = Checkpoint { sequence: SequenceNumber(liar.last), digest, replica: ReplicaId(0) };
-        liar.send(&[1, 2, 3], &Message::Checkpoint(signer.sign(checkpoint).into_inner()));
-    });
-    assert!(liar.cluster.replica(2).low_watermark() >= SequenceNumber(128), "{}", liar.cluster.describe());
-    assert_eq!(tenths, 6);
+fn r18_keeping_the_backups_behind_in_turn_gains_no_time() {
+    for (version, has_gap) in [(2, true), (3, false), (3, true)] {
+        let mut liar = Liar::in_version(version);
+        liar.queue(1, 1);
+        let tenths = liar.tenths_in_office(220, |liar, round| leave_one_behind(liar, round, has_gap));
+        assert!(liar.cluster.replica(2).low_watermark() >= SequenceNumber(128), "{}", liar.cluster.describe());
+        assert_eq!(tenths, 10, "{version}, {has_gap}");
+        liar.cluster.run_until(1_000, |cluster| cluster.all_executed(1));
+    }
 }
 
 #[test]
-fn r18_no_excuse_outlasts_the_ceiling() {
+fn r18_a_slow_executor_excuses_no_wait() {
     let mut liar = Liar::new();
     liar.cluster.nodes.iter_mut().for_each(|node| node.executor.stalled = true);
     liar.propose(vec![]);
     liar.queue(1, 1);
-    assert_eq!(liar.tenths_in_office(1_000, |_, _| {}), 140);
+    assert_eq!(liar.tenths_in_office(1_000, |_, _| {}), 10);
 }
 
 #[test]
 fn r18_a_primary_that_pads_its_batches_loses_office_when_its_term_ends() {
-    let mut liar = Liar::on_slow_links();
-    let mut waiting = liar.queue(3, 1);
-    let tenths = liar.tenths_in_office(400, |liar, _| {
-        let padding = liar.cluster.request(1, &"x".repeat(1 << 10));
-        liar.propose(vec![waiting.remove(0), padding]);
-        waiting.extend(liar.queue(1, 1));
+    let seconds = [2, 3].map(|version| {
+        let mut liar = Liar::on_slow_links(version);
+        let mut waiting = liar.queue(3, 1);
+        let tenths = liar.tenths_in_office(400, |liar, _| {
+            let padding = liar.cluster.request(1, &"x".repeat(1 << 10));
+            liar.propose(vec![waiting.remove(0), padding]);
+            waiting.extend(liar.queue(1, 1));
+        });
+        (tenths + 1) / 10
     });
-    assert_eq!(tenths / 10, 360);
+    assert_eq!(seconds, [360, 6]);
 }
 
 #[test]
-fn r18_padding_does_not_pay_for_the_time_in_which_a_client_was_passed_over() {
-    let mut liar = Liar::on_slow_links();
-    let mut waiting = liar.queue(1, 1);
-    let tenths = liar.tenths_in_office(250, |liar, round| {
-        if round % 2 == 1 {
-            let padding = liar.cluster.request(2, &"x".repeat(1 << 10));
-            liar.propose(vec![waiting.remove(0), padding]);
-            liar.cluster.run(10);
-            waiting = liar.queue(1, 1);
-            return;
-        }
-        // The last batch is fair in itself.
-        for client in [1, 1, 1, 1, 1, 1, 1, 1, 2] {
+fn r18_a_client_that_is_passed_over_for_padding_waits_only_for_the_patience() {
+    let mut liar = Liar::on_slow_links(NEWEST_PROTOCOL);
+    liar.queue(1, 1);
+    let tenths = liar.tenths_in_office(250, |liar, _| {
+        for client in [1, 1, 1, 2] {
             let padding = liar.cluster.request(client, &"x".repeat(1 << 10));
             liar.propose(vec![padding]);
         }
     });
-    assert!((10..20).contains(&tenths), "{tenths}");
+    assert_eq!(tenths, 10);
 }
 
 #[test]
-fn r18_a_request_that_may_not_have_fitted_can_be_overtaken_until_the_ceiling() {
+fn r18_a_large_request_that_is_never_proposed_waits_for_one_term() {
+    let tenths = [1, 2, 3].map(|version| {
+        let mut liar = Liar::in_version(version);
+        liar.queue(1, LARGE_BODY_BYTES);
+        let tenths = liar.tenths_in_office(1_000, |_, _| {});
+        liar.cluster.run_until(100, |cluster| cluster.all_executed(1));
+        tenths
+    });
+    assert_eq!(tenths, [60; 3]);
+}
+
+#[test]
+fn r18_a_request_that_may_not_have_fitted_is_overtaken_only_for_the_patience() {
     let tenths = [1_500, 2_500].map(|bytes| {
-        let mut liar = Liar::with(Parameters { max_request_bytes: 4096, max_batch_bytes: 8192, ..Parameters::default() });
+        let parameters = Parameters { max_request_bytes: 4096, max_batch_bytes: 8192, ..Parameters::default() };
+        let mut liar = Liar::leading(Cluster::with(4, parameters));
         (1..4).for_each(|id| _ = liar.cluster.with_replica(id, |replica, _| replica.set_min_bandwidth(Bandwidth::new(16 << 10))));
         liar.queue(1, 1);
         liar.tenths_in_office(100, |liar, _| {
@@ -196,11 +238,11 @@ fn r18_a_request_that_may_not_have_fitted_can_be_overtaken_until_the_ceiling() {
             liar.propose(others.to_vec());
         })
     });
-    assert_eq!(tenths, [12, 65]);
+    assert_eq!(tenths, [10, 10]);
 }
 
 #[test]
-fn r18_ordering_a_higher_request_does_not_restart_the_ceiling_of_a_lower_one() {
+fn r18_ordering_a_higher_request_does_not_restart_the_wait_of_a_lower_one() {
     let mut liar = Liar::new();
     liar.cluster.nodes.iter_mut().for_each(|node| node.executor.stalled = true);
     liar.propose(vec![]);
@@ -208,7 +250,7 @@ fn r18_ordering_a_higher_request_does_not_restart_the_ceiling_of_a_lower_one() {
     liar.send(&[1, 2, 3], &Message::Request(higher.clone().into_inner()));
     liar.cluster.run(10);
     liar.send(&[1, 2, 3], &Message::Request(lower.into_inner()));
-    assert_eq!(liar.tenths_in_office(13_000, |liar, _| liar.propose(vec![higher.clone()])), 140);
+    assert_eq!(liar.tenths_in_office(900, |liar, _| liar.propose(vec![higher.clone()])), 10);
 }
 
 #[test]
@@ -225,15 +267,4 @@ fn r10_a_proven_liar_that_withholds_its_new_view_does_not_raise_the_timeout() {
         cluster.run_until(1_000, |cluster| cluster.entered([0, 2, 3], next_view));
     }
     assert_eq!(cluster.replica(3).timeout_report().causes, []);
-}
-
-#[test]
-fn r18_a_large_cluster_may_take_longer_for_each_batch() {
-    let is_suspected = |replicas| {
-        let mut cluster = Cluster::new(replicas);
-        cluster.delay = Box::new(|_, _, _| Duration::from_millis(60));
-        cluster.submit_spaced_to_all(20, 125);
-        cluster.count_sent(|_, _, message| message.name() == "suspect") > 0
-    };
-    assert_eq!([4, 10].map(is_suspected), [true, false]);
 }

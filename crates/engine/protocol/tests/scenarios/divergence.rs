@@ -131,7 +131,7 @@ fn r10_a_replica_repaired_between_views_joins_the_view_that_others_asked_for_mea
     cluster.nodes[3].journal.extend([Record::ViewChange(change.into_inner()), Record::Repair]);
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
-    // View 1 fails, and replica 2 crashes before it can ask for view 2. That view needs replica 3.
+    // View 1 fails, and replica 2 crashes after it has wished for view 2, before it can ask for it. That view needs replica 3.
     cluster.drop_messages(|from, _, message| match message {
         Message::NewView(_) => true,
         Message::ViewChange(change) => from == 2 && change.view > View(1),
@@ -140,7 +140,6 @@ fn r10_a_replica_repaired_between_views_joins_the_view_that_others_asked_for_mea
     cluster.hand_over(0);
     cluster.run_until(2_000, |cluster| cluster.replica(0).view() == View(2));
     cluster.crash(2);
-    cluster.inject(2, 1, Message::Suspect { view: View(1) });
     cluster.run(5_000);
     assert_eq!(cluster.views(), [2, 2, 1]);
     cluster.clear_filter();
@@ -150,13 +149,14 @@ fn r10_a_replica_repaired_between_views_joins_the_view_that_others_asked_for_mea
 }
 
 #[test]
-fn r10_a_repaired_replica_at_once_joins_a_view_change_that_began_during_the_repair() {
+fn r10_a_repaired_replica_joins_a_view_change_that_began_during_the_repair() {
     let mut cluster = repairing();
     cluster.crash(0);
     cluster.run(2_000);
-    assert_eq!(cluster.views(), [1, 1, 0]);
+    assert_eq!(cluster.views(), [0; 3], "two wishes are no quorum");
     cluster.with_replica(3, |replica, now| save_snapshot(replica, now, SequenceNumber(4)));
-    cluster.run_until(10, |cluster| cluster.entered(1..4, 1));
+    // The others repeat their wishes every 200 ms.
+    cluster.run_until(250, |cluster| cluster.entered(1..4, 1));
 }
 
 /// A halted primary orders nothing, so it must not keep its view alive with heartbeats.

@@ -136,5 +136,6 @@ fn r10_a_proven_liar_does_not_lead_the_next_epoch() {
     for peer in [1, 3] {
         backup.receive(peer, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
     }
+    let _ = backup.replica.poll_effects();
     assert_eq!(backup.replica.progress().suspicion, Some(Reason::Evidence));
 }

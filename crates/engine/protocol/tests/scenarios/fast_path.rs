@@ -154,8 +154,8 @@ fn r31_fast_certificates_serve_replay_and_catching_up() {
 }
 
 #[test]
-fn r31_distant_backups_keep_a_correct_primary_if_they_know_the_round_trip() {
-    let view_after_load = |round_trip: Duration| {
+fn r31_distant_backups_suspect_no_correct_primary_whether_or_not_they_know_the_round_trip() {
+    let suspicions_after_load = |round_trip: Duration| {
         let mut cluster = warm(4);
         cluster.delay = Box::new(|from, to, _| if from / 2 == to / 2 { MS } else { 60 * MS });
         for (id, peer) in [(2, 0), (2, 1), (3, 0), (3, 1)] {
@@ -165,10 +165,9 @@ fn r31_distant_backups_keep_a_correct_primary_if_they_know_the_round_trip() {
             cluster.submit_as(0, [2, 3], "from afar");
             cluster.run(200);
         }
-        cluster.replica(2).view().0
+        cluster.suspicions()
     };
-    assert_eq!(view_after_load(120 * MS), 0);
-    assert_ne!(view_after_load(Duration::ZERO), 0);
+    assert_eq!([120 * MS, Duration::ZERO].map(suspicions_after_load), [0, 0]);
 }
 
 #[test]

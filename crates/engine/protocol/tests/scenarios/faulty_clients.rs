@@ -38,7 +38,7 @@ fn assert_primary_stays(mut cluster: Cluster, mut refill: impl FnMut(&mut Cluste
         refill(&mut cluster);
         assert_eq!(cluster.replica(0).held().beyond(cluster.replica(0).bounds()), None);
     }
-    assert_eq!((cluster.views(), cluster.count_sent(|_, _, message| message.name() == "suspect")), (vec![0; 4], 0));
+    assert_eq!((cluster.views(), cluster.suspicions()), (vec![0; 4], 0));
     assert!(cluster.nodes[1].executor.requests.contains(&(low.client, low.timestamp)));
 }
 
@@ -89,8 +89,9 @@ fn r02_a_faulty_backup_cannot_frame_the_primary_with_requests_that_it_never_got(
     }
     cluster.run(5);
     cluster.clear_filter();
-    cluster.run_until(200, |cluster| cluster.all_executed(256));
-    assert_eq!(cluster.count_sent(|_, _, message| message.name() == "suspect"), 0);
+    // The first reminder brings all of them.
+    cluster.run_until(350, |cluster| cluster.all_executed(256));
+    assert_eq!(cluster.suspicions(), 0);
 }
 
 #[test]
@@ -101,7 +102,7 @@ fn r24_a_faulty_backup_cannot_frame_the_primary_with_a_queue_of_large_requests()
         [1, 2].into_iter().for_each(|backup| cluster.inject(3, backup, Message::Request(request.clone())));
     }
     cluster.run_until(500, |cluster| cluster.all_executed(32));
-    assert_eq!(cluster.count_sent(|_, _, message| message.name() == "suspect"), 0);
+    assert_eq!(cluster.suspicions(), 0);
 }
 
 fn cluster_with_offers() -> Cluster {

@@ -45,18 +45,27 @@ fn body_receivers(cluster: &Cluster) -> Vec<u32> {
 }
 
 fn assert_nobody_suspected(cluster: &Cluster) {
-    assert_eq!(cluster.count_sent(|_, _, message| matches!(message, Message::Suspect { .. })), 0);
+    assert_eq!(cluster.suspicions(), 0);
 }
 
 #[test]
-fn r24_a_slow_proposal_is_sent_once_and_excuses_the_requests_behind_it() {
+fn r24_a_slow_proposal_is_sent_once_and_causes_no_suspicion() {
     let mut cluster = slow_cluster();
     cluster.submit(0, &large()).unwrap();
-    cluster.submit_as(1, 0..4, "small");
-    cluster.run_until(2_100, |cluster| cluster.all_executed(2));
+    cluster.run_until(2_100, |cluster| cluster.all_executed(1));
     cluster.run(5_000);
     assert_eq!(body_receivers(&cluster), [1, 2, 3]);
     assert_nobody_suspected(&cluster);
+}
+
+#[test]
+fn r18_a_small_request_waits_behind_a_slow_proposal_only_for_the_patience() {
+    let mut cluster = slow_cluster();
+    cluster.submit(0, &large()).unwrap();
+    cluster.submit_as(1, 0..4, "small");
+    assert_eq!(cluster.millis_until(2_000, |cluster| cluster.all_executed(1)) / 100, 10);
+    cluster.run_until(5_000, |cluster| cluster.all_executed(2));
+    assert_eq!(cluster.views(), [1; 4]);
 }
 
 #[test]
@@ -77,7 +86,8 @@ fn r24_a_peer_that_keeps_offering_a_request_and_never_delivers_cannot_depose_the
     cluster.inject(3, 0, Message::Notice(offer));
     cluster.run(2);
     [1, 2].into_iter().for_each(|id| cluster.send_request(id, &request).unwrap());
-    for _ in 0..700 {
+    // The request takes three transmission times, so the term ends first and the next primary proposes it again.
+    for _ in 0..1_100 {
         cluster.inject(3, 0, Message::Notice(offer));
         cluster.run(10);
     }
@@ -98,7 +108,7 @@ fn r24_a_lost_proposal_is_offered_and_pulled() {
 }
 
 #[test]
-fn r24_a_lagging_replica_fetches_each_body_from_one_peer() {
+fn r24_a_lagging_replica_fetches_each_body_from_at_most_a_weak_quorum() {
     let mut cluster = slow_cluster();
     cluster.isolate(3, true);
     for _ in 0..3 {
@@ -109,7 +119,7 @@ fn r24_a_lagging_replica_fetches_each_body_from_one_peer() {
     cluster.sent.clear();
     cluster.isolate(3, false);
     cluster.run_until(5_000, |cluster| cluster.all_executed(3));
-    assert_eq!(body_receivers(&cluster), [3, 3, 3]);
+    assert_eq!(body_receivers(&cluster), [3; 6], "execution waits for each of them for more than half a timeout");
 }
 
 #[test]
@@ -121,8 +131,8 @@ fn r24_a_primary_that_announces_bodies_and_sends_none_is_replaced() {
         let body = Descriptor::new(Digest::from_bytes([sequence; 32]), BYTES);
         cluster.inject(0, to, Message::Notice(Notice::Proposing(View(0), SequenceNumber(sequence.into()), body)));
     }
-    cluster.run(2_450);
-    assert_eq!(cluster.views(), [0; 4], "one transmission time and one timeout have not passed");
+    cluster.run(990);
+    assert_eq!(cluster.views(), [0; 4], "the patience has not passed");
     cluster.run_until(300, |cluster| cluster.all_executed(1));
     assert_eq!(cluster.views(), [1; 4]);
 }
@@ -228,7 +238,7 @@ fn r24_a_primary_gains_no_time_by_announcing_ever_lower_sequence_numbers() {
         (1..4).for_each(|to| {
             cluster.inject(0, to, Message::Notice(Notice::Proposing(View(0), SequenceNumber(sequence.into()), body)))
         });
-        cluster.run(1_400);
+        cluster.run(550);
     }
     assert_eq!(cluster.views(), [1; 4]);
 }
@@ -291,8 +301,8 @@ fn r18_offers_that_are_never_delivered_cannot_make_the_primary_look_slow() {
 fn r18_a_slow_primary_is_replaced_although_offered_requests_reach_only_one_backup() {
     let mut cluster = fast_cluster();
     let is_held = |from, message: &Message| from == 0 && matches!(message, Message::PrePrepare { .. });
-    cluster.delay = Box::new(move |from, _, message| if is_held(from, message) { 250 * MS } else { MS });
-    for _ in 0..12 {
+    cluster.delay = Box::new(move |from, _, message| if is_held(from, message) { 1_500 * MS } else { MS });
+    for _ in 0..4 {
         cluster.submit(2, &"x".repeat(3_000)).unwrap();
         cluster.run(400);
     }

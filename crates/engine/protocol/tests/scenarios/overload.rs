@@ -137,15 +137,16 @@ fn r10_overload_does_not_let_a_suspicion_expire() {
     let mut cluster = Cluster::new(4);
     set_average_stall(&mut cluster, 2, EXTREME_STALL);
     cluster.drop_messages(|from, to, _| from == 0 && to == 2);
-    cluster.run_until(5_000, |cluster| copies(cluster, "suspect") == 1);
+    cluster.run_until(5_000, |cluster| cluster.suspicions() > 0);
+    cluster.sent.clear();
     cluster.run(750);
-    assert_eq!(copies(&cluster, "suspect"), 4);
+    assert_eq!(copies(&cluster, "pace"), 3);
 }
 
 #[test]
 fn r23_an_overloaded_replica_that_is_far_behind_keeps_its_status_period() {
     let mut cluster = Cluster::with(4, Parameters { checkpoint_interval: 8, log_window: 16, ..Parameters::default() });
-    cluster.drop_messages(|_, to, message| to == 2 && !["status", "stable", "heartbeat"].contains(&message.name()));
+    cluster.drop_messages(|_, to, message| to == 2 && !["status", "stable", "pace"].contains(&message.name()));
     cluster.submit_batches(9);
     set_average_stall(&mut cluster, 2, LONG_STALL);
     cluster.run_until(1_000, |cluster| cluster.replica(2).progress().low_watermark.0 == 8);
@@ -173,12 +174,12 @@ fn r02_a_backup_does_not_relay_the_later_requests_of_an_overdue_client() {
     assert_eq!([0, 30, 40].map(&mut relays_of_ten_requests), [10, 10, 0]);
 }
 
-/// Each millisecond, client 0 sends a request to the backups only. Every fifth, client 1 sends one that pays the primary's debt.
+/// Each millisecond, client 0 sends a request to the backups only. Every fifth, client 1 sends one to the primary.
 fn run_with_relayed_load(cluster: &mut Cluster, milliseconds: u64) {
     for step in 0..milliseconds {
         if step % 5 == 0 {
-            let paying = cluster.request_of(1, cluster.wall(), &["pays"; 64]);
-            cluster.send_request(0, &paying).unwrap();
+            let direct = cluster.request_of(1, cluster.wall(), &["direct"; 64]);
+            cluster.send_request(0, &direct).unwrap();
         }
         cluster.submit_as(0, 1..4, "relayed");
         cluster.run(1);

@@ -100,7 +100,7 @@ fn r09_a_client_waits_only_a_second_for_a_checkpoint_however_long_the_idle_time_
     let mut cluster = cluster();
     cluster.config.timing.idle_checkpoint = Duration::from_secs(3600);
     cluster.reboot(1);
-    cluster.run(100);
+    cluster.run(1_500);
     cluster.hand_over(0);
     cluster.run_until(1_000, |cluster| cluster.entered(0..4, 1));
     cluster.submit(1, "only").unwrap();

@@ -63,7 +63,7 @@ fn progress_reports_the_primary_and_the_positions_of_this_replica_and_its_peers(
 #[test]
 fn a_suspicion_is_reported_with_its_reason_and_is_visible_to_peers() {
     let mut cluster = Cluster::new(4);
-    // Only replica 3 misses the primary's heartbeats. The others receive its SUSPECT.
+    // Only replica 3 misses the primary's heartbeats. The others receive its PACE.
     cluster.cut.insert((0, 3));
     cluster.run(700);
     assert_eq!(cluster.replica(3).progress().suspicion, Some(Reason::NoHeartbeat));
@@ -75,24 +75,17 @@ fn a_suspicion_is_reported_with_its_reason_and_is_visible_to_peers() {
 }
 
 #[test]
-fn running_timers_are_reported_including_request_timers() {
+fn running_timers_are_reported() {
     let mut cluster = Cluster::new(4);
     let names = |replica: &Replica| replica.timers().map(|(timer, _)| timer.name()).collect::<Vec<_>>();
     assert_eq!(names(cluster.replica(0)), ["heartbeat", "status", "idle_checkpoint"]);
-    assert_eq!(names(cluster.replica(1)), ["primary_alive", "status"]);
+    assert_eq!(names(cluster.replica(1)), ["pace", "status"]);
     cluster.isolate(1, true);
     cluster.submit(1, "waits").unwrap();
     let replica = cluster.replica(1);
-    assert_eq!(names(replica), ["primary_alive", "status", "request", "measure"]);
+    assert_eq!(names(replica), ["pace", "status"], "a waiting request needs no timer of its own");
     let next = replica.timers().map(|(_, deadline)| deadline).min();
     assert_eq!(next, replica.poll_timeout());
-    // Both deadlines derive from the oldest request, so another client's request does not move them.
-    let of_requests = |replica: &Replica| replica.timers().skip(2).map(|(_, deadline)| deadline).collect::<Vec<_>>();
-    let before = of_requests(replica);
-    cluster.run(5);
-    let later = cluster.request(1, "waits for less");
-    cluster.send_request(1, &later).unwrap();
-    assert_eq!(of_requests(cluster.replica(1)), before);
 }
 
 #[test]

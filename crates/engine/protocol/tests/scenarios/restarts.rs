@@ -303,7 +303,7 @@ fn r09_a_restarted_primary_signs_a_checkpoint_that_it_reached_during_recovery() 
 }
 
 #[test]
-fn r15_committed_reproposals_start_no_timer_after_a_restart() {
+fn r15_committed_reproposals_are_not_awaited_after_a_restart() {
     let mut cluster = Cluster::new(4);
     cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(commit) if commit.view == View(0)));
     cluster.submit(0, "a").unwrap();
@@ -314,5 +314,5 @@ fn r15_committed_reproposals_start_no_timer_after_a_restart() {
     assert_eq!((cluster.views(), cluster.replica(3).low_watermark()), (vec![1; 4], SequenceNumber(0)));
     cluster.reboot(3);
     cluster.run_until(1_000, |cluster| cluster.replica(3).non_voting_reason().is_none());
-    assert!(cluster.replica(3).timers().all(|(timer, _)| timer != Timer::Reproposed));
+    assert_eq!(cluster.replica(3).progress().awaited, None);
 }

@@ -1,108 +1,59 @@
-//! Tests that a primary is replaced if it is slow or unfair within the timeout, but not for delays that are not its fault (R18).
+//! Tests that a primary is replaced if it lets a client wait for the patience, which is 1 s, and not for shorter delays (R18).
 
 use crate::cluster::{Cluster, MS};
 use crate::timeouts::report_round_trips;
 use pbft_message::*;
 use pbft_protocol::agreement::*;
 
-/// Whether no replica has left view 0.
-fn is_first_view(cluster: &Cluster) -> bool {
+/// Whether no view has ended other than by rotation.
+fn is_none_deposed(cluster: &Cluster) -> bool {
     cluster.alive().into_iter().all(|id| cluster.replica(id).view_change_count() == 0)
 }
 
-/// Whether at least f + 1 backups left view 0 because they measured the primary as slow.
+/// Whether at least f + 1 backups left view 0 because a request was late.
 fn left_for_slowness(cluster: &Cluster) -> bool {
-    let slow = |event: &Event| matches!(event, Event::ViewChange { view: View(1), reason: Reason::SlowPrimary });
+    let slow = |event: &Event| matches!(event, Event::ViewChange { view: View(1), reason: Reason::LateRequest });
     (1..4).filter(|id| cluster.count_events(*id, slow) == 1).count() >= cluster.genesis.weak_quorum()
 }
 
-/// Delays relayed requests to the primary by 200 ms, while client 0 sends it bursts and client 1 reaches only the backups. The
-/// backups see client 0's requests if `known` is set.
+/// Keeps client 1's request from the primary for a little more than the patience, while client 0 sends it bursts. The backups see
+/// client 0's requests if `known` is set.
 fn favour_one_client(cluster: &mut Cluster, known: bool, burst: usize) {
-    cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
-    for _ in 0..20 {
-        cluster.submit_as(1, 1..4, "unfavoured");
-        for _ in 0..10 {
-            (0..burst).for_each(|_| cluster.submit_as(0, if known { 0..4 } else { 0..1 }, "favoured"));
-            cluster.run(25);
-        }
+    cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 1_100 } else { MS });
+    cluster.submit_as(1, 1..4, "unfavoured");
+    for _ in 0..21 {
+        (0..burst).for_each(|_| cluster.submit_as(0, if known { 0..4 } else { 0..1 }, "favoured"));
+        cluster.run(50);
     }
 }
 
 #[test]
-fn r18_a_primary_that_holds_its_proposals_within_the_timeout_is_replaced() {
-    for held in [120, 200, 350] {
-        let mut cluster = Cluster::new(4);
-        let holds = move |from, message: &Message| from == 0 && matches!(message, Message::PrePrepare { .. });
-        cluster.delay = Box::new(move |from, _, message| if holds(from, message) { MS * held } else { MS });
-        let mut asked = 0;
-        while is_first_view(&cluster) {
-            asked += 1;
-            assert!(asked < 30, "{held} ms: {}", cluster.describe());
-            cluster.submit_to_all(&format!("{asked}"));
-            cluster.run(400);
-        }
-        cluster.run(1_000);
-        assert!(left_for_slowness(&cluster), "{held} ms: {:?}", cluster.events);
-        assert!(cluster.all_executed(asked), "{held} ms: {}", cluster.describe());
-
-        // The next primary starts with a clean record, so a single delay does not depose it.
-        let holds = move |from, message: &Message| from == 1 && matches!(message, Message::PrePrepare { .. });
-        cluster.delay = Box::new(move |from, _, message| if holds(from, message) { MS * held } else { MS });
-        cluster.submit_to_all("once");
-        cluster.run(400);
-        cluster.delay = Box::new(|_, _, _| MS);
-        cluster.submit_to_all("and on");
-        cluster.run(400);
-        assert!(cluster.alive().into_iter().all(|id| cluster.replica(id).view() == View(1)), "{held} ms: {}", cluster.describe());
-    }
+fn r18_a_primary_that_holds_its_proposals_stays_for_its_term_or_for_the_patience() {
+    let endings = [120, 350, 950, 1_050].map(|held| {
+        let mut cluster = Cluster::with_exact_terms(4);
+        cluster.hold_proposals(0, held);
+        let tenths = cluster.serve_turn();
+        cluster.run(100);
+        assert!(cluster.all_executed(cluster.requests.len()), "{held} ms: {}", cluster.describe());
+        (tenths, cluster.departures(3)[0].1)
+    });
+    assert_eq!(endings, [(60, Reason::TermOver), (60, Reason::TermOver), (60, Reason::TermOver), (10, Reason::LateRequest)]);
 }
 
 #[test]
-fn r18_a_large_batch_is_allowed_its_transmission_time_and_no_more() {
-    // A batch may be large by the batch limit, by its client's window, or in bytes. Only bytes count: 512 KiB may take 250 ms.
-    for (batch_requests, requests_in_flight, bytes, is_left) in [(4, 256, 1, true), (1024, 4, 1, true), (4, 256, 512 << 10, false)]
-    {
-        let parameters = Parameters { requests_in_flight, checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
-        let mut cluster = Cluster::with_limits(4, parameters, Limits { batch_requests, ..Limits::default() });
-        let holds = |from, message: &Message| from == 0 && matches!(message, Message::PrePrepare { .. });
-        cluster.delay = Box::new(move |from, _, message| if holds(from, message) { MS * 250 } else { MS });
-        for _ in 0..12 {
-            let _ = cluster.submit(0, &"x".repeat(bytes));
-            cluster.submit_to_all("measured");
-            cluster.run(300);
-        }
-        let expected = (is_left, !is_left);
-        assert_eq!(
-            (left_for_slowness(&cluster), is_first_view(&cluster)),
-            expected,
-            "{batch_requests}, {bytes}: {:?}",
-            cluster.events
-        );
-    }
-}
-
-#[test]
-fn r18_timely_large_batches_count_in_the_primarys_favour() {
-    let parameters = Parameters { checkpoint_interval: 64, log_window: 256, ..Parameters::default() };
-    let mut cluster = Cluster::with_limits(4, parameters, Limits { batch_requests: 4, ..Limits::default() });
-    for round in 0..60 {
-        let held = if round % 5 == 0 { MS * 150 } else { MS };
-        cluster.delay = Box::new(move |_, _, message| if message.name() == "pre-prepare" { held } else { MS });
-        cluster.submit_to_all("measured");
-        cluster.run(200);
-    }
-    assert!(is_first_view(&cluster), "{:?}", cluster.events);
+fn r18_a_large_batch_excuses_no_wait() {
+    let mut cluster = Cluster::new(4);
+    cluster.hold_proposals(0, 1_050);
+    cluster.submit(0, &"x".repeat(512 << 10)).unwrap();
+    assert_eq!((cluster.serve_turn(), left_for_slowness(&cluster)), (10, true));
 }
 
 #[test]
 fn r18_many_operations_of_one_client_are_no_excuse_for_omitting_another() {
     let mut cluster = Cluster::with(4, Parameters::default());
-    cluster.delay = Box::new(|_, to, message| if to == 0 && matches!(message, Message::Request(_)) { MS * 200 } else { MS });
-    for timestamp in 1..=300 {
-        if timestamp % 25 == 1 {
-            cluster.submit_as(1, 1..4, "unfavoured");
-        }
+    cluster.drop_messages(|_, to, message| to == 0 && matches!(message, Message::Request(_)));
+    cluster.submit_as(1, 1..4, "unfavoured");
+    for timestamp in 1..=101 {
         let favoured = cluster.request_of(0, timestamp, &[""; 1024]);
         let _ = cluster.send_request(0, &favoured);
         cluster.run(10);
@@ -162,7 +113,7 @@ fn r18_a_flooding_client_that_sends_some_requests_only_to_backups_causes_no_view
         (0..4).for_each(|_| cluster.submit_as(0, [0], "in the way"));
         cluster.run(40);
     }
-    assert!(is_first_view(&cluster), "{:?}", cluster.events);
+    assert!(is_none_deposed(&cluster), "{:?}", cluster.events);
 }
 
 #[test]
@@ -175,7 +126,7 @@ fn r18_occasional_pauses_cause_no_view_change() {
         cluster.run(400);
     }
     assert!(cluster.all_executed(40));
-    assert!(is_first_view(&cluster), "{}", cluster.describe());
+    assert!(is_none_deposed(&cluster), "{}", cluster.describe());
 }
 
 #[test]
@@ -186,7 +137,7 @@ fn r18_a_network_that_is_slow_for_all_is_not_the_primarys_fault() {
     cluster.submit_spaced_to_all(200, 20);
     cluster.run(1_000);
     assert!(cluster.all_executed(200));
-    assert!(is_first_view(&cluster), "{}", cluster.describe());
+    assert!(is_none_deposed(&cluster), "{}", cluster.describe());
 }
 
 #[test]
@@ -203,7 +154,7 @@ fn r18_queueing_delay_is_not_the_primarys_fault() {
     }
     cluster.run(3_000);
     assert!(cluster.all_executed(600), "{}", cluster.describe());
-    assert!(is_first_view(&cluster), "{:?}", cluster.events);
+    assert!(is_none_deposed(&cluster), "{:?}", cluster.events);
 }
 
 #[test]
@@ -223,29 +174,29 @@ fn r18_a_service_that_is_slow_for_all_is_not_the_primarys_fault() {
         }
     }
     assert!(cluster.requests_executed(0) >= 200, "{}", cluster.describe());
-    assert!(is_first_view(&cluster), "{:?}", cluster.events);
+    assert!(is_none_deposed(&cluster), "{:?}", cluster.events);
 }
 
 #[test]
-fn r10_requests_that_wait_for_a_slow_service_cause_no_suspicion() {
-    let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { execution_lag: 4, ..Limits::default() });
-    (0..4).for_each(|id| cluster.nodes[id].executor.stalled = true);
-    cluster.submit_spaced_to_all(10, 10);
-    // Wait for three timeouts.
-    cluster.run(1_500);
-    assert!(is_first_view(&cluster), "{:?}", cluster.events);
-    for id in 0..4 {
-        cluster.nodes[id as usize].executor.stalled = false;
-        cluster.execute_waiting(id);
-    }
-    cluster.run(400);
-    assert!(cluster.all_executed(10) && is_first_view(&cluster), "{}", cluster.describe());
+fn r10_a_service_that_stalls_everywhere_raises_the_patience_and_loses_no_request() {
+    let outcomes = [6, 20].map(|count| {
+        let mut cluster = Cluster::with_limits(4, Parameters::default(), Limits { execution_lag: 4, ..Limits::default() });
+        (0..4).for_each(|id| cluster.nodes[id].executor.stalled = true);
+        cluster.submit_spaced_to_all(count, 250);
+        for id in 0..4 {
+            cluster.nodes[id as usize].executor.stalled = false;
+            cluster.execute_waiting(id);
+        }
+        cluster.run_until(400, |cluster| cluster.all_executed(count));
+        (is_none_deposed(&cluster), cluster.replica(3).timeout_report().timeout)
+    });
+    assert_eq!(outcomes, [(true, 500), (false, 1_000)]);
 }
 
 #[test]
 fn r10_a_slow_service_does_not_save_a_primary_that_serves_others_meanwhile() {
     // The primary serves others either continuously or just once per timeout.
-    for (count, pause) in [(40, 25), (10, 500)] {
+    for (count, pause) in [(41, 25), (3, 500)] {
         let limits = Limits { execution_lag: 4, batch_requests: 1, ..Limits::default() };
         let mut cluster = Cluster::with_limits(4, Parameters::default(), limits);
         (1..4).for_each(|id| cluster.nodes[id].executor.stalled = true);
@@ -263,7 +214,7 @@ fn r10_a_slow_service_does_not_save_a_primary_that_serves_others_meanwhile() {
             let _ = cluster.submit(0, &format!("{number}"));
             cluster.run(pause);
         }
-        assert!(!is_first_view(&cluster), "{count}: {}", cluster.describe());
+        assert!(!is_none_deposed(&cluster), "{count}: {}", cluster.describe());
     }
 }
 
@@ -278,7 +229,7 @@ fn r10_a_clients_backlog_at_the_primary_causes_no_suspicion() {
     }
     cluster.submit_to_all("last");
     cluster.run(2_000);
-    assert!(cluster.all_executed(21) && is_first_view(&cluster), "{}", cluster.describe());
+    assert!(cluster.all_executed(21) && is_none_deposed(&cluster), "{}", cluster.describe());
 }
 
 #[test]
@@ -303,7 +254,7 @@ fn r18_a_request_that_the_primary_dropped_is_relayed_again_even_if_execution_lag
             cluster.run(10);
         }
     }
-    assert!(!cluster.sent.iter().any(|(_, _, message)| message.name() == "suspect"), "{}", cluster.describe());
+    assert_eq!(cluster.suspicions(), 0, "{}", cluster.describe());
 }
 
 #[test]
@@ -311,7 +262,7 @@ fn r18_a_suspicion_is_withdrawn_when_nothing_is_overdue() {
     let mut cluster = Cluster::new(4);
     cluster.drop_messages(|from, _, message| from == 3 && message.name() == "request");
     cluster.submit(3, "left out").unwrap();
-    cluster.run(600);
+    cluster.run(1_000);
     assert_eq!(cluster.replica(3).progress().suspicion, Some(Reason::LateRequest));
     cluster.clear_filter();
     cluster.run(400);

@@ -1,5 +1,6 @@
 //! Tests of when a replica suspects the primary, when it holds back, and when it joins a view change (R10).
 
+use crate::cluster::pace::{is_suspicion, wish};
 use crate::cluster::{Cluster, MS, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
@@ -44,9 +45,9 @@ fn r10_a_replica_that_fetches_a_state_catches_up_before_it_suspects() {
     cluster.isolate(3, false);
     cluster.run_until(3_000, |cluster| !cluster.transfers.is_empty());
     cluster.send_request(3, &old).unwrap();
-    // The timeout is 500 ms.
-    cluster.run(900);
-    let suspects = |cluster: &Cluster| cluster.count_sent(|from, _, message| from == 3 && message.name() == "suspect");
+    // The patience is 1 s.
+    cluster.run(1_400);
+    let suspects = |cluster: &Cluster| cluster.count_sent(|from, _, message| from == 3 && is_suspicion(message));
     assert_eq!(suspects(&cluster), 0, "{}", cluster.describe());
     // It does not suspect while the others make progress either.
     for number in 0..30 {
@@ -85,7 +86,7 @@ fn behind() -> Cluster {
 }
 
 fn fall_behind(cluster: &mut Cluster, primary: u32) {
-    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message.name(), "status" | "heartbeat"));
+    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message.name(), "status" | "pace"));
     for number in 0..4 {
         cluster.submit(primary, &format!("{number}")).unwrap();
         cluster.run(10);
@@ -97,9 +98,9 @@ fn fall_behind(cluster: &mut Cluster, primary: u32) {
 fn r10_a_lagging_replica_catches_up_before_it_suspects() {
     let mut cluster = behind();
     cluster.submit(3, "b").unwrap();
-    cluster.run(800);
+    cluster.run(1_300);
     assert_eq!((cluster.requests_executed(1), cluster.replica(3).progress().suspicion), (5, None), "{}", cluster.describe());
-    cluster.run(20_000);
+    cluster.run(4_000);
     assert_eq!(cluster.replica(3).progress().suspicion, None, "it is still behind");
 }
 
@@ -107,11 +108,11 @@ fn r10_a_lagging_replica_catches_up_before_it_suspects() {
 #[test]
 fn r10_a_replica_below_its_low_watermark_catches_up_before_it_suspects() {
     let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message.name(), "stable" | "status" | "heartbeat"));
+    cluster.drop_messages(|_, to, message| to == 3 && !matches!(message.name(), "stable" | "status" | "pace"));
     cluster.submit_batches(10);
     cluster.run_until(1_000, |cluster| cluster.replica(3).low_watermark() == SequenceNumber(8));
     cluster.submit(3, "b").unwrap();
-    cluster.run(600);
+    cluster.run(1_100);
     assert_eq!((cluster.requests_executed(3), cluster.replica(3).progress().suspicion), (0, None), "{}", cluster.describe());
 }
 
@@ -121,21 +122,22 @@ fn r10_a_lagging_replica_suspects_a_dead_primary_in_time() {
     // No request is pending: only the primary's heartbeats are missing.
     cluster.crash(0);
     cluster.run(510);
-    assert!(cluster.replica(3).progress().suspicion.is_some(), "{}", cluster.describe());
+    assert_eq!(cluster.departures(3), [(1, Reason::NoHeartbeat)]);
 }
 
 /// A cluster in which replicas 1 and 2 cannot hear the primary and start a view change. Replica 3 hears the primary, and misses
-/// the SUSPECT messages from `lost_suspects` and the VIEW-CHANGE messages from `lost_view_changes`.
-fn left_behind(lost_suspects: &'static [u32], lost_view_changes: &'static [u32]) -> Cluster {
+/// the wishes of `lost_wishes` and the VIEW-CHANGE messages from `lost_view_changes`.
+fn left_behind(lost_wishes: &'static [u32], lost_view_changes: &'static [u32]) -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.cut.extend([(0, 1), (0, 2)]);
     cluster.filter = Box::new(move |from, to, message| match &message {
-        Message::Suspect { .. } if to == 3 && lost_suspects.contains(&from) => vec![],
+        Message::Pace(Pace { wish: Some(_), .. }) if to == 3 && lost_wishes.contains(&from) => vec![],
         Message::ViewChange(_) if to == 3 && lost_view_changes.contains(&from) => vec![],
         _ => vec![message],
     });
-    cluster.run_until(1_000, |cluster| [1, 2].iter().all(|id| cluster.replica(*id).view() == View(1)));
-    cluster.run(5);
+    cluster.run_until(1_000, |cluster| cluster.replica(0).view() == View(1));
+    cluster.cut.clear();
+    cluster.run(300);
     cluster
 }
 
@@ -156,14 +158,14 @@ fn r10_a_primary_without_votes_does_not_suspect_itself() {
     cluster.submit(0, "a").unwrap();
     cluster.run(2_000);
     assert_eq!((cluster.requests_executed(0), cluster.replica(0).progress().suspicion), (0, None));
-    assert!(!cluster.sent.iter().any(|(from, _, message)| *from == 0 && matches!(message, Message::Suspect { .. })));
+    assert_eq!(cluster.count_sent(|from, _, message| from == 0 && is_suspicion(message)), 0);
 }
 
 #[test]
 fn r10_a_suspicion_is_repeated_while_it_lasts_and_withdrawn_when_it_ends() {
     let mut cluster = Cluster::new(4);
     cluster.cut.insert((0, 3));
-    let suspicions = |cluster: &Cluster| cluster.count_sent(|from, to, message| (from, to, message.name()) == (3, 1, "suspect"));
+    let suspicions = |cluster: &Cluster| cluster.count_sent(|from, to, message| (from, to) == (3, 1) && is_suspicion(message));
     cluster.run_until(1_000, |cluster| suspicions(cluster) == 1);
     cluster.run_until(300, |cluster| suspicions(cluster) == 2);
     cluster.run_until(300, |cluster| suspicions(cluster) == 3);
@@ -172,18 +174,6 @@ fn r10_a_suspicion_is_repeated_while_it_lasts_and_withdrawn_when_it_ends() {
     cluster.run(500);
     assert_eq!((suspicions(&cluster), cluster.replica(3).progress().suspicion), (3, None));
     assert_eq!(cluster.views(), [0, 0, 0, 0]);
-}
-
-#[test]
-fn r10_a_replica_joins_the_lowest_view_of_a_weak_quorum() {
-    let mut cluster = Cluster::new(7);
-    cluster.isolate(6, true);
-    for (from, view) in [(1, 9), (2, 3), (3, 5)] {
-        let change = signed::view_change(&cluster, view, vec![], from);
-        cluster.inject(from, 6, Message::ViewChange(change));
-        cluster.run(2);
-    }
-    assert_eq!(cluster.replica(6).view(), View(3), "three of seven, so one of them is correct");
 }
 
 #[test]
@@ -206,7 +196,7 @@ fn r10_a_replica_sends_no_commit_in_a_view_that_it_has_left() {
     cluster.run(2);
     cluster.inject(0, 3, proposal);
     for from in [1, 2] {
-        cluster.inject(from, 3, Message::Suspect { view: View(0) });
+        cluster.inject(from, 3, wish(1));
     }
     cluster.run(5);
     assert_eq!((cluster.replica(3).view(), cluster.replica(3).is_active()), (View(1), false));
@@ -226,7 +216,7 @@ fn r10_a_replica_accepts_no_proposal_in_a_view_that_it_has_left() {
         cluster.inject(0, 3, Message::PrePrepare { header, body: batch.bytes().clone() });
         cluster.run(2);
         for from in [1, 2].into_iter().filter(|_| leaves) {
-            cluster.inject(from, 3, Message::Suspect { view: View(0) });
+            cluster.inject(from, 3, wish(1));
         }
         cluster.run(50);
         assert_eq!(cluster.replica(3).view(), View(u64::from(leaves)));
@@ -256,7 +246,8 @@ fn r03_a_proposal_from_the_far_future_delays_no_other() {
 
 #[test]
 fn r03_a_primary_whose_clock_was_corrected_can_lead_a_later_view() {
-    let mut cluster = Cluster::new(4);
+    // In this version its first view does not get it skipped.
+    let mut cluster = Cluster::new(4).with_protocol_version(2);
     let hour = 3_600_000_000;
     cluster.nodes[0].wall_offset = hour;
     cluster.submit_to_all("far");
@@ -295,21 +286,14 @@ fn r10_evidence_against_the_primary_still_causes_suspicion_after_a_restart() {
     cluster.sent.clear();
     cluster.restart(3);
     cluster.run(50);
-    let suspects = |(from, _, message): &(u32, u32, Message)| *from == 3 && *message == Message::Suspect { view: View(0) };
+    let suspects = |(from, _, message): &(u32, u32, Message)| *from == 3 && is_suspicion(message);
     assert!(cluster.sent.iter().any(suspects), "{}", cluster.describe());
-}
-
-/// Gives all replicas evidence against the primary of `view`.
-fn convict(cluster: &mut Cluster, view: u64) {
-    let [first, second] = [signed::other_digest(), NULL_DIGEST].map(|digest| signed::header(cluster, view, signed::ONE, digest));
-    cluster.inject(2, 3, Message::Evidence(Evidence::PrePrepares(first, second)));
-    cluster.run(20);
 }
 
 #[test]
 fn r10_a_proven_liar_is_replaced_at_once_in_each_of_its_views() {
     let mut cluster = Cluster::new(4);
-    convict(&mut cluster, 400);
+    cluster.convict(400);
     assert!(cluster.entered(0..4, 1), "{}", cluster.describe());
     for primary in 1..4 {
         cluster.hand_over(primary);
@@ -322,7 +306,7 @@ fn r10_a_proven_liar_is_replaced_at_once_in_each_of_its_views() {
 #[test]
 fn r10_with_more_than_f_proven_liars_a_lie_counts_only_in_its_view_even_if_the_evidence_store_is_full() {
     let mut cluster = Cluster::new(4);
-    [5, 4, 8, 12, 16].into_iter().for_each(|view| convict(&mut cluster, view));
+    [5, 4, 8, 12, 16].into_iter().for_each(|view| cluster.convict(view));
     assert_eq!((cluster.replica(1).evidence().len(), cluster.views()), (5, vec![0; 4]));
     for to in 1..4 {
         let (_, message) = signed::proposal(&mut cluster, 0, &format!("to {to}"));
@@ -335,7 +319,7 @@ fn r10_with_more_than_f_proven_liars_a_lie_counts_only_in_its_view_even_if_the_e
 #[test]
 fn r10_a_primary_that_dies_right_after_its_new_view_is_left_without_requests() {
     let mut cluster = Cluster::new(4);
-    cluster.drop_messages(|from, _, message| from == 1 && matches!(message, Message::Heartbeat { .. }));
+    cluster.drop_messages(|from, _, message| from == 1 && matches!(message, Message::Pace(Pace { wish: None, .. })));
     cluster.crash(0);
     cluster.run_until(5_000, |cluster| cluster.views().iter().all(|view| *view >= 2));
 }
@@ -360,7 +344,7 @@ fn r02_backups_get_a_clients_requests_one_at_a_time_and_none_can_be_censored() {
     assert_eq!((relayed(&cluster, 0), relayed(&cluster, 3)), (vec![1, 2], vec![1]));
     cluster.run(50);
     assert_eq!(relayed(&cluster, 3), [1, 2, 3]);
-    cluster.run(700);
+    cluster.run(1_000);
     assert!(cluster.all_executed(3), "{}", cluster.describe());
     assert_eq!(cluster.views(), [1; 4]);
 }

@@ -1,5 +1,6 @@
 //! Tests of view changes away from dead, unreachable and Byzantine primaries (R10-R13, R17).
 
+use crate::cluster::pace::wish;
 use crate::cluster::{Cluster, signed};
 use pbft_message::*;
 use pbft_protocol::agreement::*;
@@ -20,11 +21,11 @@ fn censor(favoured: u64) {
         |_, to, message| matches!(message, Message::Request(request) if to == 0 && request.operations.each().eq([b"censored"])),
     );
     (1..4).for_each(|id| cluster.send_request(id, &victim).unwrap());
-    for number in 0..12 {
+    for number in 0..21 {
         cluster.submit_as(favoured, [0, 3], &format!("{number}"));
         cluster.run(50);
     }
-    assert!(cluster.views().iter().all(|view| *view >= 1), "within the timeout: {}", cluster.describe());
+    assert!(cluster.views().iter().all(|view| *view >= 1), "within the patience: {}", cluster.describe());
     cluster.run(1_500);
     assert!(cluster.nodes[1].executor.requests.iter().any(|(client, _)| *client == victim.client), "{}", cluster.describe());
     assert!(cluster.views().iter().all(|view| *view >= 1));
@@ -33,8 +34,8 @@ fn censor(favoured: u64) {
 #[test]
 fn r02_a_replica_alone_in_a_view_that_it_would_lead_relays_requests() {
     let mut cluster = Cluster::new(5);
-    for from in [0, 3] {
-        cluster.inject(from, 2, Message::ViewChange(signed::view_change(&cluster, 2, vec![], from)));
+    for from in [0, 3, 4] {
+        cluster.inject(from, 2, wish(2));
     }
     cluster.run_until(500, |cluster| cluster.replica(2).view() == View(2) && !cluster.replica(2).is_active());
     // The first relay is lost.
@@ -54,15 +55,17 @@ fn r02_a_replica_alone_in_a_view_that_it_would_lead_relays_requests() {
 }
 
 #[test]
-fn r10_replicas_follow_one_that_has_moved_on_to_a_higher_view() {
+fn r10_no_replica_moves_on_alone_from_a_view_that_it_could_not_enter() {
     let mut cluster = Cluster::new(4);
     cluster.crash(0);
-    // Replica 3 sees a quorum for view 1, times out and moves on. Replicas 1 and 2 cannot reach each other until then.
+    // Only replica 3 sees a quorum for view 1.
     cluster.cut.extend([(1, 2), (2, 1)]);
     cluster.submit_to_all("a");
-    cluster.run_until(5_000, |cluster| cluster.views() == [1, 1, 2]);
+    cluster.run(5_000);
+    assert_eq!(cluster.views(), [0, 0, 1]);
     cluster.cut.clear();
-    cluster.run_until(5_000, |cluster| cluster.all_executed(1));
+    cluster.run_until(250, |cluster| cluster.all_executed(1));
+    assert_eq!(cluster.views(), [1; 3]);
 }
 
 #[test]
@@ -220,9 +223,8 @@ fn r10_a_primary_with_evidence_against_it_is_suspected_as_soon_as_its_view_start
     cluster.run(20);
     assert_eq!(cluster.evidence(3), [(1, EvidenceKind::TwoPrePrepares)]);
     cluster.cut.clear();
-    let suspects = |cluster: &Cluster| {
-        cluster.count_sent(|from, _, message| from == 3 && matches!(message, Message::Suspect { view: View(1) }))
-    };
+    let is_wish = |message: &Message| matches!(message, Message::Pace(Pace { wish: Some(View(2)), suspects: true, .. }));
+    let suspects = |cluster: &Cluster| cluster.count_sent(|from, _, message| from == 3 && is_wish(message));
     cluster.crash(0);
     cluster.run_until(3_000, |cluster| cluster.entered([3], 1));
     cluster.run(5);
@@ -268,7 +270,7 @@ fn r10_a_view_that_never_commits_its_reproposals_is_left() {
     cluster.hand_over(0);
     cluster.run_until(300, |cluster| cluster.entered(0..4, 1));
     assert_eq!((cluster.replica(1).executed(), cluster.replica(1).progress().watched_since), (SequenceNumber(1), None));
-    cluster.run_until(1_000, |cluster| cluster.views() == [2, 2, 2, 2]);
+    assert_eq!(cluster.millis_until(7_000, |cluster| cluster.views() == [2; 4]) / 100, 59, "it lasts for six patiences");
 }
 
 #[test]
@@ -299,16 +301,20 @@ fn r13_a_view_that_reproposes_committed_batches_is_not_left() {
 }
 
 #[test]
-fn r10_a_view_without_reproposals_cancels_the_previous_views_timer() {
-    let mut cluster = Cluster::new(4);
+fn r10_a_view_without_reproposals_does_not_await_those_of_the_previous_view() {
+    let mut cluster = Cluster::new(4).with_protocol_version(2);
+    (0..3).for_each(|id| cluster.crash(id));
     let prepared = signed::prepared(&cluster, 0, signed::other_digest(), &[1, 2]);
-    let mut enter = |view: u64, prepared: Vec<PreparedCertificate>| {
+    let mut suspicion_in = |view: u64, prepared: Vec<PreparedCertificate>| {
         let changes = (0..3).map(|from| signed::view_change(&cluster, view, prepared.clone(), from)).collect();
         let new_view = signed::new_view(&cluster, view, changes);
-        cluster.inject(new_view.replica.0, 3, Message::NewView(new_view));
-        cluster.run_until(10, |cluster| cluster.replica(3).view() == View(view));
-        cluster.replica(3).timers().any(|(timer, _)| timer == Timer::Request)
+        let primary = new_view.replica.0;
+        cluster.inject(primary, 3, Message::NewView(new_view));
+        for counter in 0..70 {
+            cluster.inject(primary, 3, Message::Heartbeat { view: View(view), counter });
+            cluster.run(100);
+        }
+        cluster.replica(3).progress().suspicion
     };
-    assert!(enter(1, vec![prepared]));
-    assert!(!enter(2, vec![]));
+    assert_eq!([suspicion_in(1, vec![prepared]), suspicion_in(2, vec![])], [Some(Reason::SlowPrimary), None]);
 }

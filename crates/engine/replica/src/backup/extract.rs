@@ -1,6 +1,7 @@
 //! Extracts a backup from a replica's data directory, without modifying it.
 
 use super::contents::BackupContents;
+use super::epoch_end::{is_last_state, possible_end};
 use super::{BackupError, broken_chain, read_records};
 use crate::commit_log::CommitLog;
 use crate::committed_batch::CommittedBatch;
@@ -76,8 +77,9 @@ impl Backup {
 
     /// Takes the newest intact snapshot and all committed batches after it, without executing them, and so without the service.
     ///
-    /// It reaches as far as [`extract`](Self::extract), from an older state. A backup's batches are of one epoch, so this fails with
-    /// [`BackupError::NeedsReplay`] if the snapshot is of an earlier one, or if a successor has none.
+    /// It starts from an older state than [`extract`](Self::extract), and stops where a change may have ended the epoch. A backup's
+    /// batches are of one epoch, so this fails with [`BackupError::NeedsReplay`] if the snapshot is of an earlier one, or if a
+    /// successor has none.
     pub fn copy<D: Disk>((journal_disk, snapshot_disk): (D, D), authenticator: &Authenticator) -> Result<Self, BackupError> {
         let (journal, records) = read_records(journal_disk)?;
         let mut chain = extend_chain(authenticator.chain(), &records).map_err(|_| broken_chain())?;
@@ -96,8 +98,12 @@ impl Backup {
         let authenticator = &authenticator.with_chain(chain.clone());
         let mut log = CommitLog::new(records_in(&records, chain.epoch()), authenticator);
         let newest_commit = chain.start().max(newest_in(&log));
-        while let Some(batch) = log.take_batch(contents.last_sequence().next(), authenticator) {
+        let has_ended = saved.as_ref().is_some_and(|saved| is_last_state(saved.state(), chain.head()));
+        while !has_ended && let Some(batch) = log.take_batch(contents.last_sequence().next(), authenticator) {
             contents.batches.push(batch);
+        }
+        if let Some(end) = possible_end(&contents.batches, log.highest_stable(authenticator), chain.head()) {
+            contents.batches.retain(|batch| batch.certificate.sequence <= end);
         }
         if saved.is_none() && contents.batches.is_empty() {
             return Err(BackupError::NothingStable);

@@ -4,7 +4,7 @@ use super::initial_state::state_root;
 use super::votes::SalvagedVotes;
 use super::witness::{Doubt, Witness, cross_check};
 use crate::backup::{BackupError, InvalidBackup, broken_chain, read_backup, read_records};
-use crate::commit_log::CommitLog;
+use crate::commit_log::{CommitLog, without_withdrawn};
 use crate::epoch_log::{EpochCursor, extend_chain, hand_off_in};
 use crate::needed_snapshot::NeededSnapshot;
 use crate::replay::{ReplayError, replay_batch, sole_certificate};
@@ -149,7 +149,9 @@ impl Salvage {
 
     fn add_records(&mut self, records: Vec<Record>) {
         let mut cursor = EpochCursor::default();
-        records.into_iter().for_each(|record| self.records.entry(cursor.advance(&record)).or_default().push(record));
+        for record in without_withdrawn(records) {
+            self.records.entry(cursor.advance(&record)).or_default().push(record);
+        }
     }
 
     fn add_snapshot(&mut self, snapshot: StoredSnapshot) -> Result<(), BackupError> {

@@ -52,7 +52,7 @@ pub fn genesis() -> Arc<Genesis> {
     Arc::new(genesis)
 }
 
-fn identity() -> Identity {
+pub fn identity() -> Identity {
     Identity { cluster: genesis().cluster_id(), owner: key(0).public() }
 }
 

@@ -45,6 +45,12 @@ fn certifying(salt: u8) -> MemoryDisk {
     journal_with([Record::Stable(stable(salt))])
 }
 
+/// The checkpoint of replica `id`, whose service has this salt.
+fn checkpoint(id: u8, salt: u8) -> Record {
+    let vote = Checkpoint { sequence: CHECKPOINT, digest: executed(salt).1, replica: ReplicaId(id.into()) };
+    Record::Checkpoint(authenticator().signer(vote.replica, key(id)).sign(vote).into_inner())
+}
+
 fn back_up(journal: &MemoryDisk, salt: u8) -> Result<SnapshotReader<MemoryDisk>, BackupError> {
     let mut disk = MemoryDisk::default();
     Backup::extract((journal.clone(), journal.clone()), Salted(salt), &authenticator())?.write(&mut disk, "backup")?;
@@ -92,13 +98,29 @@ fn r09_a_forged_certificate_neither_stops_a_replay_nor_hides_the_valid_one() {
 
 #[test]
 fn r09_the_checkpoints_of_f_plus_one_replicas_count_without_a_certificate() {
-    let signed = |id: u8| {
-        let vote = Checkpoint { sequence: CHECKPOINT, digest: executed(THEIRS).1, replica: ReplicaId(id.into()) };
-        journal_with([Record::Checkpoint(authenticator().signer(vote.replica, key(id)).sign(vote).into_inner())])
-    };
+    let signed = |id| journal_with([checkpoint(id, THEIRS)]);
     assert_eq!(salvage(&[signed(1), signed(2)], vec![], THEIRS).unwrap(), 5);
     assert!(differs(salvage(&[signed(1), signed(2)], vec![], OTHER)));
     assert_eq!(salvage(&[signed(1), signed(1)], vec![], OTHER).unwrap(), 5, "one liar cannot block a recovery");
+}
+
+#[test]
+fn r09_a_recovery_ignores_withdrawn_checkpoints_and_counts_those_signed_since() {
+    let withdrawn = |id| journal_with([checkpoint(id, OTHER), Record::Withdrawn(CHECKPOINT)]);
+    assert_eq!(salvage(&[withdrawn(1), withdrawn(2)], vec![], THEIRS).unwrap(), 5);
+
+    let corrected = |id| journal_with([checkpoint(id, OTHER), Record::Withdrawn(CHECKPOINT), checkpoint(id, THEIRS)]);
+    assert_eq!(salvage(&[corrected(1), corrected(2)], vec![], THEIRS).unwrap(), 5);
+    assert!(differs(salvage(&[corrected(1), corrected(2)], vec![], OTHER)), "the faulty service is refused");
+}
+
+#[test]
+fn r09_a_withdrawal_covers_neither_later_checkpoints_nor_those_of_other_journals() {
+    let above = |id| journal_with([checkpoint(id, THEIRS), Record::Withdrawn(SequenceNumber(3))]);
+    assert!(differs(salvage(&[above(1), above(2)], vec![], OTHER)));
+
+    let signed = |id| journal_with([checkpoint(id, THEIRS)]);
+    assert!(differs(salvage(&[signed(1), signed(2), journal_with([Record::Withdrawn(CHECKPOINT)])], vec![], OTHER)));
 }
 
 #[test]

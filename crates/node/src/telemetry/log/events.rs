@@ -19,6 +19,14 @@ impl EventLog {
         Self { status, meters, refusals }
     }
 
+    /// Counts a step of rotation apart from the view changes, on which operators set alerts.
+    pub fn log_rotation(&self, event: &Event) {
+        if let Event::ViewEntered { view, primary } = event {
+            self.meters.rotations.inc();
+            tracing::debug!(event = "rotation", view = view.0, primary = primary.0, "the next primary takes its turn");
+        }
+    }
+
     /// Logs an event and updates its counter.
     pub fn log(&self, event: &Event) {
         let meters = &self.meters;
@@ -61,9 +69,6 @@ impl EventLog {
                     view = in_view,
                     "a certified state has taken the place of the diverged one"
                 );
-            }
-            Event::PeerStranded { peer, view } => {
-                tracing::warn!(event = "peer_stranded", %peer, view = view.0, "a replica waits alone in the next view: moving up to it");
             }
             Event::EpochEntered(chain) => {
                 let (epoch, replicas) = (chain.epoch().0, chain.head().amended().replica_count());

@@ -15,7 +15,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     readiness(inspector, writer, &status)?;
     let details = inspector.readers.status.details().clone();
     if let Some(details) = details {
-        view(inspector, writer, &details)?;
+        view(inspector, writer, &status, &details)?;
         sequence_numbers(writer, &details)?;
         requests(inspector, writer, &details)?;
         fast_path(inspector, writer, &details)?;
@@ -38,13 +38,14 @@ fn readiness(inspector: &Inspector, writer: &mut Writer<'_>, status: &ReplicaSta
     writer.gauges("pbft_silent", "1 for the reason why the replica does not vote.", non_voting_reasons)
 }
 
-fn view(inspector: &Inspector, writer: &mut Writer<'_>, details: &StatusDetails) -> Result {
+fn view(inspector: &Inspector, writer: &mut Writer<'_>, status: &ReplicaStatus, details: &StatusDetails) -> Result {
     let progress = &details.progress;
-    writer.gauge("pbft_view", "The view that the replica is in or is changing to.", progress.view.0)?;
-    writer.flag("pbft_view_active", "Whether the replica has entered the view.", progress.active)?;
-    let primary = progress.active && progress.primary == inspector.replica();
+    writer.gauge("pbft_view", "The view that the replica is in or is changing to.", status.view.0)?;
+    writer.flag("pbft_view_active", "Whether the replica has entered the view, or is rotating to it.", status.appears_active())?;
+    let primary = status.appears_active() && inspector.members().primary(status.view) == inspector.replica();
     writer.flag("pbft_is_primary", "Whether the replica is the primary of the view that it has entered.", primary)?;
-    let reasons = Reason::ALL.map(|reason| (vec![("reason", reason.name())], u32::from(progress.suspicion == Some(reason))));
+    let faults = Reason::ALL.into_iter().filter(|reason| !reason.is_rotation());
+    let reasons = faults.map(|reason| (vec![("reason", reason.name())], u32::from(progress.suspicion == Some(reason))));
     writer.gauges("pbft_suspects_primary", "1 for the reason why the replica suspects its primary.", reasons)?;
     let timeout = progress.timeout.as_secs_f64();
     writer.gauge("pbft_view_timeout_seconds", "Current timeout for the primary; local delays and view changes raise it.", timeout)

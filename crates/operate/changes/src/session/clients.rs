@@ -1,4 +1,4 @@
-//! Adds, names, revokes and lists clients, and rotates their keys. One operator suffices for these (R8).
+//! Adds, names, revokes and lists clients. One operator suffices for these (R8).
 
 use super::context::Session;
 use super::submit::submit_action;
@@ -26,7 +26,12 @@ impl FromStr for ClientSelector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.parse().map(Self::Key).or_else(|error| parse_client_name(text).map(Self::Name).map_err(|_| error))
+        let not_a_key = match text.parse() {
+            Ok(key) => return Ok(Self::Key(key)),
+            Err(error) => error,
+        };
+        let Ok(name) = parse_client_name(text) else { return Err(not_a_key) };
+        Ok(Self::Name(name))
     }
 }
 
@@ -103,19 +108,6 @@ impl Session {
         }
     }
 
-    /// Gives a client a new transport key. Returns whether it had that key already.
-    ///
-    /// An operator that rotates its own key is disconnected, and may get an error although the rotation took effect.
-    pub async fn rotate_client(&self, entry: &ClientEntry) -> Result<bool, ClusterError> {
-        match self.manage(&MembershipOperation::Rotate { client: entry.clone() }).await {
-            Err(error @ ClusterError::Change(Error::Membership(MembershipError::KeyInUse(_)))) => {
-                let key = self.look_up(entry.signing_key).await.and_then(|known| known.status.transport_key());
-                if key == Some(entry.transport_key) { Ok(true) } else { Err(error) }
-            }
-            rotated => rotated.map(|_| false),
-        }
-    }
-
     /// All clients and operators, suspended and revoked ones included.
     pub async fn clients(&self) -> Result<Vec<ListedClient>, ClusterError> {
         let mut clients = self.named_clients().await?;
@@ -145,7 +137,7 @@ impl Session {
         Ok(found.client)
     }
 
-    async fn look_up(&self, client: ClientId) -> Option<ListedClient> {
+    pub(super) async fn look_up(&self, client: ClientId) -> Option<ListedClient> {
         self.named_clients().await.ok()?.into_iter().find(|listed| listed.client == client)
     }
 
@@ -191,7 +183,7 @@ impl Session {
     }
 
     /// Submits a membership operation and waits for its result.
-    async fn manage(&self, operation: &MembershipOperation) -> Result<MembershipResult, ClusterError> {
+    pub(super) async fn manage(&self, operation: &MembershipOperation) -> Result<MembershipResult, ClusterError> {
         self.check_operator().await?;
         let accepted = self.client.request(vec![operation.encode()]).await?;
         let result = accepted.results.first().and_then(|result| MembershipResult::decode(result).ok());

@@ -11,6 +11,7 @@ pub mod pending;
 mod policy;
 mod post;
 mod respond;
+pub mod rotation;
 pub mod secret_reuse;
 pub mod submit;
 mod suspend;

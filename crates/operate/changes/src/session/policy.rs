@@ -5,14 +5,13 @@ use super::context::{Route, Session};
 use super::current_policy::{CurrentPolicy, PolicyRequest};
 use super::outcome::{Outcome, State};
 use super::secret_reuse::past_seals;
-use super::submit::is_unconfirmed;
 use crate::error::{ClusterError, Error};
 use crate::explain::describe::Description;
 use crate::explain::policy_text::{edit_text, edits_of};
 use crate::explain::signers::Signers;
 use crate::proposal::file::operators_of;
 use crate::proposal::format::Proposal;
-use pbft_client::{Client, ClientError};
+use pbft_client::ClientErrorKind;
 use pbft_crypto::Digest;
 use pbft_kv::SEALING_DELAY;
 use pbft_message::{Approval, PolicyChange, PolicyRefusal, PostedChange};
@@ -67,7 +66,7 @@ impl Session {
             result
         };
         match approve.await {
-            Err(error) if is_refusal(&error, &self.client) => self.registered(change.digest()).await.ok_or(error),
+            Err(error) => unless_registered(error, self.client.is_locked_out(), self.registered(change.digest())).await,
             result => result,
         }
     }
@@ -143,16 +142,57 @@ async fn wait_for_seals(edits: &[PolicyEdit]) {
     }
 }
 
-/// Whether the replicas answer but refuse, which they also do if the change has just taken effect.
-fn is_refusal(error: &ClusterError, client: &Client) -> bool {
-    match error {
+/// The result of a failed approval. The replicas also refuse a change that has just taken effect, so the register decides then.
+async fn unless_registered(
+    error: ClusterError,
+    is_locked_out: bool,
+    registered: impl Future<Output = Option<Outcome>>,
+) -> Result<Outcome, ClusterError> {
+    let is_refusal = match &error {
         ClusterError::Change(error) => error.codes().0 == ExitCode::Refused,
-        ClusterError::Client(error @ ClientError::NoQuorum { .. }) => !is_unconfirmed(error, client),
-        ClusterError::Client(error) => matches!(
-            error,
-            ClientError::Refused(_) | ClientError::ResultGone(_) | ClientError::AlreadyInFlight(_) | ClientError::NoTimestampLeft
-        ),
+        ClusterError::Client(error) => matches!(error.kind(is_locked_out), ClientErrorKind::Refused | ClientErrorKind::LockedOut),
         ClusterError::Store(_) => true,
         _ => false,
+    };
+    if is_refusal { registered.await.ok_or(error) } else { Err(error) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::session::outcome::Version;
+    use pbft_client::ClientError;
+    use pbft_message::Timestamp;
+    use std::future::ready;
+
+    fn no_quorum(timestamp: Option<Timestamp>) -> ClientError {
+        ClientError::NoQuorum { timestamp, connected: 0, quorum: 3, refused: 4 }
+    }
+
+    fn done() -> Outcome {
+        let description = Description { effects: Vec::new(), warnings: Vec::new() };
+        Outcome { state: State::AlreadyDone, version: Version::Revision(2), signatures_required: 1, description, made: None }
+    }
+
+    #[tokio::test]
+    async fn r28_the_register_decides_after_a_refused_approval() {
+        let refusals =
+            [(ClientError::AlreadyInFlight(Timestamp(7)), false), (ClientError::NoTimestampLeft, false), (no_quorum(None), true)];
+        for (error, is_locked_out) in refusals {
+            let outcome = unless_registered(error.into(), is_locked_out, ready(Some(done()))).await;
+            assert_eq!(outcome.unwrap(), done());
+        }
+        let unregistered = unless_registered(ClientError::NoTimestampLeft.into(), false, ready(None)).await;
+        assert!(matches!(unregistered, Err(ClusterError::Client(ClientError::NoTimestampLeft))));
+    }
+
+    #[tokio::test]
+    async fn r28_the_register_is_not_asked_when_answers_are_missing() {
+        let failures = [(no_quorum(None), false), (no_quorum(Some(Timestamp(7))), true), (ClientError::NoAgreement, false)];
+        for (error, is_locked_out) in failures {
+            let message = error.to_string();
+            let outcome = unless_registered(error.into(), is_locked_out, ready(Some(done()))).await;
+            assert_eq!(outcome.unwrap_err().to_string(), message);
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::amend::repeat::newest_change;
 use crate::error::{ClusterError, Error};
-use pbft_client::{Client, ClientError};
+use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Signature, SignedDigest, verify};
 use pbft_diagnosis::doctor::observation::name_replicas;
 use pbft_diagnosis::voters::able_voters;
@@ -40,7 +40,9 @@ pub async fn submit_change(
     let change = signed.change.clone();
     let error = match attempt_change(client, signed, force, time, &progress).await {
         Ok(()) => return Ok(MadeBy::ThisAttempt),
-        Err(ClusterError::Client(error)) if is_unconfirmed(&error, client) => ClusterError::Unconfirmed(error),
+        Err(ClusterError::Client(error)) if error.kind(client.is_locked_out()) == ClientErrorKind::Unconfirmed => {
+            ClusterError::Unconfirmed(error)
+        }
         Err(error) => error,
     };
     // The change that came first may be this very one. Only its hand-off can tell.
@@ -51,14 +53,6 @@ pub async fn submit_change(
     let next = Epoch(change.epoch.0.saturating_add(1));
     let chain = client.wait_for_epoch(next, if is_overtaken { time } else { Duration::ZERO }).await;
     judge_attempt(error, chain.map(|chain| newest_change(&chain, |made| *made == change).is_some()))
-}
-
-/// Whether a request has failed for lack of answers, so that repeating it can help.
-pub(super) fn is_unconfirmed(error: &ClientError, client: &Client) -> bool {
-    match error {
-        ClientError::NoQuorum { timestamp, .. } => timestamp.is_some() || !client.is_locked_out(),
-        _ => matches!(error, ClientError::NotSent | ClientError::OutcomeUnknown { .. } | ClientError::NoAgreement),
-    }
 }
 
 /// Whether an attempt failed because a change was ordered before it.
@@ -215,6 +209,7 @@ async fn order(client: &Client, action: ClusterAction, ready: SignatureList, tim
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_client::ClientError;
     use pbft_diagnosis::doctor::fixture::healthy;
 
     #[test]

@@ -119,7 +119,7 @@ fn waiting_for(observed: &Observation, report: &ReplicaReport) -> Option<String>
             format!("the checkpoint at {sequence} has {received} of {quorum} CHECKPOINTs that match")
         }
     };
-    let decisive = ["new_view", "request", "primary_alive", "reproposed", "catch_up", "resend"];
+    let decisive = ["pace", "resend"];
     let timer = decisive.iter().find_map(|name| report.condition.timers.iter().find(|(timer, _)| timer == name));
     let timer = timer.map(|(name, left)| format!("; the timer {name} expires in {}", format_seconds(*left)));
     Some(missing + &timer.unwrap_or_default())
@@ -134,7 +134,7 @@ mod tests {
         let report = observed.reports.get_mut(&ReplicaId(id)).unwrap();
         (report.view, report.active) = (View(view), false);
         report.condition.awaited = Some(awaited);
-        report.condition.timers = vec![("resend".to_owned(), 100), ("new_view".to_owned(), 1_250)];
+        report.condition.timers = vec![("resend".to_owned(), 100), ("pace".to_owned(), 1_250)];
     }
 
     #[test]
@@ -145,7 +145,7 @@ mod tests {
         let found = find(&stuck);
         assert_eq!(codes(&found), [("ViewChange", None)]);
         let expected = "replicas 0 and 2 cannot yet enter view 5, whose primary is replica 1 (does not answer): 2 of 3 \
-            VIEW-CHANGEs received; the timer new_view expires in 1.2 s";
+            VIEW-CHANGEs received; the timer pace expires in 1.2 s";
         assert_eq!(found[0].message, expected);
         let mut alone = healthy();
         wants(&mut alone, 3, 1, Awaited::ViewChanges(1));

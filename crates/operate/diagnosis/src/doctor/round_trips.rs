@@ -65,8 +65,8 @@ fn distant_primary(observed: &Observation) -> Option<Finding> {
         return None;
     }
     let message = format!(
-        "replica {primary} is the primary, and its round trip to a quorum takes {} ms, whereas other replicas need {} ms: every \
-         write is slower under it",
+        "replica {primary} is the primary now, and its round trip to a quorum takes {} ms, whereas other replicas need {} ms: every \
+         write is slower in its turns",
         own.as_millis(),
         near.as_millis()
     );

@@ -11,8 +11,9 @@ pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
 use crate::evidence::Proof;
 use crate::postings::Postings;
-use pbft_client::{Client, ClientError};
+use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Digest, PublicKey};
+use pbft_message::call::USED_BYTES_QUESTION;
 use pbft_message::{
     Address, BATCHES_QUESTION, BatchDigests, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId,
     ReplicaReport, codec,
@@ -133,8 +134,8 @@ impl Observer {
     /// Waits until a client is connected to a quorum.
     pub(crate) async fn wait_for_quorum(&self, time: Duration) -> Result<(), ObserverError> {
         let Source::Client(client) = &self.source else { return Ok(()) };
-        client.wait_for_quorum(time).await.map_err(|error| match error {
-            ClientError::NoQuorum { .. } if client.is_locked_out() => ObserverError::LockedOut(error),
+        client.wait_for_quorum(time).await.map_err(|error| match error.kind(client.is_locked_out()) {
+            ClientErrorKind::LockedOut => ObserverError::LockedOut(error),
             _ => ObserverError::NotConnected(error),
         })
     }
@@ -237,7 +238,7 @@ impl Observer {
         }
     }
 
-    /// Collects the replicas' claims of the key-value store's size, until a quorum has answered.
+    /// Collects the replicas' claims of the state's size, until a quorum has answered.
     pub(crate) async fn used_bytes(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         let client = match &self.source {
             Source::Client(client) => client,
@@ -250,14 +251,17 @@ impl Observer {
                     .collect();
             }
         };
-        let claims = self.ask_store::<Option<Usage>>(client, Query::Usage, time).await;
+        if self.members().service.program {
+            return self.ask_service(client, USED_BYTES_QUESTION.to_vec(), time).await;
+        }
+        let claims = self.ask_service::<Option<Usage>>(client, Query::Usage.encode(), time).await;
         claims.into_iter().filter_map(|(replica, usage)| Some((replica, usage?.bytes))).collect()
     }
 
     /// Collects the replicas' claims of the agreed time (R3), which only a client can ask the key-value store for.
     pub(crate) async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         match &self.source {
-            Source::Client(client) => self.ask_store(client, Query::AgreedTime, time).await,
+            Source::Client(client) => self.ask_service(client, Query::AgreedTime.encode(), time).await,
             Source::Replica(_) => BTreeMap::new(),
         }
     }
@@ -269,7 +273,7 @@ impl Observer {
             _ if self.chain().head().service_version() < ACCESS_STORE_VERSION => {
                 self.members().replica_ids().map(|id| (id, 1)).collect()
             }
-            Source::Client(client) => self.ask_store(client, Query::UnrestrictedAccounts, time).await,
+            Source::Client(client) => self.ask_service(client, Query::UnrestrictedAccounts.encode(), time).await,
             Source::Replica(_) => BTreeMap::new(),
         }
     }
@@ -277,7 +281,7 @@ impl Observer {
     /// Collects the replicas' lists of the accounts, which only a client can ask for.
     pub async fn accounts(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<AccountStatus>> {
         match &self.source {
-            Source::Client(client) if is_store(&self.members()) => self.ask_store(client, Query::Accounts, time).await,
+            Source::Client(client) if is_store(&self.members()) => self.ask_service(client, Query::Accounts.encode(), time).await,
             _ => BTreeMap::new(),
         }
     }
@@ -302,15 +306,15 @@ impl Observer {
     }
 
     /// The answers to a query, until a quorum has given one. Builds that do not know the query give none.
-    async fn ask_store<T: Serialize + DeserializeOwned>(
+    async fn ask_service<T: Serialize + DeserializeOwned>(
         &self,
         client: &Client,
-        query: Query,
+        question: Vec<u8>,
         time: Duration,
     ) -> BTreeMap<ReplicaId, T> {
         let mut claims = BTreeMap::new();
         let collect = async {
-            let Ok(mut answers) = client.query_service(query.encode()).await else { return };
+            let Ok(mut answers) = client.query_service(question).await else { return };
             let mut unable: usize = 0;
             while claims.len() < self.members().quorum() && unable < self.members().weak_quorum() {
                 let Some((replica, answer)) = answers.next_repeating().await else { return };

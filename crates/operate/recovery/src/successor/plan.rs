@@ -9,7 +9,8 @@ use pbft_ceremony::draft::write_finalised;
 use pbft_ceremony::profile::Profile;
 use pbft_changes::{Proposal, Subject, reset_settings, restored_access};
 use pbft_crypto::Digest;
-use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Succession};
+use pbft_files::{Limit, read_toml};
+use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Genesis, Succession};
 use pbft_protocol::service::Service;
 use pbft_replica::{Loss, Salvaged, write_initial_state};
 use pbft_storage::FileDisk;
@@ -130,9 +131,14 @@ fn check_keys_are_new(replica: &NewReplica, chain: &Chain) -> Result<(), Error> 
 }
 
 /// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.
+///
+/// A repeated call succeeds, but a file with other contents is never replaced.
 pub fn write_genesis(proposal: &Proposal, lost: &Chain, folder: &Path) -> Result<(PathBuf, Digest), Error> {
     let successor = proposal.approved_successor(lost.head())?;
     let file = folder.join("genesis.toml");
-    write_finalised(&file, successor)?;
+    let is_written = read_toml::<Genesis>(&file, Limit::GENESIS).is_ok_and(|written| written == *successor);
+    if !is_written {
+        write_finalised(&file, successor)?;
+    }
     Ok((file, successor.cluster_id()))
 }

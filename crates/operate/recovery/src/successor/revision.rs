@@ -7,10 +7,10 @@
 
 use super::plan::Recovered;
 use crate::error::Error;
+use pbft_diagnosis::postings::wall_clock;
 use pbft_protocol::service::Service;
 use pbft_services::kv::KeyValueStore;
 use std::any::Any;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The least jump if the clock cannot be trusted.
 const FALLBACK_MARGIN: u64 = 1_000_000_000;
@@ -37,7 +37,7 @@ pub fn raise_revision(recovered: &mut Recovered<Box<dyn Service>>, margin: Optio
     let service: &mut dyn Any = &mut **recovered.service_mut();
     let Some(store) = service.downcast_mut::<KeyValueStore>() else { return Ok(None) };
     let last = store.revision();
-    let Start { revision, warning } = choose(LostStore { revision: last, time }, margin, now())?;
+    let Start { revision, warning } = choose(LostStore { revision: last, time }, margin, wall_clock())?;
     store.skip_revisions(revision.saturating_sub(last));
     Ok(Some(RaisedRevision { last, first: revision, warning }))
 }
@@ -71,11 +71,6 @@ fn choose(lost: LostStore, margin: Option<u64>, now: u64) -> Result<Start, Error
         return Err(Error::RevisionTooHigh(lost.revision));
     }
     Ok(Start { revision, warning })
-}
-
-/// The wall clock in microseconds since 1970.
-fn now() -> u64 {
-    u64::try_from(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Sends calls to the cluster, and runs those with an idempotency key at most once.
 //!
 //! Replicas execute a client's timestamp at most once (R8). So a key is bound to a timestamp on disk before anything is sent, and
-//! every attempt with that key sends the same request.
+//! every attempt with that key sends the same request. The timestamp is reserved, so it cannot become too old while the disk syncs.
 
 use super::key_log::{Binding, KeyLog, KeyLogError, Progress};
 use super::request::{CallRequest, IdempotencyKey, encode_answer};
@@ -19,10 +19,6 @@ use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tonic::{Code, Status};
 
-/// Calls with a key take at most this fraction of the client's window, so that they do not make each other too old while
-/// their keys are written to disk. Other calls can still do that.
-const WINDOW_DIVISOR: usize = 4;
-
 /// The calls of all connections.
 pub struct Calls {
     client: Client,
@@ -30,6 +26,7 @@ pub struct Calls {
     log: Mutex<Option<KeyLog>>,
     /// The keys for which an attempt is in progress.
     claimed: watch::Sender<HashSet<Digest>>,
+    /// Bounds the attempts, which outlive their callers. More than the client's window could not be sent anyway.
     attempts: Arc<Semaphore>,
 }
 
@@ -48,7 +45,7 @@ impl Drop for Claim {
 impl Calls {
     pub fn new(client: Client) -> Arc<Self> {
         let window = client.chain().head().amended().parameters.requests_in_flight;
-        let attempts = Arc::new(Semaphore::new(window.div_ceil(WINDOW_DIVISOR)));
+        let attempts = Arc::new(Semaphore::new(window));
         Arc::new(Self { client, log: Mutex::default(), claimed: watch::Sender::default(), attempts })
     }
 
@@ -82,17 +79,16 @@ impl Calls {
             Some(Binding { progress: Progress::Answered(body), .. }) => return Ok(body.clone()),
             _ => {}
         }
-        // A timestamp that waits through an outage could become too old without ever being sent.
+        // During an outage, no key is bound and no attempt is left waiting.
         self.client.wait_for_quorum(self.client.timeout()).await.map_err(|error| call_status(&error))?;
         let permit = self.attempts.clone().acquire_owned().await.map_err(internal)?;
         // The attempt outlives a caller that gives up, so that a retry finds the answer after the replicas have forgotten it.
         let attempt = tokio::spawn(async move {
             let _permit = permit;
-            let binding = match known {
-                Some(binding) => binding,
-                None => claim.calls.bind(key, call).await?,
+            let answer = match known {
+                Some(binding) => claim.calls.send(key, binding, operation).await,
+                None => claim.calls.bind_and_send(key, call, operation).await,
             };
-            let answer = claim.calls.send(key, binding, operation).await;
             drop(claim);
             answer
         });
@@ -108,16 +104,18 @@ impl Calls {
         Claim { calls: self.clone(), key }
     }
 
-    async fn bind(self: &Arc<Self>, key: Digest, call: Digest) -> Result<Binding, Status> {
-        let timestamp = self.client.reserve_timestamp().await.map_err(|error| call_status(&error))?;
-        let binding = Binding { call, timestamp, progress: Progress::Bound };
+    async fn bind_and_send(self: &Arc<Self>, key: Digest, call: Digest, operation: Vec<u8>) -> Result<Vec<u8>, Status> {
+        let reservation = self.client.reserve_timestamp().await.map_err(|error| call_status(&error))?;
+        let binding = Binding { call, timestamp: reservation.timestamp(), progress: Progress::Bound };
         let record = binding.clone();
         let file = self.with_log(move |log| log.put(key, record)).await?;
         // The log is not locked meanwhile, so that concurrent calls share the disk's time.
         if let Err(error) = spawn_blocking(move || file.sync_data()).await.map_err(internal)? {
             return self.with_log(|_| Err(error.into())).await;
         }
-        Ok(binding)
+        let answer = self.send(key, binding, operation).await;
+        drop(reservation);
+        answer
     }
 
     async fn send(self: &Arc<Self>, key: Digest, binding: Binding, operation: Vec<u8>) -> Result<Vec<u8>, Status> {

@@ -5,10 +5,12 @@ use crate::api::{Api, signed};
 use crate::mutex::lock;
 use crate::version::ETCD_VERSION;
 use pbft_client::Client;
+use pbft_message::ReplicaId;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -16,13 +18,15 @@ use tokio::time::timeout;
 /// The time that a scrape waits for the cluster. Prometheus gives up after 10 s by default.
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(4);
 
+type Counts = BTreeMap<ReplicaId, u64>;
+
 pub struct ClusterMetrics {
     replicas_connected: Gauge,
     reported_revision: Gauge,
     has_leader: Gauge,
     view_changes: Counter,
-    /// The view at the last scrape.
-    view: Mutex<Option<u64>>,
+    /// Each replica's count of view changes at the last scrape.
+    counts: Mutex<Counts>,
     revision: Gauge,
     compacted: Gauge,
     keys: Gauge,
@@ -44,8 +48,12 @@ impl ClusterMetrics {
             replicas_connected: add(registry, &["pbft_gateway_replicas_connected"], "Replicas that the gateway is connected to"),
             reported_revision: add(registry, &["pbft_gateway_revision"], "Highest revision reported to a client"),
             has_leader: add(registry, &["etcd_server_has_leader", "etcd_server_is_leader"], "Whether the cluster orders requests"),
-            view_changes: add(registry, &["etcd_server_leader_changes_seen"], "View changes since the first scrape"),
-            view: Mutex::new(None),
+            view_changes: add(
+                registry,
+                &["etcd_server_leader_changes_seen"],
+                "View changes other than rotation since the first scrape",
+            ),
+            counts: Mutex::default(),
             revision: add(registry, &revision_names, "The store's revision"),
             compacted: add(registry, &["etcd_debugging_mvcc_compact_revision"], "The oldest readable revision"),
             keys: add(registry, &["etcd_debugging_mvcc_keys_total"], "Keys in the store"),
@@ -62,7 +70,7 @@ impl ClusterMetrics {
             self.has_leader.set(0);
         }
         if let Ok(_permit) = api.admit() {
-            let (status, view) = tokio::join!(timeout(SCRAPE_TIMEOUT, api.store_status()), current_view(client));
+            let (status, counts) = tokio::join!(timeout(SCRAPE_TIMEOUT, api.store_status()), view_change_counts(client));
             self.has_leader.set(matches!(status, Ok(Ok(_))).into());
             if let Ok(Ok(status)) = status {
                 self.revision.set(signed(status.revision));
@@ -71,8 +79,12 @@ impl ClusterMetrics {
                 self.bytes.set(signed(status.bytes));
                 self.quota.set(signed(status.quota));
             }
-            if let Some(view) = view {
-                self.view_changes.inc_by(lock(&self.view).replace(view).map_or(0, |earlier| view.saturating_sub(earlier)));
+            let members = client.chain().head().amended().clone();
+            // With fewer answers, the changes are left for a later scrape to count.
+            if counts.len() >= members.quorum() {
+                let mut earlier = lock(&self.counts);
+                self.view_changes.inc_by(vouched_increase(&earlier, &counts, members.max_faulty()));
+                *earlier = counts;
             }
         }
         self.replicas_connected.set(signed(client.connected().len() as u64));
@@ -80,15 +92,18 @@ impl ClusterMetrics {
     }
 }
 
-/// The highest view that f + 1 replicas claim to have reached, so that no liar can raise it.
-async fn current_view(client: &Client) -> Option<u64> {
+/// The view itself would not do: it rises with every rotation, and alerts for etcd take a change of leader for trouble.
+async fn view_change_counts(client: &Client) -> Counts {
     let reports = client.prompt_reports(SCRAPE_TIMEOUT).await;
-    let mut views: Vec<u64> = reports.iter().filter_map(|(_, report)| Some(report.as_ref()?.view.0)).collect();
-    views.sort_unstable();
-    let members = client.chain().head().amended().clone();
-    // With fewer answers than a quorum, a liar could lower it, and the next scrape would count the difference.
-    let rank = (views.len() >= members.quorum()).then(|| members.weak_quorum().saturating_sub(1))?;
-    views.into_iter().rev().nth(rank)
+    reports.iter().filter_map(|(replica, report)| Some((*replica, report.as_ref()?.view_changes))).collect()
+}
+
+/// The highest increase that f + 1 replicas claim, so that no liar can raise it.
+fn vouched_increase(earlier: &Counts, counts: &Counts, max_faulty: usize) -> u64 {
+    let increase = |(replica, count): (&ReplicaId, &u64)| Some(count.saturating_sub(*earlier.get(replica)?));
+    let mut increases: Vec<u64> = counts.iter().filter_map(increase).collect();
+    increases.sort_unstable();
+    increases.into_iter().rev().nth(max_faulty).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -98,6 +113,14 @@ mod tests {
     use pbft_crypto::SecretKey;
     use pbft_message::{Genesis, ReplicaEntry};
     use std::net::UdpSocket;
+
+    #[test]
+    fn neither_a_liar_nor_a_restart_counts_as_a_view_change() {
+        let counts = |counts: [u64; 4]| (0..).map(ReplicaId).zip(counts).collect::<Counts>();
+        let increase = |now| vouched_increase(&counts([5, 5, 0, 0]), &counts(now), 1);
+        assert_eq!([[5, 5, 0, 0], [99, 5, 0, 0], [0, 5, 0, 0], [0, 7, 2, 99]].map(increase), [0, 0, 0, 2]);
+        assert_eq!(vouched_increase(&Counts::new(), &counts([5; 4]), 1), 0, "the first scrape");
+    }
 
     #[tokio::test]
     async fn a_gateway_that_is_too_busy_to_ask_still_reports_a_lost_quorum() {

@@ -3,9 +3,9 @@
 use super::config::GatewayConfig;
 use crate::api::Api;
 use crate::calls::Calls;
-use crate::errors::EtcdError;
+use crate::errors::{EtcdError, with_call_limit};
 use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
-use crate::methods::{KV, Kind, LEASE, Method};
+use crate::methods::{CALLS, KV, Kind, LEASE, Method};
 use crate::metrics::{CallRecord, GaugeGuard, Metrics};
 use crate::transport::{
     Body, Encoded, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, spooled_response,
@@ -131,6 +131,10 @@ impl Call {
                 metrics.sent_bytes.inc_by(bytes.len() as u64);
                 let budget = if bytes.len() > SMALL_MESSAGE_BYTES { response_budget } else { small_response_budget };
                 unary_response(self.encoding, budget.charge(bytes, &self.connection.close))
+            }
+            Err(status) if self.method.service == CALLS => {
+                let status = with_call_limit(status, self.shared.config.max_request_bytes);
+                self.fail(&status).await
             }
             Err(status) => {
                 let status = self.shared.api.explain(status);

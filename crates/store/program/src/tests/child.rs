@@ -68,6 +68,18 @@ fn r40_an_exit_is_reported_with_the_last_lines_of_standard_error() {
 }
 
 #[test]
+fn r40_an_exit_is_reported_without_a_call() {
+    let program = script(&format!("echo '{HELLO}'; echo 'out of luck' >&2; exit 3"));
+    let service = ProgramService::start(&program, &parameters()).unwrap();
+    let failure = (0..6000).find_map(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        service.storage_failure()
+    });
+    let expected = "between calls, the program ended (exit status: 3); its standard error ends with: out of luck";
+    assert_eq!(failure.unwrap().to_string(), expected);
+}
+
+#[test]
 fn r40_standard_error_is_escaped_and_bounded() {
     let escaped = failure(r"read -r line; printf 'a\033b' >&2", "call");
     assert_eq!(escaped.rsplit_once(": ").unwrap().1, r"a\u{1b}b");

@@ -47,7 +47,7 @@ pub struct WideArea {
 struct Row {
     replicas: u32,
     link: LinkSettings,
-    /// The highest view at the end. No replica fails as primary, so each view change was needless.
+    /// The view changes during the puts, other than rotation. No replica fails then, so each was needless.
     view_changes: u64,
     #[serde(flatten)]
     puts: Puts,
@@ -111,11 +111,11 @@ impl WideArea {
 impl Row {
     async fn measure(mut target: Target, case: &Case) -> Result<Self, Failure> {
         let puts = Puts::measure(&target, case.link).await?;
+        let view_changes = target.reports().await.values().map(|report| report.view_changes).max().unwrap_or(0);
         let catch_up = match case.backlog_mb {
             0 => None,
             megabytes => Some(CatchUp::measure(&mut target, case.link, megabytes).await?),
         };
-        let view_changes = target.reports().await.values().map(|report| report.view.0).max().unwrap_or(0);
         target.check()?;
         target.stop().await;
         Ok(Self { replicas: case.replicas, link: LinkSettings(case.link), view_changes, puts, catch_up })

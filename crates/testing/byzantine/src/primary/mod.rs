@@ -7,6 +7,7 @@ pub mod equivocator;
 pub mod hole_maker;
 pub mod malformed_batch;
 pub mod mute_primary;
+pub mod padder;
 pub mod poison_batch;
 pub mod reorderer;
 pub mod slow_primary;

@@ -1,7 +1,6 @@
 //! The `swapper` strategy: a primary that releases its proposals just in time, the highest sequence number first.
 //!
-//! No single request waits for a whole timeout, and no proposal follows an idle period in order. Only the sum of the delays shows
-//! that the primary is slow (R18). The simulator's search for delay finds this schedule when backups judge proposals one by one.
+//! No single request waits for a whole timeout, and no proposal follows an idle period in order. Only its term limits it (R18).
 
 use crate::support::Context;
 use pbft_message::{Message, ReplicaId, SequenceNumber};

@@ -72,7 +72,8 @@ fn view_of(message: &Message) -> Option<View> {
         Message::Commit(commit) => Some(commit.view),
         Message::ViewChange(change) => Some(change.view),
         Message::NewView(new_view) => Some(new_view.view),
-        Message::Suspect { view } | Message::Heartbeat { view, .. } => Some(*view),
+        // A SUSPECT may name a view that its sender only wishes to skip.
+        Message::Heartbeat { view, .. } => Some(*view),
         Message::Status(status) => Some(status.view),
         _ => None,
     }

@@ -1,10 +1,10 @@
 //! The `status-liar` strategy: lies in unsigned messages.
 //!
-//! Its status claims that it has executed everything or nothing, or that it is in a distant view. It also suspects every primary
-//! and sends heartbeats as if it were the primary.
+//! Its status claims that it has executed everything or nothing, or that it is in a distant view. It also suspects every primary,
+//! sends heartbeats as if it were the primary, and tells each peer other wishes and avoided replicas.
 
 use crate::support::{Context, ViewTracker, rewriting};
-use pbft_message::{Message, SequenceNumber, Status, View};
+use pbft_message::{Message, Pace, ReplicaId, SequenceNumber, Status, View};
 use pbft_protocol::Outbound;
 use pbft_random::Rng;
 
@@ -13,9 +13,14 @@ const LAST: SequenceNumber = SequenceNumber(u64::MAX);
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed);
     let mut view = ViewTracker::default();
+    let replicas: Vec<ReplicaId> = context.authenticator.genesis().replica_ids().collect();
     rewriting(move |_, _, message| {
         let view = view.observe(&message);
-        let Message::Status(status) = message else { return vec![message] };
+        let status = match message {
+            Message::Status(status) => status,
+            Message::Pace(_) => return vec![Message::Pace(false_pace(&mut rng, view, &replicas))],
+            other => return vec![other],
+        };
         let extra = match rng.below(4) {
             0 => Some(Message::Suspect { view }),
             1 => Some(Message::Heartbeat { view, counter: u64::MAX }),
@@ -24,6 +29,21 @@ pub fn outbound(context: &Context) -> Outbound {
         };
         std::iter::once(Message::Status(false_status(&mut rng, status))).chain(extra).collect()
     })
+}
+
+/// Wishes for no view, a near one or the last, and avoids any replicas, some of them twice or unknown.
+fn false_pace(rng: &mut Rng, view: View, replicas: &[ReplicaId]) -> Pace {
+    let wish = match rng.below(16) {
+        0 => Some(View(u64::MAX)),
+        1..=4 => None,
+        _ => Some(View(view.next().0.saturating_add(rng.below(3)))),
+    };
+    let mut avoided = Vec::new();
+    for _ in 0..rng.index(replicas.len()) {
+        let known = replicas.get(rng.index(replicas.len().saturating_add(1)));
+        avoided.push(known.copied().unwrap_or(ReplicaId(u32::MAX)));
+    }
+    Pace { wish, avoided, declines: rng.percent(50), suspects: rng.percent(50) }
 }
 
 /// Falsifies the reported progress. The recovery nonce and the voting flag stay unchanged.

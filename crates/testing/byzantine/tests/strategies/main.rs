@@ -5,6 +5,7 @@
 mod answers;
 mod naming;
 mod notices;
+mod pacing;
 mod proposals;
 mod restarts;
 mod splices;

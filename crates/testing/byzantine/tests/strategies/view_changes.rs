@@ -166,8 +166,8 @@ fn a_new_view_splitter_sends_two_different_valid_new_views() {
     }
     assert_eq!(odd.view_changes.iter().map(|change| change.replica.0).collect::<Vec<_>>(), [0, 1, 3]);
     assert_eq!((even.pre_prepares.len(), odd.pre_prepares.len()), (2, 0));
-    let suspect = Message::Suspect { view: View(1) };
-    assert_eq!(liar.sends_to(id(3), &suspect), [suspect]);
+    let heartbeat = Message::Pace(Pace::default());
+    assert_eq!(liar.sends_to(id(3), &heartbeat), [heartbeat]);
     let sent: Vec<_> = (0..80).flat_map(|executed| liar.sends_to(id(3), &status(1, executed))).collect();
     let exposed = sent.iter().filter(|message| **message == new_view).count();
     assert!(sent.len() == 80 + exposed && (3..30).contains(&exposed), "{exposed}");

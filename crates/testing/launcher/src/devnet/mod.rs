@@ -17,6 +17,7 @@ use events::Event;
 use options::{BASE_PORT, CLIENTS, REPLICAS};
 use pbft_bench::strategies::liars;
 use pbft_byzantine::Lie;
+use pbft_ceremony::service_options::ServiceOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, print_json, print_text};
 use pbft_command::signals::exit_signal;
@@ -72,7 +73,8 @@ impl Devnet {
         let links = link.map(|link| self.start_links(&addresses, &proxies, link)).transpose()?;
         let tuning = self.profile.unwrap_or_default().tuning();
         let service = self.service.as_deref().unwrap_or(kv::NAME);
-        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), service, None, tuning)
+        let options = ServiceOptions { quota_bytes: self.quota, protocol_version: None };
+        make_cluster(home, addresses, links, self.clients.unwrap_or(CLIENTS), service, options, tuning)
     }
 
     fn run_in(&self, home: &Path) -> Result<ExitCode, Failure> {

@@ -11,7 +11,7 @@ use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_live_view::server::DEFAULT_PORT;
 use pbft_localnet::{Link, Links};
 use pbft_message::ReplicaId;
-use pbft_options::profile_parser;
+use pbft_options::{parse_quota, profile_parser, quota_help};
 use pbft_testnet::link_options::{LinkOptions, start_links};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -40,6 +40,8 @@ pub struct Devnet {
     pub(super) clients: Option<u32>,
     #[arg(long, value_name = "NAME|COMMAND", help = format!("{} [default: kv]", pbft_built_in::choice_help()))]
     pub(super) service: Option<String>,
+    #[arg(long, value_name = "SIZE", value_parser = parse_quota, help = quota_help())]
+    pub(super) quota: Option<u64>,
     /// Make a replica Byzantine, for example 0=equivocate or 3=intermittent:mute. Can be repeated.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     pub(super) byzantine: Vec<(ReplicaId, Lie)>,

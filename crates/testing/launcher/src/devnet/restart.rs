@@ -32,9 +32,10 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     }
     let base_port = addresses.first().map_or(0, SocketAddr::port);
     for (option, wanted, found) in [
-        ("--replicas", options.replicas.map(|count| count as usize), loaded.len()),
-        ("--clients", options.clients.map(|count| count as usize), genesis.clients.len()),
-        ("--base-port", options.base_port.filter(|port| *port != 0).map(usize::from), base_port.into()),
+        ("--replicas", options.replicas.map(u64::from), loaded.len() as u64),
+        ("--clients", options.clients.map(u64::from), genesis.clients.len() as u64),
+        ("--quota", options.quota, genesis.service_settings().quota_bytes),
+        ("--base-port", options.base_port.filter(|port| *port != 0).map(u64::from), base_port.into()),
     ] {
         if wanted.is_some_and(|wanted| wanted != found) {
             return Err(refuse(format!("made with {option} {found}: omit {option} to restart it, or choose another directory")));

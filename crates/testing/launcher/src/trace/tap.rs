@@ -130,6 +130,7 @@ fn is_traced(sampling: &Sampling, message: &Message) -> bool {
         Message::Commit(commit) => (commit.sequence, commit.digest),
         Message::Checkpoint(checkpoint) => (checkpoint.sequence, checkpoint.digest),
         Message::Suspect { .. } | Message::ViewChange(_) | Message::NewView(_) | Message::Evidence(_) => return true,
+        Message::Pace(pace) => return pace.suspects,
         _ => return false,
     };
     sampling.includes(sequence.0, digest == NULL_DIGEST)
@@ -184,7 +185,7 @@ fn read_settings(
     None
 }
 
-/// SUSPECT for all peers. It is unsigned and expires, so unlike a VIEW-CHANGE it cannot contradict the replica's journal (R10).
+/// SUSPECT for all peers, which every protocol version takes as a wish. It is unsigned, so unlike a VIEW-CHANGE it cannot contradict the replica's journal (R10).
 fn suspect(view: View, key: PublicKey, chain: &Chain) -> Vec<Outgoing> {
     let own = chain.head().replica_with(key);
     let peers = chain.head().amended().replica_ids().filter(|id| Some(*id) != own);

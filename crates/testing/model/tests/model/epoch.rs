@@ -28,25 +28,25 @@ fn violations(driver: Driver) -> Vec<&'static str> {
 #[test]
 fn r22_a_removed_replica_retires_and_never_votes_in_the_new_epoch() {
     let reached = [SWITCHES_ON_OWN_HAND_OFF, SWITCHES_WITHOUT_LAST_BATCH, VOID_BATCH_SKIPPED];
-    assert_safe(EpochModel::new(Role::Leaves, Driver::Sound, &Input::ALL), &reached, 32_535);
+    assert_safe(EpochModel::new(Role::Leaves, Driver::Sound, &Input::ALL), &reached, 31_333);
 }
 
 #[test]
 fn r22_the_new_epoch_replaces_a_batch_committed_beyond_the_end() {
     let reached =
         [SWITCHES_ON_OWN_HAND_OFF, SWITCHES_WITHOUT_LAST_BATCH, VOID_BATCH_SKIPPED, VOTES_IN_NEW_EPOCH, EXECUTES_IN_NEW_EPOCH];
-    assert_safe(stayer(&[ChangeCommitted, VoidCommitted, CheckpointVotes, FirstCommitted]), &reached, 27_635);
+    assert_safe(stayer(&[ChangeCommitted, VoidCommitted, CheckpointVotes, FirstCommitted]), &reached, 27_615);
 }
 
 #[test]
 fn r22_a_replica_never_votes_in_the_old_epoch_after_the_switch() {
-    assert_safe(stayer(&[ChangeCommitted, VoidProposed]), &[SWITCHES_WITHOUT_LAST_BATCH, VOTES_IN_NEW_EPOCH], 4_837);
+    assert_safe(stayer(&[ChangeCommitted, VoidProposed]), &[SWITCHES_WITHOUT_LAST_BATCH, VOTES_IN_NEW_EPOCH], 4_861);
 }
 
 #[test]
 fn r22_a_replica_keeps_its_first_votes_under_an_equivocating_primary() {
     let reached = [SWITCHES_WITHOUT_LAST_BATCH, VOTES_IN_NEW_EPOCH];
-    assert_safe(stayer(&[ConflictProposed, FirstPrepared, FirstCommitted]), &reached, 27_700);
+    assert_safe(stayer(&[ConflictProposed, FirstPrepared, FirstCommitted]), &reached, 28_428);
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn the_checker_catches_a_crash_that_loses_votes_of_the_new_epoch() {
 fn r22_every_input_of_the_old_epoch_with_a_commit_in_the_new_one() {
     let reached =
         [SWITCHES_ON_OWN_HAND_OFF, SWITCHES_WITHOUT_LAST_BATCH, VOID_BATCH_SKIPPED, VOTES_IN_NEW_EPOCH, EXECUTES_IN_NEW_EPOCH];
-    assert_safe(stayer(&[ChangeCommitted, VoidProposed, VoidCommitted, CheckpointVotes, FirstCommitted]), &reached, 151_014);
+    assert_safe(stayer(&[ChangeCommitted, VoidProposed, VoidCommitted, CheckpointVotes, FirstCommitted]), &reached, 151_026);
 }
 
 #[test]
@@ -73,5 +73,5 @@ fn r22_every_input_of_the_new_epoch_after_a_stable_last_checkpoint() {
     use EpochEvent::{Deliver, Durable, Execute};
     let prefix = [Deliver(ChangeCommitted), Execute, Durable, Durable, Deliver(CheckpointVotes), Execute];
     let model = stayer(&[ConflictProposed, FirstPrepared, FirstCommitted]).after(&prefix);
-    assert_safe(model, &[SWITCHES_ON_OWN_HAND_OFF, VOTES_IN_NEW_EPOCH, EXECUTES_IN_NEW_EPOCH], 66_967);
+    assert_safe(model, &[SWITCHES_ON_OWN_HAND_OFF, VOTES_IN_NEW_EPOCH, EXECUTES_IN_NEW_EPOCH], 67_635);
 }

@@ -25,7 +25,7 @@ fn r32_a_new_primary_that_hides_and_invents_votes() {
         committed_fast_at_one(),
         Some(2),
         &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN],
-        9_465,
+        12_797,
     );
 }
 
@@ -34,7 +34,7 @@ fn r32_a_new_primary_that_hides_and_invents_votes() {
 fn r32_a_fast_commit_is_carried_into_the_next_view() {
     let model = committed_fast_at_one().deliver_new_view(1, 2, &[0]).deliver_new_view(1, 3, &[0]).deliver_new_view(1, 0, &[0]);
     let model = model.lies(Lies { pre_prepares: true, votes: 1..2, ..Lies::default() });
-    explore("fast: carried over", model, Some(3), &[properties::CARRIED_OVER, properties::READ_WAITS_IN_LATER_VIEW], 11_437);
+    explore("fast: carried over", model, Some(3), &[properties::CARRIED_OVER, properties::READ_WAITS_IN_LATER_VIEW], 11_411);
 }
 
 #[test]
@@ -45,5 +45,5 @@ fn r31_a_primary_crashes_before_or_after_its_vote_is_durable() {
         .deliver(0, 2, "pre-prepare")
         .deliver(0, 3, "pre-prepare")
         .deliver_value(1, 2, "prepare", 0);
-    explore("fast: primary crashes", model, Some(5), &[properties::COMMITS_IN_VIEW_0], 35_133);
+    explore("fast: primary crashes", model, Some(5), &[properties::COMMITS_IN_VIEW_0], 34_409);
 }

@@ -49,8 +49,8 @@ fn two_liars_who_hide_what_prepared_break_agreement() {
         .deliver_value(1, 2, "prepare", 0)
         .deliver_value(0, 2, "commit", 0)
         .deliver_value(1, 2, "commit", 0)
-        .deliver(0, 3, "suspect")
-        .deliver(1, 3, "suspect")
+        .deliver_suspect(0, 3, 0)
+        .deliver_suspect(1, 3, 0)
         .deliver_new_view(1, 3, &[])
         .lies(Lies { pre_prepares: true, votes: 1..2, ..Lies::default() });
     let outcome = model.explore_until(properties::AGREEMENT);

@@ -15,13 +15,9 @@ fn committed_at_one(scenario: Scenario) -> PbftModel {
         .deliver_value(1, 2, "commit", 0)
 }
 
-/// Replicas 2 and 3 time out and leave view 0.
+/// Replicas 2 and 3 time out, and all three correct replicas leave view 0.
 pub fn left_by_two(model: PbftModel) -> PbftModel {
-    model.timeout(2).timeout(3).deliver(3, 2, "suspect").deliver(2, 3, "suspect").deliver(2, 0, "view-change").deliver(
-        3,
-        0,
-        "view-change",
-    )
+    model.leave_view([2, 3], 0).deliver(2, 0, "view-change").deliver(3, 0, "view-change")
 }
 
 /// Replica 1's messages before the view change.
@@ -45,7 +41,7 @@ pub fn explore(name: &str, model: PbftModel, depth: Option<usize>, reached: &[&s
 fn a_new_primary_that_lies_about_what_prepared() {
     let lies = Lies { view_changes_to: 1, new_views: true, ..Lies::default() };
     let model = left_by_two(committed_at_one(lying_new_primary())).lies(lies);
-    explore("new primary lies", model, Some(2), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 1_429);
+    explore("new primary lies", model, Some(2), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 1_829);
 }
 
 /// The new primary sends a correct NEW-VIEW to replicas 2 and 3, then votes for both values.
@@ -56,7 +52,7 @@ fn a_new_primary_that_votes_for_both_values() {
     let model = left_by_two(committed_at_one(lying_new_primary())).lies(lies);
     let model = model.deliver_new_view(1, 3, &[0]).deliver_new_view(1, 2, &[0]);
     let model = model.lies(Lies { pre_prepares: true, votes: 1..2, ..Lies::default() });
-    explore("new primary votes for both", model, Some(6), &[properties::CARRIED_OVER, properties::LIE_PROVEN], 716_820);
+    explore("new primary votes for both", model, Some(6), &[properties::CARRIED_OVER, properties::LIE_PROVEN], 1_121_820);
 }
 
 /// Replica 1 sends no NEW-VIEW, so replicas 2 and 3 time out again. The primary of view 2 is replica 2, which is correct.
@@ -66,16 +62,15 @@ fn after_second_timeout() -> PbftModel {
         .lies(Lies { view_changes_to: 2, ..Lies::default() })
         .deliver(0, 2, "view-change")
         .deliver(3, 2, "view-change")
-        .timeout(2)
         .deliver(0, 3, "view-change")
         .deliver(2, 3, "view-change")
-        .timeout(3)
+        .leave_view([2, 3], 0)
 }
 
 #[test]
 #[ignore = "a long search"]
 fn a_liar_in_two_view_changes() {
-    explore("two view changes", after_second_timeout(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 72_216);
+    explore("two view changes", after_second_timeout(), Some(5), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 128_036);
 }
 
 /// Starts after the NEW-VIEW of view 2. The Byzantine replica then votes for both values.
@@ -90,7 +85,7 @@ fn a_committed_value_survives_two_view_changes() {
         .deliver(2, 3, "new-view")
         .deliver(2, 0, "new-view")
         .lies(Lies { votes: 2..3, ..Lies::default() });
-    explore("carried over two view changes", model, Some(5), &[properties::CARRIED_OVER], 133_064);
+    explore("carried over two view changes", model, Some(5), &[properties::CARRIED_OVER], 164_833);
 }
 
 /// The old primary equivocates: d1 to replicas 1 and 2, d2 to replica 3. Replica 2 executes d1, then all three leave the view.
@@ -106,10 +101,7 @@ fn equivocated() -> PbftModel {
         .deliver(2, 1, "prepare")
         .deliver(1, 2, "commit")
         .deliver_value(0, 2, "commit", 0)
-        .timeout(1)
-        .timeout(3)
-        .deliver(1, 3, "suspect")
-        .deliver(3, 1, "suspect")
+        .leave_view([1, 3], 2)
         .deliver(1, 2, "view-change")
         .deliver(3, 2, "view-change")
 }
@@ -118,7 +110,7 @@ fn equivocated() -> PbftModel {
 #[ignore = "a long search"]
 fn an_old_primary_that_lies_about_what_prepared() {
     let model = equivocated().lies(Lies { view_changes_to: 1, ..Lies::default() });
-    explore("old primary lies", model, Some(6), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 106_849);
+    explore("old primary lies", model, Some(6), &[properties::COMMITS_IN_VIEW_0, properties::LIE_PROVEN], 137_277);
 }
 
 /// Starts after the NEW-VIEW. The Byzantine replica then votes for both values; replica 3 had accepted d2 in view 0.
@@ -131,7 +123,7 @@ fn a_committed_value_survives_an_equivocating_primary() {
         .deliver(1, 2, "new-view")
         .deliver(1, 3, "new-view")
         .lies(Lies { votes: 1..2, ..Lies::default() });
-    explore("carried over", model, Some(5), &[properties::CARRIED_OVER, properties::READ_WAITS_IN_LATER_VIEW], 213_059);
+    explore("carried over", model, Some(5), &[properties::CARRIED_OVER, properties::READ_WAITS_IN_LATER_VIEW], 219_804);
 }
 
 /// Replicas 2 and 3 prepare d2 at sequence number 2 in view 0. Nothing is prepared at 1, so the new view proposes null there.
@@ -144,10 +136,7 @@ fn a_gap_becomes_null() {
         .deliver_number(0, 3, "pre-prepare", 1, 2)
         .deliver(2, 3, "prepare")
         .deliver(3, 2, "prepare")
-        .timeout(1)
-        .timeout(3)
-        .deliver(1, 3, "suspect")
-        .deliver(3, 1, "suspect")
+        .leave_view([1, 3], 2)
         .deliver(3, 1, "view-change")
         .deliver(1, 2, "view-change")
         .deliver(3, 2, "view-change")

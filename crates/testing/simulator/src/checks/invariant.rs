@@ -71,7 +71,7 @@ invariants! {
         "an audit names every double vote in correct replicas' journals; even altered records accuse no correct replica";
     ContradictionsAreAccused, "contradictions-are-accused", "a correct replica that sees a provable lie holds evidence of it";
     ProvenPrimariesAreLeft, "proven-primaries-are-left",
-        "a replica stops waiting for a primary that has provably lied or has requested a higher view";
+        "a replica wishes to leave a primary that has provably lied or has requested a higher view";
     EvidenceIsEverywhere, "evidence-is-everywhere",
         "once the network has healed, evidence against a liar reaches all correct replicas";
     NothingForeign, "nothing-foreign",
@@ -91,25 +91,26 @@ invariants! {
     TheForgetfulHalt, "the-forgetful-halt", "a replica that is shown a vote that its disk has lost halts and signs nothing more";
     TheHaltedAreMute, "the-halted-are-mute",
         "a replica whose state differs from the certified state halts, and neither signs nor executes until repaired";
-    LearnersAreMute, "learners-are-mute", "a learner sends no votes, suspicions or heartbeats";
-    QuietWithoutFaults, "quiet-without-faults", "without faults there are no suspicions, view changes or accusations";
-    RestsWithoutWork, "rests-without-work", "idle correct replicas stop at a checkpoint and stay in their view";
+    LearnersAreMute, "learners-are-mute", "a learner sends no votes, wishes or heartbeats";
+    QuietWithoutFaults, "quiet-without-faults", "without faults there are no suspicions or accusations, and views change only by rotation";
+    RestsWithoutWork, "rests-without-work", "idle correct replicas stop at a checkpoint, and suspect nobody";
     ClientsAreKnown, "clients-are-known",
         "agreement and connection handling use the same clients and request windows as the replicated state";
     NoNeedlessViewChange, "no-needless-view-change",
         "no primary is replaced for delays that others cause, or when fewer than f + 1 replicas suspect it";
     SilentPrimariesAreLeft, "silent-primaries-are-left",
         "a primary that f + 1 backups cannot hear is replaced in time, even without requests";
-    TimeOutsFit, "time-outs-fit", "timeouts double after f + 1 different primaries have failed and no sooner, and return to the base in a calm cluster";
-    NoViewIsSkipped, "no-view-is-skipped",
-        "no correct replica requests a view more than one above the highest that a correct replica requested before";
+    ViewsAreLeftTogether, "views-are-left-together", "a replica leaves a view only on a quorum of wishes, or by resigning as its primary";
+    PrimariesTakeTurns, "primaries-take-turns", "from protocol version 3 on, a busy primary keeps its view for one term; before, it stays";
+    TimeOutsFit, "time-outs-fit", "timeouts double after a quorum of views have failed and no sooner, and return to the base in a calm cluster";
+    NoViewIsSkipped, "no-view-is-skipped", "a view change skips at most f views, and only those whose primaries correct replicas avoid";
     ProposalsAreFair, "proposals-are-fair",
         "a correct primary serves clients in turn and proposes no request that is already proposed or ordered";
     ViewsMeet, "views-meet", "once the network has healed, the correct replicas converge on one view";
     RequestsAreAnswered, "requests-are-answered",
         "once the network has healed, every request of a correct client is answered in time";
     FewViewsAreNeeded, "few-views-are-needed",
-        "once the network has healed and the replicas are in one view, a request is answered within f + 1 views";
+        "once the network has healed and the replicas are in one view, a request is answered within f + 1 views that are not skipped";
     LaggardsCatchUp, "laggards-catch-up",
         "once the network has healed, every correct replica reaches the same state and checkpoint as its peers";
     Deterministic, "deterministic", "the same seed gives the same run";
@@ -129,6 +130,7 @@ invariants! {
         "a replica reports the sender of each invalid vote that it must verify, and nobody else, and lets no more of its votes wait";
     StateIsConsistent, "state-is-consistent", "the counters and indexes of the core and the store agree with their contents";
     DelayIsBounded, "delay-is-bounded", "f liars delay no request and no read beyond the bound, even if they never stop lying";
+    ThroughputIsKept, "throughput-is-kept", "f liars leave correct clients most of the throughput that they would have without them";
     RegisterIsExact, "register-is-exact", "the register holds each approved action for ever, and shows a client exactly what it may read";
     PostingsAreTrue, "postings-are-true", "a list of proposals has no invented approval, and follows each posting that a quorum has saved";
 }

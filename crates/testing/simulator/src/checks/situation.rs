@@ -34,6 +34,9 @@ situations! {
     FaultyReplicaEvicted, "a faulty replica is removed or replaced";
     KeysRotated, "a replica restarts with new keys";
     StoreUpgraded, "the store switches to a later version";
+    FastPathSwitchedOn, "a change raises the protocol version from 1";
+    RotationSwitchedOn, "a change raises the protocol version from 2";
+    Rotation, "a primary's term ends";
     WireUpgraded, "a replica restarts with a later wire version";
     InvalidChange, "an invalid change is ordered";
     VoidBatch, "a batch is committed beyond the end of its epoch";

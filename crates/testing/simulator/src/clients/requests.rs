@@ -179,6 +179,9 @@ impl World {
         let session = &mut self.clients[id as usize].session;
         let Some(replica) = session.chain().head().replica_with(self.processes[process as usize].key) else { return };
         session.handle_connected(replica);
+        if let Some(core) = self.processes[process as usize].replica().filter(|core| core.is_active()) {
+            self.announce_view(process, id, core.view());
+        }
         self.drain_client(id);
     }
 

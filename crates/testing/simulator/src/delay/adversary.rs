@@ -2,13 +2,15 @@
 
 use super::batches::Batches;
 use super::schedule::{Audience, Schedule, TICKS_PER_TIMEOUT, Trigger};
+use super::votes::Votes;
 use crate::genesis::replica_key;
 use crate::world::World;
 use crate::world::event::Event;
 use crate::world::frame::Frame;
+use pbft_crypto::Signature;
 use pbft_message::{
-    Checkpoint, ClientMessage, Commit, CommitCertificate, Epoch, Message, NewView, NewViewPlan, PrePrepare, Prepare, ReplicaId,
-    SequenceNumber, Signed, Signer, View, ViewChange, codec,
+    Checkpoint, ClientMessage, Commit, Epoch, Message, NewView, NewViewPlan, Pace, PrePrepare, Prepare, ReplicaId, SequenceNumber,
+    Signed, Signer, View, ViewChange, codec,
 };
 use pbft_protocol::agreement::{Replica, Timer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,12 +30,14 @@ pub struct Adversary<'a> {
     /// The sequence numbers that have a proposal in that view.
     pub used: BTreeSet<SequenceNumber>,
     pub batches: Batches,
-    /// The total size of the useless requests that it has relayed.
-    pub relayed_junk_bytes: usize,
+    /// The tick at which a liar last opened a view, or at which a correct primary then took over.
+    office_changed_at: u32,
+    /// The replicas that the liars claim to avoid, by the replica that they tell.
+    pub avoided: BTreeMap<u32, Vec<ReplicaId>>,
     pub votes_to: Vec<u32>,
-    voted: BTreeSet<(View, SequenceNumber)>,
-    /// The latest COMMIT of each replica.
-    commits: BTreeMap<SequenceNumber, BTreeMap<ReplicaId, Signed<Commit>>>,
+    pub votes: Votes,
+    /// The highest view for which a liar has signed a VIEW-CHANGE. They vote in no lower one.
+    left_for: View,
     pub signs_checkpoints: bool,
     last_checkpoint: SequenceNumber,
     view_changes: BTreeMap<View, BTreeMap<ReplicaId, Signed<ViewChange>>>,
@@ -52,10 +56,11 @@ impl<'a> Adversary<'a> {
             view: View(0),
             used: BTreeSet::new(),
             batches: Batches::default(),
-            relayed_junk_bytes: 0,
+            office_changed_at: 0,
+            avoided: BTreeMap::new(),
             votes_to: world.cores().map(|(id, _)| id).collect(),
-            voted: BTreeSet::new(),
-            commits: BTreeMap::new(),
+            votes: Votes::default(),
+            left_for: View(0),
             signs_checkpoints: true,
             last_checkpoint: SequenceNumber::GENESIS,
             view_changes: BTreeMap::new(),
@@ -71,12 +76,16 @@ impl<'a> Adversary<'a> {
     /// Makes the moves that are due.
     pub fn tick(&mut self, world: &mut World) {
         self.ticks += 1;
+        let was_in_office = self.is_in_office(world);
         self.view = world.entered_view().max(self.view);
+        if was_in_office && !self.is_in_office(world) {
+            self.office_changed_at = self.ticks - 1;
+        }
         if let Some((view, _)) = self.next_view.take_if(|(_, due)| *due <= self.ticks) {
             self.start_view(world, view);
         }
-        if let Some(primary) = self.primary_signer(world, self.view).filter(|_| self.ticks.is_multiple_of(HEARTBEAT_TICKS)) {
-            self.send(world, &primary, Audience::All, &Message::Heartbeat { view: self.view, counter: self.ticks.into() });
+        if self.ticks.is_multiple_of(HEARTBEAT_TICKS) {
+            self.send_pace(world, None, Audience::All);
         }
         for (index, rule) in self.schedule.rules.iter().enumerate() {
             if self.is_triggered(world, index) {
@@ -85,10 +94,24 @@ impl<'a> Adversary<'a> {
         }
     }
 
+    fn is_in_office(&self, world: &World) -> bool {
+        self.signers.iter().any(|signer| signer.replica() == world.members().primary(self.view))
+    }
+
+    pub fn send_pace(&self, world: &mut World, wish: Option<View>, to: Audience) {
+        for id in self.members_of(world, to) {
+            let avoided = self.avoided.get(&id).cloned().unwrap_or_default();
+            let pace = Message::Pace(Pace { wish, avoided, ..Pace::default() });
+            self.signers.iter().for_each(|signer| deliver(world, signer, &[id], &pace));
+        }
+    }
+
     fn is_triggered(&mut self, world: &World, rule: usize) -> bool {
         match self.schedule.rules[rule].trigger {
             Trigger::Every(period) => self.ticks.is_multiple_of(period),
             Trigger::At(tick) => self.ticks == tick,
+            Trigger::InOffice(ticks) => self.ticks == self.office_changed_at + ticks && self.is_in_office(world),
+            Trigger::OutOfOffice(ticks) => self.ticks == self.office_changed_at + ticks && !self.is_in_office(world),
             Trigger::AfterStatus => {
                 let primary = world.processes[world.members().primary(self.view).0 as usize].replica();
                 let next = primary.and_then(|core| core.timers().find(|(timer, _)| *timer == Timer::Status)).map(|(_, at)| at);
@@ -126,27 +149,15 @@ impl<'a> Adversary<'a> {
     fn join_vote(&mut self, world: &mut World, message: &Message) {
         match message {
             Message::Request(request) => self.batches.learn(request.clone()),
-            Message::Commit(commit) => _ = self.commits.entry(commit.sequence).or_default().insert(commit.replica, commit.clone()),
+            Message::Commit(commit) => self.votes.add_commit(commit),
             Message::Prepare { .. } | Message::Checkpoint(_)
                 if self.schedule.abstains_at.is_some_and(|tick| tick <= self.ticks) => {}
-            // A COMMIT that an earlier VIEW-CHANGE omits would be evidence (R17).
-            Message::Prepare { prepare, .. } if self.view_changes.contains_key(&prepare.view.next()) => {}
-            Message::Prepare { prepare, pre_prepare } if self.voted.insert((prepare.view, prepare.sequence)) => {
-                let Prepare { view, sequence, digest, .. } = **prepare;
-                for signer in &self.signers {
-                    let replica = signer.replica();
-                    let prepare = signer.sign(Prepare { view, sequence, digest, replica }).into_inner();
-                    let commit = signer.sign(Commit { view, sequence, digest, replica }).into_inner();
-                    self.commits.entry(sequence).or_default().insert(replica, commit.clone());
-                    deliver(world, signer, &self.votes_to, &Message::Prepare { prepare, pre_prepare: *pre_prepare });
-                    deliver(world, signer, &self.votes_to, &Message::Commit(commit));
-                }
-            }
+            Message::Prepare { prepare, pre_prepare } if prepare.view >= self.left_for => self.vote(world, prepare, *pre_prepare),
             Message::Checkpoint(checkpoint) if self.signs_checkpoints && checkpoint.sequence > self.last_checkpoint => {
                 self.last_checkpoint = checkpoint.sequence;
                 for signer in &self.signers {
                     let own = signer.sign(Checkpoint { replica: signer.replica(), ..**checkpoint }).into_inner();
-                    self.send(world, signer, Audience::All, &Message::Checkpoint(own));
+                    deliver(world, signer, &self.votes_to, &Message::Checkpoint(own));
                 }
             }
             Message::ViewChange(change) => self.collect_view_change(world, change),
@@ -154,28 +165,45 @@ impl<'a> Adversary<'a> {
         }
     }
 
-    pub fn certificate(&self, world: &World, sequence: SequenceNumber) -> Option<CommitCertificate> {
-        let votes = self.commits.get(&sequence)?;
-        let Commit { view, digest, .. } = **votes.values().next()?;
-        let quorum = world.members().quorum();
-        let matching = votes.values().filter(|vote| vote.view == view).take(quorum);
-        let commits: Vec<_> = matching.map(|vote| (vote.replica, vote.signature())).collect();
-        (commits.len() == quorum).then_some(CommitCertificate { view, sequence, digest, commits })
+    fn vote(&mut self, world: &mut World, seen: &Signed<Prepare>, pre_prepare: Signature) {
+        let Prepare { view, sequence, digest, .. } = **seen;
+        if self.votes.is_first(seen) {
+            let primary = world.members().primary(view);
+            for signer in self.signers.iter().filter(|signer| signer.replica() != primary) {
+                let prepare = signer.sign(Prepare { view, sequence, digest, replica: signer.replica() }).into_inner();
+                self.votes.add_prepare(&prepare);
+                deliver(world, signer, &self.votes_to, &Message::Prepare { prepare, pre_prepare });
+            }
+        }
+        self.votes.add_prepare(seen);
+        if !self.votes.try_prepare(seen, pre_prepare, world.members().quorum()) {
+            return;
+        }
+        for signer in &self.signers {
+            let commit = signer.sign(Commit { view, sequence, digest, replica: signer.replica() }).into_inner();
+            self.votes.add_commit(&commit);
+            deliver(world, signer, &self.votes_to, &Message::Commit(commit));
+        }
     }
 
     fn collect_view_change(&mut self, world: &World, change: &Signed<ViewChange>) {
         let held = self.view_changes.entry(change.view).or_default();
         held.insert(change.replica, change.clone());
         let has_quorum = held.len() >= world.members().quorum();
-        if has_quorum && change.view > self.view && self.next_view.is_none() {
+        if has_quorum && change.view > self.view && self.next_view.is_none_or(|(view, _)| view < change.view) {
             self.next_view = Some((change.view, self.ticks + self.schedule.new_view_delay));
         }
     }
 
-    /// A liar's VIEW-CHANGE for a view. It is signed only once, and repeats the certificates of `model`, to avoid evidence.
-    pub fn view_change(&mut self, signer: &Signer, view: View, model: &ViewChange) -> Signed<ViewChange> {
+    /// A liar's VIEW-CHANGE for a view. It is signed only once, to avoid evidence.
+    pub fn view_change(&mut self, world: &World, signer: &Signer, view: View) -> Signed<ViewChange> {
         let replica = signer.replica();
-        let sign = || signer.sign(ViewChange { view, replica, ..model.clone() }).into_inner();
+        let sign = || {
+            let certificates = world.cores().filter_map(|(_, core)| core.stable_certificate());
+            let stable = certificates.max_by_key(|stable| stable.sequence).map(|stable| (**stable).clone());
+            signer.sign(self.votes.view_change(replica, view, stable)).into_inner()
+        };
+        self.left_for = self.left_for.max(view);
         self.view_changes.entry(view).or_default().entry(replica).or_insert_with(sign).clone()
     }
 
@@ -184,14 +212,15 @@ impl<'a> Adversary<'a> {
         let replica = primary.replica();
         let others = self.view_changes[&view].values().filter(|change| change.replica != replica);
         let mut view_changes: Vec<Signed<ViewChange>> = others.take(world.members().quorum() - 1).cloned().collect();
-        view_changes.push(self.view_change(&primary, view, &view_changes[0]));
+        view_changes.push(self.view_change(world, &primary, view));
         view_changes.sort_by_key(|change| change.replica);
         let Ok(plan) = NewViewPlan::of(view_changes.iter().map(|change| &**change)) else { return };
         let sign = |(sequence, digest)| primary.sign(PrePrepare { view, sequence, digest, replica }).into_inner();
         let pre_prepares = plan.proposals().map(sign).collect();
         self.view = view;
         self.used = plan.proposals().map(|(sequence, _)| sequence).collect();
-        self.batches.forget_proposals();
+        self.batches.open_view();
+        self.office_changed_at = self.ticks - 1;
         let new_view = primary.sign(NewView { view, view_changes, pre_prepares, replica }).into_inner();
         self.send(world, &primary, Audience::All, &Message::NewView(new_view));
     }
@@ -205,6 +234,7 @@ impl<'a> Adversary<'a> {
         let count = cores.len();
         match audience {
             Audience::All => {}
+            Audience::Nobody => cores.clear(),
             Audience::Only(position) => cores = vec![cores[position as usize % count]],
             Audience::AllBut(position) => {
                 cores.rotate_left(position as usize % count);
@@ -230,10 +260,10 @@ pub fn deliver(world: &mut World, from: &Signer, recipients: &[u32], message: &M
     }
 }
 
-/// The time at which a backup will find the primary late. All clocks of a trial start together.
+/// The time at which a backup will find a request late. All clocks of a trial start together.
 fn deadline_of(core: &Replica) -> Option<Duration> {
-    let timers = core.timers().filter(|(timer, _)| matches!(timer, Timer::Request | Timer::Reproposed | Timer::CatchUp));
-    timers.map(|(_, deadline)| deadline).min()
+    let progress = core.progress();
+    progress.watched_since.map(|since| since + progress.timeout * 2)
 }
 
 impl World {

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const JUNK: u8 = b'j';
 /// The cost of simulating a request, in bytes, besides its size.
 const REQUEST_COST: usize = 16 << 10;
-/// The adversary makes no more requests beyond this cost, so that floods do not use up the search. It suffices to fill a log.
+/// The adversary makes no more requests in one view beyond this cost, so that floods do not use up the search. It suffices to fill a log.
 const MAX_COST: usize = 80 << 20;
 
 /// The requests that the adversary has seen or made.
@@ -23,7 +23,7 @@ pub struct Batches {
     proposed: BTreeSet<(ClientId, Timestamp)>,
     previous: Vec<Signed<Request>>,
     junk_requests: u64,
-    /// The cost of simulating all requests so far, in bytes.
+    /// The cost of simulating the requests since a liar last opened a view, in bytes.
     cost: usize,
 }
 
@@ -32,11 +32,12 @@ impl Batches {
         self.known.insert((request.client, request.timestamp), request);
     }
 
-    pub fn forget_proposals(&mut self) {
+    pub fn open_view(&mut self) {
         self.proposed.clear();
+        self.cost = 0;
     }
 
-    pub const fn is_exhausted(&self) -> bool {
+    const fn is_exhausted(&self) -> bool {
         self.cost > MAX_COST
     }
 

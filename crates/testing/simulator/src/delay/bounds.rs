@@ -1,112 +1,77 @@
-//! The specification's bounds on delay (R18), computed from the settings and never from a core.
+//! The specification's bounds on delay and on the loss of throughput (R18).
 
-use super::adversary::Adversary;
-use super::arena::{Arena, QUEUED_REQUESTS};
-use super::measure::Delays;
-use crate::checks::Invariant;
+use super::arena::{Arena, Goal, SLOWNESS};
+use super::measure::{Delays, Throughput};
+use super::schedule::Schedule;
+use crate::checks::{Invariant, Violation};
 use crate::world::World;
 use crate::world::costs::COSTLY_TIME;
 use std::time::Duration;
 
-/// The size of a backup's window, in batches and in full batches.
+/// The size of a backup's window, in batches.
 const WINDOW_BATCHES: u32 = 8;
-const WINDOW_FULL_BATCHES: u32 = 4;
+/// A client broadcasts its oldest small request within this time.
+const BROADCAST_TIME: Duration = Duration::from_millis(500);
+/// The least throughput that liars must leave, in percent: over a whole run, and over any two minutes.
+const LEAST_SHARE: Throughput = Throughput { overall: 60, worst_window: 50 };
 
 pub struct Bounds {
-    /// The wait of a client's oldest request, if no correct replica has to catch up.
+    /// The wait of a client's oldest small request, if no correct replica has to catch up.
     pub turn: Duration,
-    /// The wait of a read for its barrier.
-    read: Duration,
-    /// The time for the victim's whole queue, unless the primary pads its batches.
-    queue: Duration,
-    /// The age that a view must reach before liars can end it. Each later hold is longer.
-    first_hold: Duration,
-    has_liars: bool,
+    /// The wait of any other request, and of a read for its barrier.
+    other: Duration,
 }
 
 impl Bounds {
-    pub fn of(arena: Arena) -> Self {
+    /// The bounds while the correct replicas have this timeout. They are 0.5 s + f(P + X + E) and f + 1 view changes, beyond what a
+    /// correct primary needs, with a term in place of P for the other waits.
+    pub fn of(arena: Arena, schedule: &Schedule, timeout: Duration) -> Self {
         let plan = arena.plan();
         let liars = (plan.replicas - 1) / 3;
-        let timeout = plan.timing.base_timeout;
-        let batch = plan.min_bandwidth.transmission_time(plan.parameters.max_batch_bytes);
-        let ceiling = timeout * 8 + batch * 5;
-        let view_change = timeout * 2;
-        let window = batch * WINDOW_FULL_BATCHES + COSTLY_TIME * WINDOW_BATCHES;
-        let full_log = timeout * plan.parameters.log_window as u32 / 128;
-        // The client broadcasts within one timeout, and a correct primary serves it within another.
-        let service = timeout * 2;
-        let payments = (timeout / 512 + plan.min_bandwidth.transmission_time(512)) * QUEUED_REQUESTS;
-        Self {
-            turn: (ceiling + view_change + window) * liars + service,
-            read: (ceiling + view_change + window + full_log) * liars + service,
-            queue: (timeout * 2 + batch + view_change + full_log) * liars + payments + service,
-            first_hold: timeout * 4,
-            has_liars: arena.liars() > 0,
-        }
+        let patience = timeout * 2;
+        let term = patience * 6 * 9 / 8;
+        let bandwidth = plan.network.bandwidth.expect("an arena limits its links");
+        let batch = Duration::from_millis(plan.parameters.max_batch_bytes as u64 / bandwidth);
+        let execution = execution_time(schedule);
+        let view_change = plan.timing.base_timeout / 4;
+        let service = plan.timing.base_timeout / 2;
+        let fixed = BROADCAST_TIME + (batch + execution) * liars + view_change * (liars + 1) + service;
+        Self { turn: fixed + patience * liars, other: fixed + term * liars }
     }
 
-    pub fn check(&self, world: &World, delays: &Delays, adversary: &Adversary<'_>) {
-        let schedule = adversary.schedule;
+    pub fn check(arena: Arena, world: &World, schedule: &Schedule, delays: &Delays) {
+        let bounds = Self::of(arena, schedule, delays.highest_timeout);
         let expect_within = |what: &str, time: Duration, bound: Duration| {
-            let detail = || format!("{what} exceeds {bound:?} under {schedule:?}");
+            let detail = || format!("{what} is {time:?}, and exceeds {bound:?} under {schedule:?}");
             world.verdict.expect(time <= bound, Invariant::DelayIsBounded, detail);
         };
-        expect_within("the wait for a turn", delays.longest_turn, self.turn + delays.catch_up);
-        expect_within("the wait of a read", delays.longest_read, self.read + delays.catch_up);
-        // Views can fail, and the timeout can rise, while correct replicas cope with real work that liars have caused.
-        let has_filled_links = LinkUse::of(world, adversary).has_filled_links(world.plan.timing.base_timeout);
-        if self.has_liars && (schedule.pads() || has_filled_links) {
-            return;
+        // Each of the view changes may have to carry a full log.
+        let leftovers = delays.catch_up + world.network.slowest_view_message * 2 * (arena.liars() + 1);
+        expect_within("the wait for a turn", delays.longest_turn, bounds.turn + leftovers);
+        expect_within("the wait of a read", delays.longest_read, bounds.other + leftovers);
+        if arena.goal == Goal::Queue {
+            expect_within("the time for all requests", delays.slowest_request, bounds.other + leftovers);
         }
-        expect_within("the timeout", delays.highest_timeout, world.plan.timing.base_timeout);
-        if !schedule.pads() {
-            expect_within("the time for all requests", delays.slowest_request, self.queue);
+        // The timeout can rise while correct replicas cope with real work that liars have caused.
+        let base = world.plan.timing.base_timeout;
+        if arena.has_fast_links && !schedule.pads() {
+            expect_within("the timeout", delays.highest_timeout, base);
         }
-        let is_allowed = if self.has_liars { self.first_hold * delays.deposed <= world.now } else { delays.deposed == 0 };
-        world.verdict.expect(is_allowed, Invariant::NoNeedlessViewChange, || {
+        world.verdict.expect(base * 2 * delays.deposed <= world.now, Invariant::NoNeedlessViewChange, || {
             format!("{} correct primaries were replaced in {:?} under {schedule:?}", delays.deposed, world.now)
         });
     }
 }
 
-/// The time for which work that liars can cause has occupied a link.
-#[derive(Clone, Copy)]
-struct LinkUse {
-    slowest_view_message: Duration,
-    /// The time of all useless requests that liars have relayed, at the minimum bandwidth.
-    relayed_junk: Duration,
-    has_fast_links: bool,
+/// The time to execute one window of a schedule's requests: E.
+pub fn execution_time(schedule: &Schedule) -> Duration {
+    let slowness = if schedule.machines.slow.is_some() { SLOWNESS } else { 1 };
+    if schedule.is_costly() { COSTLY_TIME * WINDOW_BATCHES * slowness } else { Duration::ZERO }
 }
 
-impl LinkUse {
-    fn of(world: &World, adversary: &Adversary<'_>) -> Self {
-        Self {
-            slowest_view_message: world.network.slowest_view_message,
-            relayed_junk: world.plan.min_bandwidth.transmission_time(adversary.relayed_junk_bytes),
-            has_fast_links: adversary.schedule.machines.has_fast_links,
-        }
-    }
-
-    fn has_filled_links(self, base_timeout: Duration) -> bool {
-        let limit = base_timeout / 2;
-        let is_flooded = self.relayed_junk > limit && !self.has_fast_links;
-        is_flooded || self.slowest_view_message > limit
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn links_are_filled_only_by_more_than_half_a_timeout_of_junk_on_slow_links_or_of_one_view_message() {
-        let timeout = Duration::from_millis(500);
-        let over_half = Duration::from_millis(251);
-        let half = LinkUse { slowest_view_message: timeout / 2, relayed_junk: timeout / 2, has_fast_links: false };
-        assert!(!half.has_filled_links(timeout));
-        assert!(LinkUse { relayed_junk: over_half, ..half }.has_filled_links(timeout));
-        assert!(!LinkUse { relayed_junk: over_half, has_fast_links: true, ..half }.has_filled_links(timeout));
-        assert!(LinkUse { slowest_view_message: over_half, has_fast_links: true, ..half }.has_filled_links(timeout));
-    }
+/// Checks the share of the throughput that the liars have left.
+pub fn check_share(share: Throughput, schedule: &Schedule) -> Option<Violation> {
+    let is_kept = share.overall >= LEAST_SHARE.overall && share.worst_window >= LEAST_SHARE.worst_window;
+    let detail = format!("the liars leave {share:?}, in percent, under {schedule:?}");
+    (!is_kept).then_some(Violation { invariant: Invariant::ThroughputIsKept, detail })
 }

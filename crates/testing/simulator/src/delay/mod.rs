@@ -1,7 +1,7 @@
-//! Searches for the schedule with which f liars delay correct clients the most (R18).
+//! Searches for the schedule with which f liars delay correct clients the most, or leave them the least throughput (R18).
 //!
 //! A fixed strategy finds only the weakness that its author thought of. Here one adversary holds f keys and some clients, sees every
-//! core, and follows a schedule of elementary moves. The search starts from random schedules, and mutates those that have done most harm.
+//! core, and follows a schedule of elementary moves. The search starts from known attacks and random schedules, and mutates those that have done most harm.
 
 mod adversary;
 mod arena;
@@ -10,24 +10,31 @@ mod bounds;
 mod measure;
 mod moves;
 mod mutate;
+mod openings;
 mod schedule;
 #[cfg(test)]
 mod tests;
 mod trial;
+mod votes;
 
-pub use measure::Delays;
+pub use measure::{Delays, Throughput};
 
 use crate::run::Outcome;
 use arena::{Arena, Goal};
 use bounds::Bounds;
+use measure::WINDOW;
 use pbft_random::Rng;
 use schedule::Schedule;
 use std::cmp::Reverse;
 use std::time::Duration;
 use trial::Trial;
 
-/// The number of schedules that one search tries. The first quarter are random.
-const TRIALS: u32 = 160;
+/// The number of schedules that one search tries. The first quarter are openings, or random.
+const TRIALS: u32 = 64;
+/// The same with closed-loop clients, whose trials last for a whole round of primaries.
+const CLOSED_LOOP_TRIALS: u32 = 16;
+/// The length of the run that measures the worst schedule for closed-loop clients.
+const LONG_RUN: Duration = Duration::from_mins(10);
 /// The number of schedules that are kept for mutation.
 const PARENTS: usize = 6;
 
@@ -41,60 +48,44 @@ pub struct WorstSchedule {
     pub replicas: u32,
     /// The settings: `lan` or `wan`.
     pub profile: &'static str,
+    /// Whether the links have 1 Gbit/s (`lan`) or 100 Mbit/s (`wan`), and not just `network.min_bandwidth`.
+    pub has_fast_links: bool,
     /// The name of the harm that the search maximised.
     pub goal: &'static str,
-    /// A description of the schedule, without the moves that add no harm.
+    /// A description of the schedule.
     pub schedule: String,
     /// The delays under that schedule.
     pub delays: Delays,
     /// The delays if the same replicas are merely stopped.
     pub when_stopped: Delays,
+    /// The throughput in percent of that with the liars stopped, if that was the goal.
+    pub share: Option<Throughput>,
     /// The specification's bound on [`Delays::longest_turn`], without the time for which correct replicas catch up.
     pub bound: Duration,
 }
 
-/// Runs one search. Any 26 consecutive seeds cover each goal with 4 and 7 replicas, in both profiles.
+/// Runs one search. Any 32 consecutive seeds cover each goal with 4 and 7 replicas, in both profiles.
 pub fn search_delay(seed: u64, verbose: bool) -> WorstSchedule {
     let arena = Arena::of_seed(seed);
     let mut search = Search { arena, events: 0 };
-    let found = search.explore(&mut Rng::new(seed), TRIALS);
-    let worst = arena.run(search.shrink(found).schedule, verbose);
-    let stopped = search.run(Schedule { rules: Vec::new(), ..worst.schedule });
+    let is_closed_loop = arena.goal.is_closed_loop();
+    let found = search.explore(&mut Rng::new(seed), if is_closed_loop { CLOSED_LOOP_TRIALS } else { TRIALS });
+    let schedule = if is_closed_loop { found.schedule } else { search.shrink(found).schedule };
+    let worst = arena.run(schedule, if arena.goal == Goal::Throughput { LONG_RUN } else { arena.round() * 2 }, verbose);
+    let stopped = arena.run(Schedule { rules: Vec::new(), ..worst.schedule }, WINDOW, false);
+    let share = (arena.goal == Goal::Throughput).then(|| worst.throughput.share_of(stopped.throughput));
+    let violation = worst.outcome.violation.clone().or_else(|| bounds::check_share(share?, &worst.schedule));
     WorstSchedule {
-        outcome: Outcome { seed, events: search.events, ..worst.outcome },
+        outcome: Outcome { seed, events: search.events, violation, ..worst.outcome },
         replicas: arena.replicas,
         profile: if arena.is_wide_area { "wan" } else { "lan" },
+        has_fast_links: arena.has_fast_links,
         goal: arena.goal.name(),
         schedule: format!("{:?}", worst.schedule),
         delays: worst.delays,
         when_stopped: stopped.delays,
-        bound: Bounds::of(arena).turn,
-    }
-}
-
-impl Arena {
-    fn of_seed(seed: u64) -> Self {
-        let seed = seed % 26;
-        if seed >= 20 {
-            let goal = if seed < 24 { Goal::Clients } else { Goal::Turn };
-            let replicas = if seed.is_multiple_of(2) { 4 } else { 7 };
-            return Self { goal, replicas, is_wide_area: matches!(seed, 22 | 23), needs_fast_links: true };
-        }
-        let goal = [Goal::Turn, Goal::Queue, Goal::Read, Goal::Views, Goal::PaddedQueue][(seed % 5) as usize];
-        Self { goal, replicas: if seed % 10 < 5 { 4 } else { 7 }, is_wide_area: seed >= 10, needs_fast_links: false }
-    }
-}
-
-impl Goal {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Turn => "turn",
-            Self::Queue => "queue",
-            Self::Read => "read",
-            Self::Views => "views",
-            Self::PaddedQueue => "padded-queue",
-            Self::Clients => "clients",
-        }
+        share,
+        bound: Bounds::of(arena, &worst.schedule, worst.delays.highest_timeout).turn,
     }
 }
 
@@ -113,8 +104,13 @@ impl Search {
     fn harm(&self, trial: &Trial) -> u128 {
         match self.arena.goal {
             _ if trial.outcome.violation.is_some() => u128::MAX,
-            Goal::Turn => trial.delays.longest_turn.as_millis(),
-            Goal::Queue | Goal::PaddedQueue => trial.delays.slowest_request.as_millis(),
+            // The bound allows for the execution of costly requests, so they would hide all other means.
+            Goal::Turn | Goal::SteadyTurn => {
+                trial.delays.longest_turn.saturating_sub(bounds::execution_time(&trial.schedule)).as_millis()
+            }
+            // A liar that is skipped after its first turn does little harm in the long run.
+            Goal::Throughput => (u64::MAX - trial.late_answers).into(),
+            Goal::Queue => trial.delays.slowest_request.as_millis(),
             Goal::Read => trial.delays.longest_read.as_millis(),
             Goal::Views => trial.delays.deposed.into(),
             Goal::Clients => trial.delays.longest_watch.as_millis(),
@@ -124,8 +120,11 @@ impl Search {
     /// Returns the most harmful schedule that it meets, or the first that violates an invariant.
     fn explore(&mut self, rng: &mut Rng, trials: u32) -> Trial {
         let mut parents: Vec<Trial> = Vec::new();
+        let mut openings = if self.arena.liars() > 0 { openings::all() } else { Vec::new() };
+        openings.retain(|opening| self.allows(opening));
         for number in 0..trials {
-            let schedule = self.next_schedule(rng, if number < trials / 4 { &[] } else { &parents });
+            let schedule =
+                openings.pop().unwrap_or_else(|| self.next_schedule(rng, if number < trials / 4 { &[] } else { &parents }));
             let trial = self.run(schedule);
             if trial.outcome.violation.is_some() {
                 return trial;
@@ -148,11 +147,15 @@ impl Search {
             for _ in 0..rng.between(1, 3) {
                 schedule.mutate(rng, self.arena.goal);
             }
-            schedule.machines.has_fast_links |= self.arena.needs_fast_links;
-            if !schedule.pads() || matches!(self.arena.goal, Goal::Turn | Goal::PaddedQueue | Goal::Clients) {
+            if self.allows(&schedule) {
                 return schedule;
             }
         }
+    }
+
+    /// Padding is load, under which a queue or a read may wait for any time, and views may fail.
+    fn allows(&self, schedule: &Schedule) -> bool {
+        !schedule.pads() || !matches!(self.arena.goal, Goal::Queue | Goal::Read | Goal::Views)
     }
 
     /// Removes moves for as long as the harm stays.

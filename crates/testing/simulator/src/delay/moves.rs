@@ -9,7 +9,8 @@ use crate::world::network::Endpoint;
 use crate::world::process::WALL_AT_START;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Batch, Blob, ClientMessage, Descriptor, Message, NULL_DIGEST, Notice, PrePrepare, SequenceNumber, Status, ViewChange, codec,
+    Batch, Blob, ClientMessage, Descriptor, Message, NULL_DIGEST, Notice, PrePrepare, ReplicaId, SequenceNumber, Status, View,
+    codec,
 };
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,6 +18,8 @@ use std::time::Duration;
 /// Backdated batch times start an hour ago, and advance by two seconds for each sequence number. Both are in microseconds.
 const BACKDATED_START: u64 = WALL_AT_START - 3_600_000_000;
 const BACKDATED_STEP: u64 = 2_000_000;
+/// The number of missing bodies that the liars promise to a replica at once.
+const TRICKLED_BODIES: u64 = 4;
 
 impl Adversary<'_> {
     pub fn make_move(&mut self, world: &mut World, one: Move) {
@@ -33,9 +36,10 @@ impl Adversary<'_> {
             Move::WithholdCheckpoints => self.signs_checkpoints = false,
             Move::Boast { to } => self.boast(world, to),
             Move::Serve { count, to } => self.serve(world, count, to),
-            Move::Suspect { to } => {
-                self.signers.iter().for_each(|signer| self.send(world, signer, to, &Message::Suspect { view: self.view }));
-            }
+            Move::Trickle { to } => self.trickle(world, to),
+            Move::Wish { ahead, to } => self.send_pace(world, Some(View(self.view.0 + u64::from(ahead))), to),
+            Move::Avoid { first, to } => self.avoid(world, first, to),
+            Move::Resign => self.resign(world),
             Move::AskForNextView { to } => self.ask_for_next_view(world, to),
             Move::DelayLinks { to } => self.delay_links(world, to),
         }
@@ -75,9 +79,6 @@ impl Adversary<'_> {
 
     fn relay(&mut self, world: &mut World, content: Content, to: Audience) {
         for request in self.batches.take(world, content, 0) {
-            if matches!(content, Content::Junk { .. }) {
-                self.relayed_junk_bytes += request.size();
-            }
             self.send(world, &self.signers[0], to, &Message::Request(request));
         }
     }
@@ -105,11 +106,38 @@ impl Adversary<'_> {
             let Some(core) = world.processes[id as usize].replica() else { continue };
             let lacking = core.progress().committed.next()..world.history.reference.through().next();
             for sequence in (lacking.start.0..lacking.end.0).take(count as usize).map(SequenceNumber) {
-                let Some(certificate) = self.certificate(world, sequence) else { break };
+                let Some(certificate) = self.votes.certificate(sequence, world.members().quorum()) else { break };
                 let body = world.history.batch(sequence).map(|batch| batch.bytes().clone()).unwrap_or_default();
                 deliver(world, &self.signers[0], &[id], &Message::Committed { certificate, body });
             }
         }
+    }
+
+    fn trickle(&self, world: &mut World, to: Audience) {
+        for id in self.members_of(world, to) {
+            let Some(core) = world.processes[id as usize].replica() else { continue };
+            let lacking = (1..=TRICKLED_BODIES).map(|offset| core.progress().committed.plus(offset));
+            let digests: Vec<Digest> =
+                lacking.filter_map(|sequence| world.history.batch(sequence)).map(|batch| batch.digest()).collect();
+            for digest in digests {
+                let notice = Message::Notice(Notice::Sending(Descriptor::new(digest, world.plan.parameters.max_batch_bytes)));
+                self.signers.iter().for_each(|signer| deliver(world, signer, &[id], &notice));
+            }
+        }
+    }
+
+    fn avoid(&mut self, world: &World, first: u32, to: Audience) {
+        let spared = self.members_of(world, Audience::AllBut(first));
+        let avoided: Vec<ReplicaId> = world.cores().map(|(id, _)| id).filter(|id| !spared.contains(id)).map(ReplicaId).collect();
+        for id in self.members_of(world, to) {
+            self.avoided.insert(id, avoided.clone());
+        }
+    }
+
+    fn resign(&mut self, world: &mut World) {
+        let Some(primary) = self.primary_signer(world, self.view) else { return };
+        let change = self.view_change(world, &primary, self.view.next());
+        self.send(world, &primary, Audience::All, &Message::ViewChange(change));
     }
 
     fn announce(&self, world: &mut World, to: Audience) {
@@ -124,12 +152,10 @@ impl Adversary<'_> {
         let view = self.view.next();
         let Some((_, core)) = world.cores().next() else { return };
         let status = Message::Status(Status { view, active: false, ..core.status() });
-        let stable = core.stable_certificate().map(|stable| (**stable).clone());
-        let model = ViewChange { view, stable, prepared: Vec::new(), replica: self.signers[0].replica() };
         for signer in self.signers.clone() {
             // A primary that asks for the next view resigns.
             if signer.replica() != world.members().primary(self.view) {
-                let change = self.view_change(&signer, view, &model);
+                let change = self.view_change(world, &signer, view);
                 self.send(world, &signer, Audience::All, &Message::ViewChange(change));
                 self.send(world, &signer, to, &status);
             }

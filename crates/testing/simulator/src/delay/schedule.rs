@@ -4,7 +4,7 @@
 pub const TICKS_PER_TIMEOUT: u32 = 50;
 pub const HOSTILE_CLIENTS: u32 = 4;
 
-/// Everything that the faulty replicas and clients do, beyond sending heartbeats and joining the votes of correct replicas.
+/// Everything that the faulty replicas and clients do, beyond sending PACE and joining the votes of correct replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule {
     /// The lowest of the f consecutive ids that the adversary holds. With 0, it leads the first f views.
@@ -24,8 +24,6 @@ pub struct Schedule {
 /// The conditions of the correct replicas. A number is a position among them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Machines {
-    /// Whether the links are far faster than `network.min_bandwidth`. Otherwise they have that, and a tenth more for the votes.
-    pub has_fast_links: bool,
     /// The replica that executes at half the speed.
     pub slow: Option<u32>,
     /// The replica that is paused for half of the time.
@@ -46,62 +44,46 @@ pub enum Trigger {
     At(u32),
     /// Whenever a correct primary has done its periodic work.
     AfterStatus,
-    /// This many ticks before a correct backup would find the primary late.
+    /// This many ticks before a correct backup's patience with a request ends.
     BeforeDeadline(u32),
+    /// This many ticks after a liar has opened its view.
+    InOffice(u32),
+    /// This many ticks after a correct primary has taken over from a liar.
+    OutOfOffice(u32),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Move {
     /// As primary, proposes `count` batches after leaving out `skip` unused sequence numbers.
-    Propose {
-        content: Content,
-        count: u32,
-        skip: u32,
-        to: Audience,
-    },
+    Propose { content: Content, count: u32, skip: u32, to: Audience },
     /// As primary, proposes null requests up to the next checkpoint.
-    FillInterval {
-        to: Audience,
-    },
+    FillInterval { to: Audience },
     /// As primary, announces a proposal of the maximum size.
-    Announce {
-        to: Audience,
-    },
-    /// Sends its PREPAREs and COMMITs only to these replicas from now on.
+    Announce { to: Audience },
+    /// Sends its PREPAREs, COMMITs and CHECKPOINTs only to these replicas from now on.
     VoteTo(Audience),
     /// Relays requests of the adversary's own client.
-    Relay {
-        content: Content,
-        to: Audience,
-    },
+    Relay { content: Content, to: Audience },
     /// Lets one of the hostile clients send requests.
-    Submit {
-        client: u32,
-        content: Content,
-        to: Audience,
-    },
+    Submit { client: u32, content: Content, to: Audience },
     /// Signs no further checkpoint.
     WithholdCheckpoints,
     /// Claims in a STATUS to have executed the whole log, and to serve every batch.
-    Boast {
-        to: Audience,
-    },
+    Boast { to: Audience },
     /// Sends each of these replicas the next committed batches that it lacks.
-    Serve {
-        count: u32,
-        to: Audience,
-    },
-    Suspect {
-        to: Audience,
-    },
+    Serve { count: u32, to: Audience },
+    /// Tells each of these replicas that it has begun to send the next committed batches that it lacks, and never ends.
+    Trickle { to: Audience },
+    /// Tells these replicas that it wishes for the view that is this far ahead.
+    Wish { ahead: u32, to: Audience },
+    /// From now on, tells these replicas that it avoids f correct ones, starting at a position.
+    Avoid { first: u32, to: Audience },
+    /// As primary, leaves its view.
+    Resign,
     /// Asks for the next view, and tells these replicas that it waits there.
-    AskForNextView {
-        to: Audience,
-    },
+    AskForNextView { to: Audience },
     /// Holds the messages of correct replicas to these replicas for one tick.
-    DelayLinks {
-        to: Audience,
-    },
+    DelayLinks { to: Audience },
 }
 
 /// The requests in a batch.
@@ -136,13 +118,13 @@ pub enum Audience {
     AllButMostImpatient,
     Primary,
     Backups,
+    Nobody,
 }
 
 impl Schedule {
     /// Whether it has useless requests ordered, which look like load to the backups.
     pub fn pads(&self) -> bool {
-        let mut moves = self.rules.iter().flat_map(|rule| &rule.moves);
-        moves.any(|one| {
+        self.moves().any(|one| {
             matches!(
                 one,
                 Move::Submit { .. } | Move::Propose { content: Content::Junk { .. } | Content::Costly | Content::Replay, .. }
@@ -150,13 +132,23 @@ impl Schedule {
         })
     }
 
+    /// Whether it has requests ordered that take long to execute.
+    pub fn is_costly(&self) -> bool {
+        self.moves().any(|one| {
+            matches!(one, Move::Submit { content: Content::Costly, .. } | Move::Propose { content: Content::Costly, .. })
+        })
+    }
+
+    pub fn moves(&self) -> impl Iterator<Item = &Move> {
+        self.rules.iter().flat_map(|rule| &rule.moves)
+    }
+
     /// The schedules that lack one of this one's moves or conditions.
     pub fn simplifications(&self) -> Vec<Self> {
         let mut all = vec![
             Self { backdates: false, ..self.clone() },
             Self { abstains_at: None, ..self.clone() },
-            Self { machines: Machines { slow: None, stalling: None, ..self.machines }, ..self.clone() },
-            Self { machines: Machines { has_fast_links: true, ..self.machines }, ..self.clone() },
+            Self { machines: Machines::default(), ..self.clone() },
         ];
         all.retain(|simpler| simpler != self);
         for (rule, Rule { moves, .. }) in self.rules.iter().enumerate() {

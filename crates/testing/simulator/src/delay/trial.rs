@@ -3,7 +3,7 @@
 use super::adversary::Adversary;
 use super::arena::{Arena, BYSTANDER, Goal, QUEUED_REQUESTS, SLOWNESS, VICTIM};
 use super::bounds::Bounds;
-use super::measure::{Delays, Stopwatch};
+use super::measure::{Delays, Stopwatch, Throughput};
 use super::schedule::{Machines, Schedule};
 use crate::plan::Plan;
 use crate::run::{Outcome, run_catching_panics};
@@ -12,41 +12,52 @@ use pbft_protocol::Bandwidth;
 use std::mem::take;
 use std::time::Duration;
 
-/// A trial ends early at this many events for each replica, so that floods do not use up the search.
+/// A trial without closed-loop clients ends early at this many events for each replica, so that floods do not use up the search.
 const MAX_EVENTS: u64 = 40_000;
 const SCALE: usize = 16;
-const FAST_LINK_FACTOR: u64 = 50;
 /// A stalling replica pauses for this many ticks, and then runs for as many.
 const STALL_TICKS: u32 = 4;
 /// The base timeouts for which hostile clients act alone, and for which liars try to replace correct primaries.
 const CLIENTS_TIMEOUTS: u32 = 12;
 const VIEWS_TIMEOUTS: u32 = 32;
+/// Closed-loop clients pause for up to this many ticks before each request. Without pauses, minutes could not be simulated.
+const MAX_PAUSE_TICKS: u64 = 20;
 
 /// A schedule and its result.
 #[derive(Clone)]
 pub struct Trial {
     pub schedule: Schedule,
     pub delays: Delays,
+    pub throughput: Throughput,
+    pub late_answers: u64,
     pub outcome: Outcome,
 }
 
 impl Arena {
-    /// Runs a schedule. If it has no rules, the faulty replicas are merely stopped.
-    pub fn run(self, schedule: Schedule, verbose: bool) -> Trial {
-        self.run_at_scale(schedule, 1, verbose)
+    /// Runs a schedule. If it has no rules, the faulty replicas are merely stopped. Closed-loop clients run for `length`.
+    ///
+    /// Hashing full batches would take most of their runs, so those are scaled as in [`Self::estimate`].
+    pub fn run(self, schedule: Schedule, length: Duration, verbose: bool) -> Trial {
+        self.run_at_scale(schedule, length, if self.goal.is_closed_loop() { SCALE } else { 1 }, verbose)
     }
 
     /// Runs a schedule more quickly. Hashing full batches takes most of a run, so this divides their size, the memory and the
-    /// bandwidth alike. A violation counts only at full size.
+    /// bandwidth alike. A violation is confirmed at full size.
     pub fn estimate(self, schedule: Schedule) -> Trial {
-        if !schedule.pads() || self.goal == Goal::Clients {
-            return self.run(schedule, false);
+        let length = self.round();
+        if !schedule.pads() || self.goal == Goal::Clients || self.goal.is_closed_loop() {
+            return self.run(schedule, length, false);
         }
-        let trial = self.run_at_scale(schedule, SCALE, false);
-        if trial.outcome.violation.is_some() { self.run(trial.schedule, false) } else { trial }
+        let trial = self.run_at_scale(schedule, length, SCALE, false);
+        if trial.outcome.violation.is_some() { self.run(trial.schedule, length, false) } else { trial }
     }
 
-    fn run_at_scale(self, schedule: Schedule, scale: usize, verbose: bool) -> Trial {
+    /// The time in which each replica has the longest term once, the liars have theirs again, and their successor copes.
+    pub fn round(self) -> Duration {
+        self.plan().timing.base_timeout * (13 * (self.replicas + self.liars()) + 6)
+    }
+
+    fn run_at_scale(self, schedule: Schedule, length: Duration, scale: usize, verbose: bool) -> Trial {
         let ids: Vec<u32> = (0..self.replicas).collect();
         let is_faulty = |id: u32| (id + self.replicas - schedule.first_liar) % self.replicas < self.liars();
         let mut world = World::new(0, scaled(self.plan(), scale), &ids, is_faulty, verbose);
@@ -58,22 +69,28 @@ impl Arena {
             ids.iter().filter(|id| !is_faulty(**id)).for_each(|id| world.start(*id));
             equip(world, schedule.machines);
             world.run_until(world.plan.timing.base_timeout / 4);
-            self.play(world, &schedule, &mut stopwatch);
+            self.play(world, &schedule, length, &mut stopwatch);
+            Bounds::check(self, world, &schedule, &stopwatch.delays);
         });
-        Trial { schedule, delays: stopwatch.delays, outcome }
+        let throughput = stopwatch.throughput(world.adversary_tick());
+        Trial { schedule, delays: stopwatch.delays, throughput, late_answers: stopwatch.late_answers(), outcome }
     }
 
-    fn play(self, world: &mut World, schedule: &Schedule, stopwatch: &mut Stopwatch) {
-        let bounds = Bounds::of(self);
+    fn play(self, world: &mut World, schedule: &Schedule, length: Duration, stopwatch: &mut Stopwatch) {
+        let longest_wait = Bounds::of(self, schedule, world.plan.timing.base_timeout).turn * 16;
+        let end = if self.goal.is_closed_loop() { length } else { longest_wait };
+        let mut next_requests = [None; 2];
         let mut adversary = Adversary::new(schedule, world);
         let is_lying = !schedule.rules.is_empty();
         world.adversary_inbox = is_lying.then(Vec::new);
         for tick in 0_u32.. {
             let has_asked = tick > schedule.requests_at;
-            if world.verdict.violation().is_some() || (has_asked && self.is_over(world, &adversary, &bounds)) {
+            if world.verdict.violation().is_some() || world.now >= end || (has_asked && self.is_over(world, &adversary)) {
                 return;
             }
-            if tick == schedule.requests_at {
+            if self.goal.is_closed_loop() {
+                keep_requesting(world, tick, &mut next_requests);
+            } else if tick == schedule.requests_at {
                 self.submit_requests(world);
             }
             if let Some(position) = schedule.machines.stalling.filter(|_| tick.is_multiple_of(2 * STALL_TICKS)) {
@@ -82,37 +99,48 @@ impl Arena {
             if is_lying {
                 adversary.tick(world);
             }
-            let end = world.now + world.adversary_tick();
-            while world.step(end) {
+            let next_tick = world.now + world.adversary_tick();
+            while world.step(next_tick) {
                 for event in world.adversary_inbox.as_mut().map(take).unwrap_or_default() {
                     adversary.receive(world, event);
                 }
             }
-            world.now = end;
+            world.now = next_tick;
             stopwatch.observe(world);
-            bounds.check(world, &stopwatch.delays, &adversary);
         }
     }
 
     fn submit_requests(self, world: &mut World) {
-        let count = if matches!(self.goal, Goal::Queue | Goal::PaddedQueue) { QUEUED_REQUESTS } else { 1 };
+        let count = if self.goal == Goal::Queue { QUEUED_REQUESTS } else { 1 };
         for _ in 0..count {
             world.submit_one(VICTIM);
         }
         world.submit_one(BYSTANDER);
     }
 
-    fn is_over(self, world: &World, adversary: &Adversary<'_>, bounds: &Bounds) -> bool {
+    fn is_over(self, world: &World, adversary: &Adversary<'_>) -> bool {
         let is_costly = world.trace.events() > MAX_EVENTS * u64::from(self.replicas);
         let is_served = world.are_clients_done();
         let has_ended = match self.goal {
             Goal::Turn | Goal::Queue => is_served,
-            Goal::PaddedQueue => is_served || adversary.batches.is_exhausted(),
+            Goal::Throughput | Goal::SteadyTurn => return false,
             Goal::Clients => is_served && world.now > world.plan.timing.base_timeout * CLIENTS_TIMEOUTS,
             Goal::Read => is_served && adversary.primary_signer(world, adversary.view).is_none(),
             Goal::Views => world.now > world.plan.timing.base_timeout * VIEWS_TIMEOUTS,
         };
-        is_costly || has_ended || world.now > bounds.turn * 4
+        is_costly || has_ended
+    }
+}
+
+/// Lets each correct client that has its answer pause, and then send another request. `due` holds the tick of each one's next.
+fn keep_requesting(world: &mut World, tick: u32, due: &mut [Option<u32>; 2]) {
+    for (client, due) in [VICTIM, BYSTANDER].into_iter().zip(due) {
+        if due.is_none() && world.clients[client as usize].is_idle() {
+            *due = Some(tick + world.rng.below(MAX_PAUSE_TICKS) as u32);
+        }
+        if due.take_if(|due| *due <= tick).is_some() {
+            world.submit_one(client);
+        }
     }
 }
 
@@ -126,8 +154,6 @@ fn scaled(mut plan: Plan, scale: usize) -> Plan {
 }
 
 fn equip(world: &mut World, machines: Machines) {
-    let least = (u64::from(world.plan.min_bandwidth.bytes_per_second()) * world.network.body_scale as u64).div_ceil(1000);
-    world.network.conditions.bandwidth = Some(if machines.has_fast_links { least * FAST_LINK_FACTOR } else { least + least / 10 });
     if let Some(position) = machines.slow {
         let slow = correct_replica(world, position);
         world.processes[slow as usize].slowness = SLOWNESS;

@@ -1,12 +1,17 @@
 //! Makes replicas lose or roll back their disk, and plays the operator who attends to a halted replica (R9, R16).
 
+use crate::checks::Invariant;
 use crate::plan::ReplicaFault;
 use crate::world::World;
 use crate::world::event::Event;
+use pbft_message::Epoch;
 use pbft_protocol::agreement::Replica;
-use pbft_replica::{create_learner, repair};
+use pbft_replica::{create_learner, repair, withdraw_checkpoints};
 use pbft_storage::MemoryDisk;
 use std::time::Duration;
+
+/// The share of faulty programs whose replica replays its batches. The others fetch a certified state.
+const REPLAY_PERCENT: u64 = 70;
 
 impl World {
     /// Schedules the disk losses and rollbacks of the plan.
@@ -71,8 +76,13 @@ impl World {
     }
 
     /// Acts as the operator: runs `pbftd repair` or, if that fails, sometimes `pbftd start --rejoin` on an empty disk.
+    /// After a faulty program, it mostly runs `pbftd repair --replay` instead.
     pub fn on_operator(&mut self, process: u32) {
         self.crash(process);
+        let has_faulty_program = self.plan.activities.has_program && self.processes[process as usize].diverges_at.is_some();
+        if has_faulty_program && self.rng.percent(REPLAY_PERCENT) {
+            return self.correct_and_replay(process);
+        }
         let rejoins = self.rng.percent(50);
         let node = &self.processes[process as usize];
         let outcome = match repair(node.disk.clone(), &node.identity) {
@@ -89,5 +99,47 @@ impl World {
         }
         self.trace.event(self.now, [15, u64::from(process), 0], &[], || format!("the operator of {process} {outcome}"));
         self.schedule(Duration::from_millis(20), Event::Start { process });
+    }
+
+    /// Corrects a replica's program and withdraws its checkpoints. Nobody repairs it again, so it must then keep up with the others.
+    fn correct_and_replay(&mut self, process: u32) {
+        let node = &mut self.processes[process as usize];
+        // An operator would repeat the command until the disk accepts it.
+        node.disk.clear_failure();
+        node.disk.set_free_space(None);
+        if let Err(error) = withdraw_checkpoints(node.disk.clone(), &node.identity) {
+            return self
+                .verdict
+                .fail(Invariant::Recovers, || format!("process {process} cannot withdraw its checkpoints: {error}"));
+        }
+        node.diverges_at = None;
+        node.is_repaired = true;
+        // A run with a program has no changes, so each process keeps its first id.
+        self.checkers.of(Epoch(0)).checkpoints_withdrawn(process);
+        self.trace.event(self.now, [15, u64::from(process), 1], &[], || format!("the operator of {process} corrects its program"));
+        self.schedule(Duration::from_millis(20), Event::Start { process });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::options::{Fault, Options};
+    use crate::plan::Workload;
+    use crate::run::{draw_world, run_catching_panics, run_phases};
+
+    #[test]
+    fn r09_a_replica_whose_program_was_faulty_replays_its_batches_and_votes_again() {
+        let faults = [Fault::Nondeterminism, Fault::Crash].into();
+        let options = Options { lies: vec![], faults, replicas: Some(4), ..Options::default() };
+        let is_replayed = |seed| {
+            let mut world = draw_world(Workload::Program, seed, &options, true);
+            let Some(faulty) = world.plan.replica_faults.keys().next().copied() else { return false };
+            let outcome = run_catching_panics(seed, &mut world, run_phases);
+            assert_eq!(outcome.violation, None, "seed {seed}");
+            let is_corrected = outcome.lines.iter().any(|line| line.contains("corrects its program"));
+            let votes = world.processes[faulty as usize].replica().is_some_and(|replica| replica.non_voting_reason().is_none());
+            is_corrected && votes
+        };
+        assert!((0..100).any(is_replayed), "no seed replays a corrected program");
     }
 }

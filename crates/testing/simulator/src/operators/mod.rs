@@ -122,7 +122,8 @@ impl World {
         let version = current.service_version();
         if version < NEWEST_STORE_VERSION && (self.operators.changes_left == 1 || self.rng.percent(60)) {
             let service = self.rng.between((version + 1).into(), NEWEST_STORE_VERSION.into()) as u32;
-            let protocol = if self.rng.percent(70) { NEWEST_PROTOCOL } else { current.protocol_version() };
+            let any_later = self.rng.between(current.protocol_version().into(), NEWEST_PROTOCOL.into()) as u16;
+            let protocol = if self.rng.percent(50) { NEWEST_PROTOCOL } else { any_later };
             return Amendment::Versions { protocol, service };
         }
         match self.rng.below(10) {

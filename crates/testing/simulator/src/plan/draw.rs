@@ -4,7 +4,7 @@ use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 use super::{NetworkConditions, Plan, ReplicaFault, TimeLie, wide_area};
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
-use pbft_message::{DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ServiceSettings};
+use pbft_message::{DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, SequenceNumber, ServiceSettings};
 use pbft_random::Rng;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::time::Duration;
@@ -60,8 +60,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
     let calm_time = Duration::from_secs(if workload == Workload::Store { 9 } else { rng.pick(&[1, 3, 5]) });
     plan.activities = Activities {
         store: ServiceSettings { version, quota_bytes },
-        // Clusters with an earlier store were started by a release that has only the first protocol.
-        protocol: if version < 3 { 1 } else { NEWEST_PROTOCOL },
+        protocol: protocol_with(plan, version),
         changes,
         has_queries: workload != Workload::Any || rng.percent(if changes > 0 { 60 } else { 25 }),
         coalesces: !plan.is_wide_area && rng.percent(40),
@@ -82,6 +81,16 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
     }
 }
 
+/// The protocol version of a cluster with this store. An earlier store was started by a release with an earlier protocol.
+fn protocol_with(plan: &Plan, store_version: u32) -> u16 {
+    match store_version {
+        _ if !plan.old_replicas.is_empty() => FAST_PATH_PROTOCOL,
+        1 | 2 => 1,
+        3 | 4 => FAST_PATH_PROTOCOL,
+        _ => NEWEST_PROTOCOL,
+    }
+}
+
 /// Replaces the store by the ledger, with reads and salvages.
 fn add_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     plan.activities = Activities {
@@ -96,6 +105,19 @@ fn add_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     plan.operators = 0;
     plan.old_replicas.clear();
     favour_wrong_replier(plan, rng, options);
+    add_faulty_program(plan, rng, options);
+}
+
+/// In most runs with faults and fewer than f unreliable replicas, gives one more replica a program that diverges early.
+fn add_faulty_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
+    let is_reliable = |id: &u32| !plan.faulty().contains(id) && !plan.lost.contains_key(id);
+    let (reliable, unreliable): (Vec<u32>, Vec<u32>) = (0..plan.replicas).partition(is_reliable);
+    let has_room = (unreliable.len() as u32) < (plan.replicas - 1) / 3;
+    let is_allowed = options.faults.contains(&Fault::Nondeterminism) && !plan.safety.is_zero();
+    if has_room && is_allowed && rng.percent(70) {
+        let replica = *rng.choose(&reliable).expect("most replicas are reliable");
+        plan.replica_faults.insert(replica, ReplicaFault::Nondeterminism(SequenceNumber(rng.between(1, 20))));
+    }
 }
 
 /// Replaces the gateways by enough clients for several accounts, on the few keys that the model of their rights knows.

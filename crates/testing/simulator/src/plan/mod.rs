@@ -35,7 +35,7 @@ pub struct Plan {
     /// The bandwidth from which replicas and clients compute their deadlines.
     pub min_bandwidth: Bandwidth,
     /// The replicas that are limited until an operator restarts them for a change. They exchange whole bodies instead of notices
-    /// and transfers, and answer only a client's requests and its simplest questions.
+    /// and transfers, and answer only a client's requests and its simplest questions. They leave views as release 6b563197 does.
     pub old_replicas: BTreeSet<u32>,
     /// The journal growth between two snapshots, in bytes.
     pub snapshot_bytes: u64,
@@ -303,7 +303,7 @@ impl Plan {
             .collect()
     }
 
-    /// Whether the run has no faults of any kind. Such a run must show no suspicion, view change or evidence.
+    /// Whether the run has no faults of any kind. Such a run must show no suspicion or evidence.
     pub fn is_faultless(&self) -> bool {
         self.faulty().is_empty() && self.lost.is_empty() && self.safety.is_zero()
     }

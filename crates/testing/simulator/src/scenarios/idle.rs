@@ -74,18 +74,18 @@ impl World {
         }
     }
 
-    /// Checks that without requests no replica suspects the primary or changes view, and all stop at the next checkpoint.
+    /// Checks that without requests no replica suspects the primary, views change only by rotation, and all stop at the next checkpoint.
     pub fn expect_idle(&mut self) {
         if !self.is_healthy() {
             return;
         }
         let interval = self.members().parameters.checkpoint_interval;
         let mut last = self.positions().into_iter().map(|(executed, _)| executed).max().unwrap_or_default();
-        let before = self.checker().suspicion_count();
+        let (before, mut view) = (self.checker().suspicion_count(), self.highest_view());
         self.run_until_padded(IDLE_TIME);
         // A long-delayed message may deliver a request that no replica had received.
         while self.checker().last_with_requests() > last {
-            last = self.checker().last_with_requests();
+            (last, view) = (self.checker().last_with_requests(), self.highest_view());
             self.run_until_padded(IDLE_TIME);
         }
         let suspicions = self.checker().suspicion_count() - before;
@@ -93,6 +93,11 @@ impl World {
             self.verdict
                 .fail(Invariant::RestsWithoutWork, || format!("{suspicions} suspicions or view changes in an idle cluster"));
         }
+        // The padding is work, and so may start the term of a second view.
+        let rotations = if self.checker().rotates() { 2 + self.checker().max_skipped() } else { 0 };
+        self.verdict.expect(self.highest_view().0 <= view.0 + rotations, Invariant::RestsWithoutWork, || {
+            format!("an idle cluster has gone from view {view} to view {}", self.highest_view())
+        });
         // An epoch starts at a checkpoint, whatever its interval.
         let boundary = if last == self.chain().start() { last } else { SequenceNumber(last.0.next_multiple_of(interval)) };
         let positions = self.positions();
@@ -187,7 +192,7 @@ impl World {
         }
     }
 
-    /// Runs until suspicions are withdrawn and the log is padded. Checks that a replica that reaches a checkpoint meanwhile, with
+    /// Runs until the log is padded. Checks that a replica that reaches a checkpoint meanwhile, with
     /// no snapshot in progress, retains only the last log window below its low watermark (R23).
     pub fn settle(&mut self) {
         let low = |process: &Process| {

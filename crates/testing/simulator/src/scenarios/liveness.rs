@@ -77,9 +77,7 @@ impl World {
                 return;
             }
         }
-        if !self.wait_for(self.now + self.follow_time(), Self::have_voters_entered) {
-            return self.fail_stuck(Invariant::ViewsMeet);
-        }
+        self.expect_voters_enter();
         let deadline = self.now + self.time_limit();
         while !self.have_converged() {
             if !self.step(deadline) {
@@ -91,10 +89,11 @@ impl World {
         if !self.plan.is_faultless() || self.plan.activities.changes > 0 {
             return;
         }
-        // Two cases can cause suspicion without a fault. A queue of only four requests may refuse one for longer than the timeout.
-        // A lagging replica may wait for a request without knowing that its client has been revoked.
+        // Three cases can cause suspicion without a fault. A queue of only four requests may refuse one for longer than the timeout.
+        // A lagging replica may wait for a request without knowing that its client has been revoked. On the slow links of a
+        // wide-area run, a small request may wait behind large ones for longer than the patience.
         let revokes_early = self.plan.operators > 0 && self.plan.slow_executor.is_some();
-        if self.plan.value_bytes == 0 && !revokes_early {
+        if self.plan.value_bytes == 0 && !revokes_early && !self.plan.is_wide_area {
             self.expect_quiet();
         }
         if self.plan.is_wide_area && !self.plan.activities.has_queries && self.plan.old_replicas.is_empty() {
@@ -121,6 +120,24 @@ impl World {
             }
         }
         true
+    }
+
+    /// A replica may be alone in the next view, because restarts or losses have cost the others its quorum of wishes. The end of the
+    /// term brings them there. Without rotation they follow only when they need its vote.
+    fn expect_voters_enter(&mut self) {
+        if !self.checker().rotates() {
+            return;
+        }
+        for _ in 0..=self.members().weak_quorum() {
+            if self.wait_for(self.now + self.term_limit(), Self::have_voters_entered) {
+                return;
+            }
+            self.submit_one(0);
+            self.run_until_answered();
+        }
+        if !self.wait_for(self.now + self.time_limit(), Self::have_voters_entered) {
+            self.fail_stuck(Invariant::ViewsMeet);
+        }
     }
 
     fn expect_quiet(&mut self) {
@@ -160,7 +177,7 @@ impl World {
     pub fn count_views(&mut self, client: u32, timestamp: Timestamp) {
         let submitted_in = self.submitted_in.remove(&(client, timestamp)).filter(|(epoch, _)| *epoch == self.chain().epoch());
         let Some((_, submitted_in)) = submitted_in else { return };
-        let max = self.members().weak_quorum() as u64 + EXTRA_VIEWS;
+        let max = self.members().weak_quorum() as u64 + self.checker().max_skipped() + EXTRA_VIEWS;
         let views = self.checker().highest_view().0.saturating_sub(submitted_in.0);
         // The quorum may have waited for a transfer, which a faulty replica has finished before a correct one.
         let mut running = self.available_replicas().filter_map(|process| process.running.as_ref());
@@ -204,8 +221,8 @@ impl World {
         replicas.all(|replica| replica.is_active() || replica.non_voting_reason().is_some())
     }
 
-    /// Whether all active replicas are in the same view. Up to f others may be changing to a higher view, because the rest follow
-    /// them only at a limited rate.
+    /// Whether all active replicas are in the same view. Up to f others may be changing to a higher view, which the rest need not
+    /// follow at once.
     fn views_agree(&self) -> bool {
         let replicas = || self.available_replicas().filter_map(|process| process.running.as_ref()).map(|running| &running.replica);
         let entered: BTreeSet<_> = replicas().filter(|replica| replica.is_active()).map(|replica| replica.view()).collect();

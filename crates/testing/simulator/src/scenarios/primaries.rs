@@ -9,11 +9,8 @@ use pbft_message::{Message, SequenceNumber, Status, View};
 use pbft_protocol::agreement::Replica;
 use std::time::Duration;
 
-/// The number of consecutive slow proposals that is safely enough for the backups to replace the primary.
-const SLOW_PROPOSALS: u32 = 12;
-
 /// The interval between the requests of a client that submits one at a time.
-const REQUEST_INTERVAL: Duration = Duration::from_millis(10);
+const REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
 impl World {
     /// Checks that each of several primaries is replaced in time.
@@ -94,40 +91,76 @@ impl World {
 
     pub(super) fn too_few_suspect(&mut self) {
         let (view, primary, backups) = (self.view_of(0), self.primary(), self.backups());
-        for deaf in backups.chunks(self.members().max_faulty()).take(2) {
-            deaf.iter().for_each(|backup| self.network.cut(primary, *backup));
-            self.run_until(self.now + self.timeouts(deaf).1 + SETTLING_TIME);
-            self.network.restore_links();
-            self.run_until(self.now + SETTLING_TIME);
-        }
-        if self.view_of(0) > view {
+        let deaf = &backups[..self.members().max_faulty()];
+        deaf.iter().for_each(|backup| self.network.cut(primary, *backup));
+        self.run_until(self.now + self.patience() + SETTLING_TIME);
+        if self.highest_view() > view {
             self.verdict.fail(Invariant::NoNeedlessViewChange, || {
-                format!("the primary of view {view} was replaced although only f replicas at a time could not hear it")
+                format!("the primary of view {view} was replaced although only f replicas could not hear it")
             });
         }
     }
 
-    /// Suspicions that reach only one backup make it leave alone. The others must move up to it, in one view change (R10).
-    pub(super) fn stranded_backup(&mut self) {
-        let (view, backups) = (self.view_of(0), self.backups());
-        for from in &backups[1..=self.members().weak_quorum()] {
-            let Some(running) = &self.processes[*from as usize].running else { return };
-            let frame = self.frame(*from, &running.core, &Message::Suspect { view });
-            self.schedule(Duration::ZERO, Event::Frame { from: *from, to: backups[0], frame });
+    /// The wishes of f replicas, told to f backups only, move nobody. With one more wish, all must leave together (R10).
+    pub(super) fn partial_wishes(&mut self) {
+        let (view, primary, backups) = (self.view_of(0), self.primary(), self.backups());
+        let faulty = self.members().max_faulty();
+        let (deaf, liars, told) = (backups[0], &backups[1..=faulty], &backups[faulty + 1..=faulty * 2]);
+        for &from in liars {
+            let Some(running) = &self.processes[from as usize].running else { return };
+            let frame = self.frame(from, &running.core, &Message::Suspect { view });
+            told.iter().for_each(|&to| self.schedule(Duration::ZERO, Event::Frame { from, to, frame: frame.clone() }));
         }
-        let has_followed = |world: &Self| world.is_healthy() && world.view_of(0) == view.next();
-        if !self.wait_for(self.now + self.follow_time(), has_followed) {
-            self.fail_stuck(Invariant::ViewsMeet);
+        let before = self.checker().suspicion_count();
+        self.run_until(self.now + AGREEMENT_TIME);
+        self.expect_no_suspicion(before, "f replicas wished for the next view");
+        self.network.cut(primary, deaf);
+        self.expect_view_change(view, primary, self.now + self.highest_timeout() + AGREEMENT_TIME);
+    }
+
+    /// Checks that a correct primary keeps its view for a whole term, and then leaves it only if the epoch rotates (R10).
+    pub(super) fn rotation(&mut self) {
+        let (before, client) = (self.checker().suspicion_count(), self.honest_client());
+        // The first term may have begun already.
+        self.request_until_view_changes(client);
+        let (view, began) = (self.highest_view(), self.now);
+        self.request_until_view_changes(client);
+        let (lasted, has_changed) = (self.now - began, self.highest_view() > view);
+        let is_fair = has_changed == self.checker().rotates() && lasted + REQUEST_INTERVAL >= self.term();
+        self.verdict.expect(is_fair, Invariant::PrimariesTakeTurns, || {
+            format!("view {view} has lasted {lasted:?}, and the replicas are now in view {}", self.highest_view())
+        });
+        self.expect_no_suspicion(before, "a term ended");
+        self.expect_rotation_to_stop();
+    }
+
+    /// A term starts with its view's first work, so only the last request and its padding can end a view.
+    fn expect_rotation_to_stop(&mut self) {
+        self.reconverge();
+        let last = self.checker().last_with_requests();
+        self.run_until(self.now + self.term_limit());
+        let view = self.highest_view();
+        self.run_until(self.now + self.term_limit() + AGREEMENT_TIME);
+        // The replicas' clock reports are work too.
+        let is_resting = self.highest_view() == view || self.checker().last_with_requests() > last;
+        self.verdict.expect(is_resting, Invariant::RestsWithoutWork, || format!("an idle cluster has left view {view}"));
+    }
+
+    /// Lets a client submit one request at a time, for at most a term.
+    fn request_until_view_changes(&mut self, client: u32) {
+        let (view, latest) = (self.highest_view(), self.now + self.term_limit() + CLIENT_RETRY + AGREEMENT_TIME);
+        while self.highest_view() == view && self.now < latest {
+            if self.clients[client as usize].is_idle() {
+                self.submit_to_all(client);
+            }
+            self.run_until(self.now + REQUEST_INTERVAL);
         }
     }
 
     pub(super) fn primary_restart(&mut self) {
-        // After a full rotation the restarted replica is primary again, and its heartbeat counter starts over.
+        // After a full rotation the restarted replica is primary again.
         let full_rotation = self.rng.percent(50);
         let rounds = if full_rotation { self.replica_count() } else { 1 };
-        if full_rotation {
-            self.run_until(self.now + SETTLING_TIME * 7);
-        }
         let (view, primary) = (self.view_of(0), self.primary());
         self.crash(primary);
         // The restarted primary resigns, so the view changes without a timeout.
@@ -160,14 +193,6 @@ impl World {
         self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
     }
 
-    fn has_handed_over(&mut self, process: u32) -> bool {
-        let node = &mut self.processes[process as usize];
-        let now = node.now(self.now);
-        let is_over = node.running.as_mut().is_none_or(|running| running.replica.hand_over(now));
-        self.drain_effects(process);
-        is_over
-    }
-
     /// A primary that knows a batch is committed proposes no other for that sequence number, even in an abandoned view (R6).
     pub(super) fn stale_primary(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
@@ -187,71 +212,41 @@ impl World {
         self.run_until(self.now + AGREEMENT_TIME / 4);
     }
 
-    /// A consistently slow primary must be replaced even though no single request times out (R18).
+    /// A consistently slow primary must be replaced after its term, even though no single request times out (R18).
     pub(super) fn delayed_proposals(&mut self) {
         let (view, primary, client) = (self.view_of(0), self.primary(), self.honest_client());
         let backups = self.backups_of(primary);
-        // The strategy delays by half of the timeout that it is given. The tolerance and one request's payment can each take an eighth
-        // of the current timeout, or more in a large cluster, and this delay leaves a quarter as debt.
-        let delay = self.timeouts(&backups).1 * (self.size_factor() + 1) / 4;
-        if delay > RETRANSMIT_TIME {
-            return;
-        }
+        // The strategy delays by half of the timeout that it is given. That strains the backups, but is within their patience.
+        let timeout = self.highest_timeout();
+        self.age_view();
         let node = &self.processes[primary as usize];
         let Some(seat) = node.running.as_ref().map(|running| &running.core) else { return };
         let context = Context { authenticator: seat.authenticator.clone(), signer: node.signer(seat), seed: self.rng.next_u64() };
-        self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound_with_timeout(&context, delay * 2));
-        // A backup passes a small request on at once, but offers a larger one to the other backups only when it is overdue (R24).
-        let reached = if self.plan.value_bytes == 0 { 1 } else { self.members().weak_quorum() };
-        self.restrict_client(client, &backups[..reached]);
-        for _ in 0..SLOW_PROPOSALS {
-            self.submit_to_all(client);
-            self.wait_for(self.now + CLIENT_RETRY + RETRANSMIT_TIME, Self::are_clients_done);
-        }
+        self.processes[primary as usize].outbound = Some(Strategy::SlowPrimary.outbound_with_timeout(&context, timeout));
+        self.restrict_client(client, &backups[..self.members().weak_quorum()]);
+        self.request_until_view_changes(client);
+        self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
         // Wait until the strategy has released all proposals.
         self.run_until(self.now + SETTLING_TIME);
         self.processes[primary as usize].outbound = None;
-        self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
     }
 
-    /// The factor by which R18 raises the tolerance and the payments of a large cluster.
-    fn size_factor(&self) -> u32 {
-        (self.members().max_faulty() as u32 - 1).max(1)
-    }
-
-    /// Whether a single request can make a batch large, by count or by size, so that a delay may be due to a full batch.
-    pub(super) fn one_fills_a_batch(&self) -> bool {
-        self.plan.limits.batch_requests <= 4 || self.plan.value_bytes > 0
-    }
-
-    /// The primary receives one client's requests only when the backups remind it, at half the timeout (R18).
+    /// Serving another client does not excuse a primary for leaving one waiting (R18).
     pub(super) fn unfair_primary(&mut self) {
         let (view, primary) = (self.view_of(0), self.primary());
-        let backups = self.backups_of(primary);
-        let (min, max) = self.timeouts(&backups);
         let honest = self.plan.clients - self.plan.lying_clients;
-        // A larger tolerance leaves less of each delay as debt. From 13 replicas on, it covers most of the delay.
-        let rounds = SLOW_PROPOSALS * self.size_factor().pow(2);
-        if max > self.plan.timing.base_timeout || self.one_fills_a_batch() || honest < 2 || self.size_factor() > 2 {
+        if honest < 2 {
             return;
         }
         let victim = self.honest_client();
         let (other, name) = ((victim + 1) % honest, self.clients[victim as usize].session.client());
-        self.restrict_client(victim, &backups);
-        for _ in 0..rounds {
-            if self.highest_view() > view {
-                break;
-            }
-            self.drop_messages(move |to, message| to == primary && matches!(message, Message::Request(of) if of.client == name));
-            self.submit_to_all(victim);
-            let (reminded, latest) = (self.now + min * 9 / 20, self.now + min);
-            while self.clients[victim as usize].session.in_flight() > 0 && self.now < latest {
-                self.drop_filter.take_if(|_| self.now >= reminded);
-                if self.clients[other as usize].session.in_flight() == 0 {
-                    self.submit_one(other);
-                }
-                self.run_until(self.now + REQUEST_INTERVAL);
-            }
+        self.restrict_client(victim, &self.backups_of(primary));
+        self.drop_messages(move |to, message| to == primary && matches!(message, Message::Request(of) if of.client == name));
+        let latest = self.now + self.patience() + AGREEMENT_TIME * 2;
+        self.submit_to_all(victim);
+        self.request_until_view_changes(other);
+        if self.now > latest {
+            return self.fail_stuck(Invariant::SilentPrimariesAreLeft);
         }
         self.expect_view_change(view, primary, self.now + AGREEMENT_TIME);
     }
@@ -274,7 +269,7 @@ impl World {
             return;
         }
         // No request is pending and the new primary sends heartbeats, so only the stalled batch can trigger a view change.
-        let (entered, max) = (self.view_of(others[0]), self.stall_limit(&others));
+        let (entered, max) = (self.view_of(others[0]), self.term_limit());
         self.expect_view_change(entered, primary, self.now + max + AGREEMENT_TIME);
     }
 
@@ -344,7 +339,7 @@ impl World {
         self.run_until(self.now + AGREEMENT_TIME / 4);
         self.isolate(alone);
         let others = self.backups_of(alone);
-        if !self.expect_view_change(view, alone, self.now + CLIENT_RETRY + self.stall_limit(&others) + AGREEMENT_TIME) {
+        if !self.expect_view_change(view, alone, self.now + CLIENT_RETRY + self.term_limit() + AGREEMENT_TIME) {
             return;
         }
         self.run_until(self.now + AGREEMENT_TIME / 4);
@@ -353,7 +348,7 @@ impl World {
         let rest: Vec<u32> = (0..self.replica_count()).filter(|id| !faulty.contains(id)).collect();
         self.network.restore_links();
         self.network.separate(&[rest.clone(), faulty]);
-        let latest = self.now + self.highest_timeout() * 4;
+        let latest = self.now + self.term_limit() + SETTLING_TIME;
         self.wait_for(latest, |world| rest.iter().any(|id| world.view_of(*id).0 > view.0 + 1));
         self.drop_filter = None;
         let entered = |world: &Self| rest.iter().all(|id| world.is_active(*id) && world.view_of(*id).0 > view.0 + 1);
@@ -363,42 +358,45 @@ impl World {
     }
 
     pub(super) fn late_join(&mut self) {
-        let (view, mut backups) = (self.view_of(0), self.backups());
-        let away = backups.swap_remove(0);
-        self.isolate(away);
-        self.drop_messages(|_, message| matches!(message, Message::NewView(_) | Message::Heartbeat { .. }));
-        let far = View(view.0 + 4);
-        let next = self.members().primary(far).0;
+        let (primary, away) = (self.primary(), self.backups()[0]);
         let others = self.backups_of(away);
-        let Some(gone) = others.iter().copied().find(|other| *other != next) else { return };
-        let latest = self.now + self.highest_timeout() * 20;
-        let want = |world: &Self, view: View| others.iter().all(|other| world.view_of(*other) >= view);
-        for wanted in (view.0 + 1..far.0).map(View) {
-            let give_up = |world: &Self| others.iter().any(|other| world.view_of(*other) > wanted);
-            self.wait_for(latest, |world| want(world, wanted));
-            let (since, min) = (self.now, self.timeouts(&others).0);
-            if wanted.next() < far && self.wait_for(since + min - AGREEMENT_TIME / 4, give_up) {
-                return self.verdict.fail(Invariant::TimeOutsFit, || {
-                    format!("view {wanted} was abandoned before its new-view timeout of {min:?}")
-                });
-            }
+        self.isolate(away);
+        self.drop_messages(|_, message| matches!(message, Message::NewView(_)));
+        self.has_handed_over(primary);
+        for _ in 0..2 {
+            self.outlast_unopened_view(away);
         }
-        // By then every replica has seen all view-change messages and waits for the new primary.
-        self.run_until(self.now + AGREEMENT_TIME);
-        // One member of the quorum is cut off before the next primary hears from it, so the absent replica must take its place.
-        self.network.cut(gone, next);
-        if !self.wait_for(latest, |world| want(world, far)) || next == away {
-            return;
-        }
+        // The next primary does not hear from one member of the quorum, so the absent replica must take its place.
+        self.drop_messages(|_, message| matches!(message, Message::NewView(_) | Message::ViewChange(_)));
+        self.outlast_unopened_view(away);
+        let far = self.highest_view();
+        let next = self.members().primary(far).0;
+        let Some(gone) = others.into_iter().find(|other| *other != next).filter(|_| next != away) else { return };
         self.network.restore_links();
         self.isolate(gone);
         self.drop_filter = None;
-        let met = self.wait_for(self.now + Duration::from_millis(900), |world| {
+        let met = self.wait_for(self.now + RETRANSMIT_TIME, |world| {
             let rest = world.backups_of(gone);
             rest.iter().all(|id| world.is_active(*id) && world.view_of(*id) == far)
         });
         if !met {
             self.fail_stuck(Invariant::ViewsMeet);
         }
+    }
+
+    /// Checks that the view that has just been requested is abandoned after the patience, and no sooner unless its primary is `away`.
+    fn outlast_unopened_view(&mut self, away: u32) {
+        let since = self.now;
+        self.run_until(since + AGREEMENT_TIME / 4);
+        let view = self.highest_view();
+        if !self.wait_for(since + self.patience() + AGREEMENT_TIME, |world| world.highest_view() > view) {
+            return self.fail_stuck(Invariant::SilentPrimariesAreLeft);
+        }
+        let elapsed = self.now - since;
+        let is_patient = elapsed + AGREEMENT_TIME >= self.plan.timing.base_timeout * 2;
+        self.verdict.expect(is_patient || self.members().primary(view).0 == away, Invariant::TimeOutsFit, || {
+            format!("view {view} was abandoned after only {elapsed:?}")
+        });
+        self.run_until(self.now + AGREEMENT_TIME / 16);
     }
 }

@@ -26,7 +26,7 @@ impl World {
             return;
         }
         let (view, primary, backups, client) = (self.view_of(0), self.primary(), self.backups(), self.honest_client());
-        let max = self.stall_limit(&backups);
+        let max = self.patience();
         let first = OnceCell::new();
         self.drop_messages(move |to, message| {
             to == primary
@@ -99,14 +99,14 @@ impl World {
         if self.plan.in_flight < REQUESTS_IN_A_ROW || min != max {
             return;
         }
-        let deadline = self.now + CLIENT_RETRY + self.stall_limit(&backups) + AGREEMENT_TIME;
+        let deadline = self.now + CLIENT_RETRY + self.patience() + AGREEMENT_TIME;
         self.restrict_client(client, &backups);
         self.drop_messages(|_, message| matches!(message, Message::Request(_)));
         let is_left = |world: &Self| backups.iter().any(|backup| world.view_of(*backup) > view);
         // Later requests must not restart the timer of the first (R10).
         for _ in 0..REQUESTS_IN_A_ROW {
             self.submit_one(client);
-            if self.wait_for(self.now + max / 4, is_left) {
+            if self.wait_for(self.now + max / 2, is_left) {
                 break;
             }
         }

@@ -53,7 +53,7 @@ enum Scenario {
     FastClock,
     /// The primary delays each proposal by less than the timeout.
     DelayedProposals,
-    /// The primary delays one client's requests by less than the timeout while it serves another client.
+    /// The primary receives none of one client's requests while it serves another client.
     UnfairPrimary,
     /// The batches that a new view proposes again are not committed.
     StalledNewView,
@@ -61,20 +61,22 @@ enum Scenario {
     MissingBody,
     /// Two replicas have prepared different batches for one sequence number, in different views.
     TwoCertificates,
-    /// No new-view message arrives, and then one of the replicas that waited for it is cut off.
+    /// A replica misses several view changes, and is then needed for the next.
     LateJoin,
-    /// One backup leaves the view alone.
-    StrandedBackup,
+    /// The wishes of f replicas reach only some backups.
+    PartialWishes,
     /// A client submits one request a second.
     Trickle,
     /// A batch gets too few commits in one view, and needs the same senders' commits in the next.
     RepeatedCommits,
-    /// No new-view arrives for more than f + 1 views.
+    /// No new-view arrives for more than a quorum of views.
     LostNewViews,
+    /// A client keeps a correct primary busy for a whole term.
+    Rotation,
 }
 
 impl Scenario {
-    const ALL: [Self; 29] = [
+    const ALL: [Self; 30] = [
         Self::OneBackupReachable,
         Self::LostRelay,
         Self::RelayToNextPrimary,
@@ -100,10 +102,11 @@ impl Scenario {
         Self::MissingBody,
         Self::TwoCertificates,
         Self::LateJoin,
-        Self::StrandedBackup,
+        Self::PartialWishes,
         Self::Trickle,
         Self::RepeatedCommits,
         Self::LostNewViews,
+        Self::Rotation,
     ];
 }
 
@@ -115,13 +118,11 @@ impl World {
         }
         let mut scenarios = Scenario::ALL;
         self.rng.shuffle(&mut scenarios);
-        // These two scenarios need a short timeout, and most others increase it, so one of them goes first.
-        let slow_primary = if self.one_fills_a_batch() { Scenario::DelayedProposals } else { Scenario::UnfairPrimary };
-        let first = self.rng.percent(50).then_some(slow_primary);
-        for scenario in first.into_iter().chain(scenarios.into_iter().take(SCENARIOS_PER_RUN)) {
+        for scenario in scenarios.into_iter().take(SCENARIOS_PER_RUN) {
             if !self.is_healthy() || self.verdict.violation().is_some() {
                 return;
             }
+            self.reset_pacemakers();
             self.trace.event(self.now, [16, scenario as u64, 0], &[], || format!("scenario {scenario:?}"));
             self.run_scenario(scenario);
             self.reconverge();
@@ -133,10 +134,6 @@ impl World {
         let is_any_size = matches!(scenario, Scenario::ShortAbsence | Scenario::LongAbsence | Scenario::DelayedProposals);
         let value_bytes = if is_any_size { self.plan.value_bytes } else { self.plan.value_bytes.min(MAX_RELAYED_VALUE_BYTES) };
         self.clients.iter_mut().for_each(|client| client.operations.value_bytes = value_bytes);
-        // These delay a request without expecting any suspicion.
-        if matches!(scenario, Scenario::LostRelay | Scenario::DroppedMessageType | Scenario::FastClock) {
-            self.drain_debts();
-        }
         match scenario {
             Scenario::OneBackupReachable => self.one_backup_reachable(),
             Scenario::LostRelay => self.lost_relay(),
@@ -163,10 +160,11 @@ impl World {
             Scenario::MissingBody => self.missing_body(),
             Scenario::TwoCertificates => self.two_certificates(),
             Scenario::LateJoin => self.late_join(),
-            Scenario::StrandedBackup => self.stranded_backup(),
+            Scenario::PartialWishes => self.partial_wishes(),
             Scenario::Trickle => self.trickle(),
             Scenario::RepeatedCommits => self.repeated_commits(),
             Scenario::LostNewViews => self.lost_new_views(),
+            Scenario::Rotation => self.rotation(),
         }
     }
 }

@@ -13,7 +13,7 @@ pub const RETRANSMIT_TIME: Duration = Duration::from_millis(750);
 pub const CLIENT_RETRY: Duration = Duration::from_millis(300);
 /// The interval between the primary's heartbeats.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
-/// The time that replicas need to withdraw suspicions left over from a fault.
+/// The time that replicas need to settle after a fault.
 pub const SETTLING_TIME: Duration = Duration::from_millis(1200);
 
 impl World {
@@ -32,6 +32,22 @@ impl World {
             });
         }
         self.settle();
+    }
+
+    /// Restarts an idle cluster, so that it has no wishes, strikes or doublings, and its next term is the longest.
+    pub(super) fn reset_pacemakers(&mut self) {
+        (0..self.replica_count()).for_each(|process| self.crash(process));
+        self.run_until(self.now + SETTLING_TIME);
+        self.reconverge();
+    }
+
+    /// Asks a replica to shut down, and returns whether it may stop now.
+    pub(super) fn has_handed_over(&mut self, process: u32) -> bool {
+        let node = &mut self.processes[process as usize];
+        let now = node.now(self.now);
+        let is_over = node.running.as_mut().is_none_or(|running| running.replica.hand_over(now));
+        self.drain_effects(process);
+        is_over
     }
 
     pub(super) fn primary(&self) -> u32 {

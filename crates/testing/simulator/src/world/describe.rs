@@ -36,6 +36,7 @@ pub fn describe(message: &Message) -> String {
                 new_view.pre_prepares.iter().map(|header| format!("{} {}", header.sequence, header.digest.short())).collect();
             format!("{name} {} by {} from {senders:?}: [{}]", new_view.view, new_view.replica, proposals.join(", "))
         }
+        Message::Pace(pace) => format!("{pace:?}"),
         Message::Suspect { view } => format!("{name} view {view}"),
         Message::Heartbeat { view, counter } => format!("{name} view {view} counter {counter}"),
         Message::Status(status) => format!(

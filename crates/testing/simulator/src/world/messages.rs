@@ -178,6 +178,7 @@ impl World {
         }
         if node.correct {
             checker.accepted(id, message);
+            checker.heard(id, sender, message);
         }
         let (mut lies, mut votes) = (Vec::new(), Vec::new());
         if is_observed {
@@ -196,9 +197,6 @@ impl World {
         let checker = self.checkers.of(epoch);
         if let Some(replica) = self.processes[to as usize].replica().filter(|replica| is_observed && checker.is_current(replica)) {
             checker.expect_accused(id, &lies, replica);
-            if result.is_ok() && matches!(message, Message::NewView(_)) {
-                checker.expect_first_heartbeat_accepted(id, replica);
-            }
             match result {
                 Ok(()) => checker.handled(id, sender, message, votes),
                 Err(Rejection::WrongView | Rejection::OutsideWatermarks | Rejection::Stale) => checker.cached(id, message),

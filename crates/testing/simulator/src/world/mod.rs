@@ -15,6 +15,7 @@ pub mod network;
 pub mod process;
 mod queries;
 mod records;
+mod released;
 mod replica;
 mod requests;
 pub mod seat;

@@ -7,8 +7,8 @@ use crate::world::World;
 use crate::world::event::Event;
 use crate::world::process::Command;
 use crate::world::seat::Seat;
-use pbft_message::{Epoch, Message, View};
-use pbft_protocol::agreement::{self, Action, Alarm, Reason};
+use pbft_message::{Epoch, Message, ReplicaMessage, View};
+use pbft_protocol::agreement::{self, Action, Alarm};
 use pbft_protocol::execution::Ordered;
 use pbft_replica::{ExecutorCommand, RecoveryError, executor_command};
 use pbft_storage::{JournalError, OpenError, SnapshotError};
@@ -235,6 +235,9 @@ impl World {
             Action::Broadcast(message) => {
                 self.check_sent(process, seat, &message);
                 self.broadcast(process, seat, &message);
+                if let Message::Suspect { view } = message {
+                    self.leave_as_released(process, seat, view);
+                }
             }
             Action::Send(to, message) => {
                 self.check_sent(process, seat, &message);
@@ -247,8 +250,20 @@ impl World {
                 }
                 self.send(process, seat, to, message);
             }
-            Action::Tell(event) => self.check_event(process, seat, event),
+            Action::Tell(event) => {
+                if let agreement::Event::ViewEntered { view, .. } = event {
+                    (0..self.clients.len() as u32).for_each(|client| self.announce_view(process, client, view));
+                }
+                self.check_event(process, seat, event);
+            }
             Action::Execute(_) | Action::Stable(_) | Action::TransferState(_) | Action::Answer(..) => {}
+        }
+    }
+
+    /// Tells a client of a view that the replica has entered (R2).
+    pub fn announce_view(&mut self, process: u32, client: u32, view: View) {
+        if view > View(0) && !self.processes[process as usize].is_limited {
+            self.answer(process, client, ReplicaMessage::View(view));
         }
     }
 
@@ -286,9 +301,8 @@ impl World {
             agreement::Event::InvalidVote { peer, .. } => running.blame.report(peer, &self.verdict),
             agreement::Event::ViewChange { view, reason } => {
                 self.situations.reach_if(running.is_ending, Situation::ViewChangeWhileEpochEnds);
-                if reason == Reason::NoNewView {
-                    checker.gave_up(seat.id.0, View(view.0 - 1));
-                }
+                self.situations.reach_if(reason.is_rotation(), Situation::Rotation);
+                checker.reported_view_change(seat.id.0, view, reason);
             }
             _ => {}
         }

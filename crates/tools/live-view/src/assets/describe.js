@@ -2,7 +2,7 @@
 
 import { duration, replicaNames } from "./format.js";
 import { holdersOf, isComplete, isUnanimous, quorumsAt, skipsCommit } from "./quorums.js";
-import { messagesOf, primaryOf, proposedDigests } from "./rounds.js";
+import { isRotation, messagesOf, primaryOf, proposedDigests } from "./rounds.js";
 
 /** @import { Round } from "./types.js" */
 
@@ -37,6 +37,7 @@ export const startOf = (round) => Math.min(...round.steps.map((step) => step.mes
 /** @param {Round} round @returns {{text: string, tone: string}} */
 export function outcomeOf(round) {
   if (round.type === "checkpoint") return { text: "", tone: "" };
+  if (isRotation(round)) return { text: `turn of ${primaryOf(round)}`, tone: "" };
   if (round.type === "view-change") {
     if (messagesOf(round, "new-view").length > 0) return { text: `primary ${primaryOf(round)}`, tone: "warn" };
     return { text: messagesOf(round, "view-change").length > 0 ? "unfinished" : "only suspected", tone: "warn" };
@@ -64,7 +65,7 @@ export function summaryOf(round, reason) {
   if (round.type === "view-change") {
     if (reason) return reason;
     const senders = [...new Set(messagesOf(round, "suspect").map((message) => Number(message.from)))].sort((a, b) => a - b);
-    if (senders.length === 0) return `Replica ${primaryOf(round)} is the primary of view ${round.view}.`;
+    if (senders.length === 0) return `Primaries take turns. Replica ${primaryOf(round)} is the primary of view ${round.view}.`;
     return `The primary is suspected by ${replicaNames(senders)}. A view change needs f + 1 = ${round.size.f + 1} replicas.`;
   }
   if (round.view === null) return "No proposal for this request has been traced yet.";

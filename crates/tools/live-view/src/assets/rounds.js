@@ -28,12 +28,18 @@ export function proposedDigests(round) {
 }
 
 /**
- * Whether the live diagram should switch to a round. A view change counts once f + 1 replicas take part.
+ * Whether a view change has neither a suspicion nor evidence as its cause, so that the primary's turn was simply over.
+ * @param {Round} round
+ */
+export const isRotation = (round) => round.type === "view-change" && round.phases[0] === "view-change";
+
+/**
+ * Whether the live diagram should switch to a round. A view change counts once f + 1 replicas take part, unless it is rotation.
  * @param {Round} round
  */
 export function isWorthFollowing(round) {
   if (round.type !== "view-change") return round.type === "request";
-  return new Set(round.steps.map((step) => step.message.from)).size > round.size.f;
+  return !isRotation(round) && new Set(round.steps.map((step) => step.message.from)).size > round.size.f;
 }
 
 /**

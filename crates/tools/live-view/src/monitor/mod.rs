@@ -60,6 +60,14 @@ struct Latest {
     findings: Vec<Finding>,
 }
 
+#[derive(Default)]
+struct AnnouncedViews {
+    /// The highest view that f + 1 replicas have reported.
+    entered: Option<(Epoch, View)>,
+    /// Whether a view change has been announced since.
+    is_changing: bool,
+}
+
 impl Monitor<'_> {
     /// Never returns.
     pub async fn run(&self) {
@@ -101,7 +109,7 @@ impl Monitor<'_> {
 
     async fn poll(&self, latest: &RefCell<Latest>) {
         let (mut heard, mut throughput, mut sampled) = (BTreeMap::new(), Throughput::default(), Instant::now());
-        let mut entered = None;
+        let mut announced = AnnouncedViews::default();
         loop {
             let pause = sleep(INTERVAL);
             let answers = self.client.prompt_reports(self.timeout.min(MAX_REPORT_TIMEOUT)).await;
@@ -113,7 +121,7 @@ impl Monitor<'_> {
                 None => Reports::new(),
             };
             if self.supervisor.is_none() {
-                self.announce_views(&chain, &reports, &fresh, &mut entered);
+                self.announce_views(&chain, &reports, &fresh, &mut announced);
             }
             let f = chain.head().amended().max_faulty();
             let rates = throughput.measure(time, &fresh, f);
@@ -141,11 +149,11 @@ impl Monitor<'_> {
         Reports::new()
     }
 
-    /// Derives view changes from the reports. A devnet reads them from its replicas' logs instead. `entered` is the highest
-    /// view that f + 1 replicas have reported.
-    fn announce_views(&self, chain: &Chain, before: &Reports, after: &Reports, entered: &mut Option<(Epoch, View)>) {
+    /// Derives the view changes other than rotation from the reports. A devnet reads them from its replicas' logs instead.
+    fn announce_views(&self, chain: &Chain, before: &Reports, after: &Reports, announced: &mut AnnouncedViews) {
         for (id, report) in after {
-            let Some(earlier) = before.get(id).filter(|earlier| earlier.view < report.view) else { continue };
+            let Some(earlier) = before.get(id).filter(|earlier| earlier.view_changes < report.view_changes) else { continue };
+            announced.is_changing = true;
             let reason = earlier.condition.suspicion.as_deref().map(|reason| format!(": {}", shorten(reason, 200)));
             let text = format!("Replica {id} claims to have moved to view {}{}.", report.view, reason.unwrap_or_default());
             self.hub.event(now(), "view_change", Some(*id), Some(report.view), &text);
@@ -153,8 +161,10 @@ impl Monitor<'_> {
         let members = chain.head().amended();
         let views = after.values().filter(|report| report.active).map(|report| report.view.0);
         let Some(view) = vouched(views, members.max_faulty()).map(View) else { return };
-        let earlier = std::mem::replace(entered, (*entered).max(Some((chain.epoch(), view))));
-        if earlier.is_some_and(|(epoch, known)| epoch == chain.epoch() && view > known) {
+        let earlier = announced.entered;
+        announced.entered = earlier.max(Some((chain.epoch(), view)));
+        let is_new = earlier.is_some_and(|(epoch, known)| epoch == chain.epoch() && view > known);
+        if is_new && std::mem::take(&mut announced.is_changing) {
             let primary = members.primary(view);
             self.hub.event(
                 now(),

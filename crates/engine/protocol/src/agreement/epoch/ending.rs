@@ -1,4 +1,4 @@
-//! The last sequence numbers of an epoch: the primary pads the log up to the end, and the backups time it (R22).
+//! The last sequence numbers of an epoch: the primary pads the log up to the end (R22).
 //!
 //! Safety does not rest on this. A replica that has not executed the change votes beyond the end, and the executor ignores
 //! whatever is ordered there.
@@ -14,7 +14,6 @@ impl Replica {
         // The executor may still be in the previous epoch.
         if end > self.context.chain().start() && self.epochs.end.is_none() {
             self.epochs.end = Some(end);
-            self.monitor.await_end(&self.context, end, self.ordering.frontier);
         }
     }
 }

@@ -96,9 +96,9 @@ impl Replica {
         self.context.voting = VotingState { recovery, ..old.context.voting };
         (self.context.bandwidth, self.compaction, self.output) = (old.context.bandwidth, old.compaction, old.output);
         self.output.forget_deferred();
-        self.context.resigns_after = old.context.resigns_after;
+        self.pacemaker.declines = old.pacemaker.declines;
         self.context.local_delays = old.context.local_delays;
-        self.context.backoff = old.context.backoff.in_next_epoch();
+        self.context.doublings = old.context.doublings;
         self.context.view_change_count = old.context.view_change_count;
         self.ordering = old.ordering.after_epoch(end);
         self.requests = old.requests;

@@ -2,40 +2,32 @@
 
 use super::cache::EquivocationCache;
 use super::detect::Detector;
-use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Event, Output};
 use crate::agreement::epoch::state::Epochs;
+use crate::agreement::liveness::pacemaker::Pacemaker;
 use crate::agreement::reason::Reason;
 use crate::agreement::record::Record;
 use crate::agreement::rejection::Rejection;
-use crate::agreement::rules::checkpoint::Checkpoints;
 use crate::agreement::rules::execute::Ordering;
 use crate::agreement::rules::log::Log;
 use crate::agreement::rules::view_change::ViewChanges;
-use crate::agreement::status::peer::Peers;
-use crate::agreement::timers::Timers;
-use crate::agreement::view_change::leave_view::{ViewChanger, may_suspect};
-use crate::agreement::view_change::suspicion::Suspicion;
 use pbft_crypto::Signature;
 use pbft_message::{
     Evidence, EvidenceKind, Message, NewView, PrePrepare, Prepare, ReplicaId, Signed, Statement, Verified, ViewChange,
 };
 use std::collections::BTreeSet;
 
-/// Turns contradictions into evidence, and suspects a primary that is accused.
+/// Turns contradictions into evidence, and tells the pacemaker who is accused.
 pub(crate) struct Accuser<'a> {
     pub equivocation_cache: &'a EquivocationCache,
     pub epochs: &'a Epochs,
+    pub log: &'a Log,
+    pub ordering: &'a Ordering,
+    pub view_changes: &'a ViewChanges,
     pub context: &'a mut Context,
-    pub log: &'a mut Log,
-    pub bodies: &'a mut Bodies,
-    pub ordering: &'a mut Ordering,
-    pub checkpoints: &'a mut Checkpoints,
-    pub view_changes: &'a mut ViewChanges,
-    pub peers: &'a mut Peers,
+    pub pacemaker: &'a mut Pacemaker,
     pub evidence: &'a mut Vec<Verified<Evidence>>,
-    pub timers: &'a mut Timers,
     pub output: &'a mut Output,
 }
 
@@ -56,14 +48,15 @@ impl Accuser<'_> {
     fn implicates_primary(&self, evidence: &Evidence) -> bool {
         let (accused, _, view) = evidence.lie();
         (accused, view) == (self.context.primary(), self.context.view())
-            && may_suspect(self.context, Suspicion::Proven(Reason::Evidence))
+            && self.context.is_voting()
+            && self.pacemaker.reason() != Some(Reason::Evidence)
     }
 
     /// Suspects the primary if it is the accused (R10). Journals new evidence and broadcasts it once.
     pub fn on_evidence(&mut self, evidence: Verified<Evidence>) -> Result<(), Rejection> {
         let (accused, kind, view) = evidence.lie();
         if (accused, view) == (self.context.primary(), self.context.view()) {
-            self.view_changer().suspect(Suspicion::Proven(Reason::Evidence));
+            self.pacemaker.on_lie(self.context);
         }
         if !self.detector().should_store(&evidence) {
             return Err(Rejection::Duplicate);
@@ -72,7 +65,7 @@ impl Accuser<'_> {
         self.output.record(Record::Evidence((*evidence).clone()));
         self.output.after(Action::Broadcast(Message::Evidence(evidence.into_inner())));
         self.output.after(Action::Tell(Event::Evidence { accused, kind }));
-        self.suspect_if_proven_faulty();
+        self.pacemaker.convicted = self.convicted();
         Ok(())
     }
 
@@ -119,35 +112,16 @@ impl Accuser<'_> {
         }
     }
 
-    /// Suspects the primary on grounds that arrived before its new-view, or while this replica was not voting (R10).
-    pub fn suspect_if_proven_faulty(&mut self) {
-        if self.is_primary_convicted() {
-            self.view_changer().suspect(Suspicion::Proven(Reason::Evidence));
-        }
-        if self.view_changer().has_primary_left() {
-            self.view_changer().suspect(Suspicion::Proven(Reason::PrimaryLeft));
-        }
-    }
-
-    /// Whether there is evidence against the primary's key. If more than f replicas have lied at some time, only a lie in this view
-    /// counts, or none might be left to lead.
-    pub fn is_primary_convicted(&self) -> bool {
-        let primary = self.context.primary();
+    /// The members against whose keys there is evidence. If more than f have lied at some time, none counts, or none might be left to
+    /// lead. A lie in the current view still ends it.
+    pub fn convicted(&self) -> BTreeSet<ReplicaId> {
         let earlier = self.epochs.past_evidence.iter().filter_map(|past| self.context.chain().head().replica_with(past.accused));
         let convicted: BTreeSet<ReplicaId> = self.evidence.iter().map(|known| known.accused().0).chain(earlier).collect();
-        if convicted.len() <= self.context.members().max_faulty() {
-            return convicted.contains(&primary);
-        }
-        self.evidence.iter().any(|known| (known.accused().0, known.accused().1) == (primary, self.context.view()))
+        if convicted.len() <= self.context.members().max_faulty() { convicted } else { BTreeSet::new() }
     }
 
     pub fn detector(&self) -> Detector<'_> {
         let Self { context, log, ordering, view_changes, evidence, equivocation_cache, .. } = self;
         Detector { context, log, ordering, view_changes, evidence, equivocation_cache }
-    }
-
-    fn view_changer(&mut self) -> ViewChanger<'_> {
-        let Self { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output, .. } = self;
-        ViewChanger { context, log, bodies, ordering, checkpoints, view_changes, peers, timers, output }
     }
 }

@@ -110,6 +110,6 @@ impl LocalDelays {
     }
 }
 
-pub(super) fn moving_average(average: Duration, sample: Duration) -> Duration {
+pub(crate) fn moving_average(average: Duration, sample: Duration) -> Duration {
     fraction(average.saturating_mul(7).saturating_add(sample), 8)
 }

@@ -15,7 +15,7 @@ impl Replica {
             return Err(Rejection::InvalidBatch);
         }
         if view == self.context.view() && self.log.contains(sequence) {
-            self.reset_primary_timer();
+            self.pacemaker.on_heartbeat(&self.context);
         }
         // A refused header must not get its body into memory.
         self.rules().check_pre_prepare(&header)?;
@@ -36,6 +36,9 @@ impl Replica {
     /// Accepts the parked pre-prepare at `sequence` and votes for it, unless it must wait longer.
     pub(crate) fn try_accept(&mut self, sequence: SequenceNumber) {
         let Some(header) = self.rules().acceptable_pre_prepare(sequence) else { return };
+        if self.is_settled_reproposal(sequence) {
+            return;
+        }
         if !self.bodies.holds(&header.digest) {
             return self.downloader().request_body(sequence, header.digest);
         }
@@ -56,9 +59,18 @@ impl Replica {
         self.times.record_acceptance(sequence, now);
         if let Some(batch) = self.bodies.get(&header.digest) {
             self.requests.proposed(batch, now);
+            if sequence > self.view_changes.reproposed_through() {
+                self.proposer.idle.record_batch(&self.context);
+            }
         }
         self.count_prepares(sequence);
-        self.monitor.await_proposal(&self.context, sequence, self.bodies.size(&header.digest));
+    }
+
+    /// Whether a re-proposal needs no votes, because this replica and a weak quorum of peers have the batch's commit certificate. They
+    /// serve it to any replica that lacks it (R23), and a change of primary saves most of its signatures.
+    fn is_settled_reproposal(&self, sequence: SequenceNumber) -> bool {
+        let is_committed = sequence <= self.view_changes.reproposed_through() && self.ordering.committed(sequence).is_some();
+        is_committed && sequence <= self.ordering.frontier && sequence <= self.peers.executed(self.context.members())
     }
 
     /// Whether a new proposal's time is too far ahead. It then stays parked: it is not rejected and causes no suspicion (R3).

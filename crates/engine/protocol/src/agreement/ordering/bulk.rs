@@ -14,7 +14,7 @@ pub(super) const OPERATION_WEIGHT: usize = 256;
 const MAX_SMALL_WEIGHT: usize = 16 << 10;
 /// The weight of the large requests in a short batch.
 const SHARE: usize = 256 << 10;
-/// The weight per microsecond that a bulk load gets even if batches are slow, as on distant links. Backups expect progress (R18).
+/// The weight per microsecond that a bulk load gets even if batches are slow, as on distant links.
 const MIN_RATE: usize = 4;
 /// The weight per microsecond on long links without a queue. A batch is unexecuted there mostly because it travels.
 const OPEN_RATE: usize = 32;

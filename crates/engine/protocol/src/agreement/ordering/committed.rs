@@ -42,7 +42,11 @@ impl Replica {
         if let Some(tally) = self.waiting_votes.tally(&self.log, sequence) {
             let times = self.times.of(sequence);
             self.fast_path.record(&self.context, tally, times, certificate);
-            self.monitor.record_commit_latency(&self.context, tally.slot, times);
+            if tally.slot.accepted().is_some_and(|header| header.view == self.context.view()) {
+                // On the fast path, a distant backup gets the proposal and all votes together (R31).
+                let latency = self.context.now.monotonic.saturating_sub(times.accepted_at);
+                self.times.record_latency(latency.max(self.context.local_delays.round_trip));
+            }
         }
         self.times.record_commit(sequence, self.context.now.monotonic);
         if !self.bodies.holds(&digest) {

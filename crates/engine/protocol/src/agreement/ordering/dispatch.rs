@@ -3,7 +3,6 @@
 use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Action, Output};
-use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::rules::checkpoint::Checkpoints;
@@ -22,7 +21,6 @@ pub(crate) struct Dispatcher<'a> {
     pub checkpoints: &'a Checkpoints,
     pub ordering: &'a mut Ordering,
     pub requests: &'a mut RequestPool,
-    pub monitor: &'a mut PrimaryMonitor,
     pub catch_up: &'a mut CatchUp,
     pub output: &'a mut Output,
 }
@@ -37,7 +35,7 @@ impl Dispatcher<'_> {
                 return;
             }
             if let Some(batch) = self.bodies.get(&digest) {
-                self.monitor.record_batch(self.context, next, batch, self.requests);
+                self.requests.ordered(batch, self.context.now.monotonic);
             }
             self.ordering.frontier = next;
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// A prepare that is at most this late always counts as timely.
 const MIN_SPREAD: Duration = Duration::from_millis(2);
-/// The longest wait is the base timeout divided by this. A liar that causes waits must not use up the primary's tolerance (R18).
+/// The longest wait is the base timeout divided by this. A liar that causes waits must not make the primary look slow (R18).
 const MAX_WAIT_DIVISOR: u32 = 20;
 
 /// The time for which the remaining prepares are expected, once a replica could send COMMIT.

@@ -1,14 +1,15 @@
 //! The idle time after which the primary pads the log to the next checkpoint (R9).
 //!
 //! Padding costs up to a checkpoint interval of agreements, so a trickle of requests must not trigger it in every pause. The delay
-//! therefore adapts to the recent pauses between batches.
+//! therefore adapts to the recent pauses between batches. Backups record them too, or each new primary would start without them.
 
+use crate::agreement::context::Context;
 use std::time::Duration;
 
 /// The longest delay, in multiples of `timing.idle_checkpoint`.
 const MAX_FACTOR: u32 = 16;
 
-/// The recent pauses between this replica's batches.
+/// The recent pauses between batches.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct IdleDelay {
     /// The time at which the last batch was proposed.
@@ -18,8 +19,11 @@ pub(crate) struct IdleDelay {
 }
 
 impl IdleDelay {
-    /// Records a batch. `base` is `timing.idle_checkpoint`, and `interval` the checkpoint interval.
-    pub fn record_batch(&mut self, now: Duration, base: Duration, interval: u64) {
+    /// Records a batch that is proposed now.
+    pub fn record_batch(&mut self, context: &Context) {
+        let now = context.now.monotonic;
+        let base = context.config.timing.idle_checkpoint;
+        let interval = context.parameters().checkpoint_interval;
         let pause = self.last_batch.replace(now).map_or(Duration::ZERO, |last| now.saturating_sub(last));
         let fade = self.longest_pause.checked_div(u32::try_from(interval).unwrap_or(u32::MAX)).unwrap_or_default();
         // No allowed delay bridges a longer pause, so waiting would save nothing.

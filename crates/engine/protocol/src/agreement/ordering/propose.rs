@@ -6,9 +6,8 @@ use super::state::{LARGE_BATCH_DIVISOR, Proposer};
 use super::times::StepTimes;
 use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
-use crate::agreement::effects::{Action, Output};
+use crate::agreement::effects::Output;
 use crate::agreement::epoch::state::Epochs;
-use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::rules::Rules;
 use crate::agreement::rules::checkpoint::Checkpoints;
@@ -18,7 +17,7 @@ use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::timers::{Timer, Timers, fraction};
 use crate::agreement::transfer::send::Sender;
-use pbft_message::{Batch, Descriptor, Message, SequenceNumber, Verified};
+use pbft_message::{Batch, Descriptor, SequenceNumber, Verified};
 use std::time::Duration;
 
 /// The longest batching delay, used behind a full batch, is the base timeout divided by this.
@@ -32,7 +31,7 @@ const PADDING_BURST: u64 = 64;
 /// The longest idle time before padding while a client waits for a checkpoint.
 const MAX_AWAITED_IDLE_TIME: Duration = Duration::from_secs(1);
 
-/// Proposes batches and null requests, and sends heartbeats.
+/// Proposes batches and null requests.
 pub(crate) struct Primary<'a> {
     pub peers: &'a Peers,
     pub epochs: &'a Epochs,
@@ -46,7 +45,6 @@ pub(crate) struct Primary<'a> {
     pub times: &'a mut StepTimes,
     pub proposer: &'a mut Proposer,
     pub requests: &'a mut RequestPool,
-    pub monitor: &'a mut PrimaryMonitor,
     pub timers: &'a mut Timers,
     pub output: &'a mut Output,
 }
@@ -192,10 +190,10 @@ impl Primary<'_> {
         if let Some(batch) = &batch {
             self.context.config.authenticator.remember(batch);
             self.sender().announce_proposal(sequence, Descriptor::new(batch.digest(), bytes));
+            self.proposer.idle.record_batch(self.context);
             self.restart_idle_timer();
         }
         self.times.record_acceptance(sequence, now);
-        self.monitor.await_proposal(self.context, sequence, bytes);
 
         self.rules().send_pre_prepare(batch);
         if self.fast_path.is_prepare_useful(self.context) {
@@ -203,10 +201,10 @@ impl Primary<'_> {
         }
     }
 
-    fn restart_idle_timer(&mut self) {
+    pub fn restart_idle_timer(&mut self) {
         let base = self.context.config.timing.idle_checkpoint;
-        self.proposer.idle.record_batch(self.context.now.monotonic, base, self.context.parameters().checkpoint_interval);
-        self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base));
+        let earliest = self.context.now.monotonic.saturating_add(base);
+        self.timers.set(Timer::IdleCheckpoint, self.proposer.idle.deadline(base).max(earliest));
     }
 
     /// Shortens the idle time before padding, because a client waits for the checkpoint.
@@ -249,16 +247,6 @@ impl Primary<'_> {
             self.propose_body(None);
         }
         self.proposer.padding_paused_at = (missing > PADDING_BURST).then(|| self.last_proposed());
-    }
-
-    pub fn send_heartbeat(&mut self) {
-        if !self.context.is_active_primary() || !self.context.is_voting() {
-            return;
-        }
-        self.proposer.heartbeat = self.proposer.heartbeat.saturating_add(1);
-        let heartbeat = Message::Heartbeat { view: self.context.view(), counter: self.proposer.heartbeat };
-        self.output.at_once(Action::Broadcast(heartbeat));
-        self.timers.set(Timer::Heartbeat, self.context.now.monotonic.saturating_add(self.context.config.timing.heartbeat));
     }
 
     fn sender(&mut self) -> Sender<'_> {

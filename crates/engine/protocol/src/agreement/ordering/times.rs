@@ -1,5 +1,6 @@
 //! The times at which this replica took its steps. Batching and retransmission depend on them.
 
+use crate::agreement::liveness::local_delays::moving_average;
 use crate::agreement::rules::execute::Ordering;
 use pbft_message::SequenceNumber;
 use std::collections::BTreeMap;
@@ -10,6 +11,8 @@ use std::time::Duration;
 pub(crate) struct StepTimes {
     slots: BTreeMap<SequenceNumber, SlotTimes>,
     commits: BTreeMap<SequenceNumber, Duration>,
+    /// The smoothed time from accepting a proposal to committing it (R23). The primary controls it, so no deadline depends on it.
+    pub commit_latency: Duration,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,6 +42,10 @@ impl StepTimes {
 
     pub fn record_commit(&mut self, sequence: SequenceNumber, now: Duration) {
         self.commits.insert(sequence, now);
+    }
+
+    pub fn record_latency(&mut self, latency: Duration) {
+        self.commit_latency = moving_average(self.commit_latency, latency);
     }
 
     /// The time at which this replica learnt of a commit.

@@ -61,6 +61,7 @@ impl Replica {
             message,
             VerifiedMessage::Witness(_)
                 | VerifiedMessage::Status(_)
+                | VerifiedMessage::Pace(_)
                 | VerifiedMessage::FetchBody { .. }
                 | VerifiedMessage::Body(_)
                 | VerifiedMessage::HandOffs(_)

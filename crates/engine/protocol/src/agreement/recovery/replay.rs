@@ -113,16 +113,14 @@ impl Replica {
         let now = self.context.now.monotonic;
         // Restart the request timers: the primary is not to blame for the time that this replica was not listening.
         self.requests.requeue(now);
+        self.start();
         if !self.context.is_active() {
             self.timers.set(Timer::Resend, now);
         } else if self.context.is_primary() && self.context.voter.has_opened_view() {
             // Proposals may have been sent before they were durable, so the primary must leave this view (R15).
-            self.view_changer().leave_view(Reason::Restarted);
-        } else {
-            self.start();
-            self.accuser().suspect_if_proven_faulty();
+            self.resign(Reason::Restarted);
         }
-        self.act_on_view_changes();
+        self.try_new_view();
         // Do this in any view: a full log may be waiting for this replica's checkpoint (R9).
         self.catch_up_on_votes();
     }

@@ -3,7 +3,7 @@
 mod invariants;
 
 use super::delays::{NotCompared, RequestDelays};
-use super::waits::{RelayTime, Waits};
+use super::waits::Waits;
 use super::withheld::Withheld;
 use crate::execution::{Admission, RequestWindow};
 use pbft_crypto::Digest;
@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(super) const RETRY_AFTER_MS: u64 = 100;
 
 /// The room in a batch that is kept for its header.
-pub(crate) const BATCH_HEADER_BYTES: usize = 64;
+const BATCH_HEADER_BYTES: usize = 64;
 
 /// Maximum requests resent to the primary at a time.
 const MAX_REMINDERS: usize = 256;
@@ -353,8 +353,8 @@ impl RequestPool {
         }
     }
 
-    /// Does the same for one request, and returns whether it is ordered for the first time. A replay is no turn for its client.
-    pub fn mark_ordered(&mut self, request: &Request, now: Duration) -> bool {
+    /// Does the same for one request. A replay is no turn for its client.
+    fn mark_ordered(&mut self, request: &Request, now: Duration) {
         let is_new = self.windows.get_mut(&request.client).is_some_and(|window| window.insert(request.timestamp));
         if let Some(since) = self.remove(request.client, request.timestamp, now) {
             self.delays.0.committed.add(now.saturating_sub(since));
@@ -363,7 +363,6 @@ impl RequestPool {
         }
         self.forget_too_old(request.client, now);
         self.waiting.entry(request.client).and_modify(|waiting| waiting.unserved_since = now);
-        is_new
     }
 
     /// Removes the client's requests that have fallen below its window: they can never be executed (R18).
@@ -432,9 +431,9 @@ impl RequestPool {
     }
 
     /// Starts the client's wait. A lower request does not restart it, or a faulty replica could gain time by relaying requests in
-    /// descending order. A large one does, because it cancels the transfer of the request that was timed (R24).
+    /// descending order. It does if either is large, because only a small request has a deadline (R18).
     fn watch(&mut self, client: ClientId, timestamp: Timestamp, is_large: bool, now: Duration) {
-        if self.waits.of(client).is_none_or(|wait| is_large && timestamp < wait.timestamp) {
+        if self.waits.of(client).is_none_or(|wait| (is_large || wait.is_large) && timestamp < wait.timestamp) {
             self.restart_wait(client, now);
         }
     }
@@ -444,9 +443,9 @@ impl RequestPool {
         let Some(lowest) = self.waiting.get(&client).and_then(ClientQueue::lowest_watched) else {
             return self.waits.end(client);
         };
-        // Ordering a higher request must not restart the ceiling of a lower one that arrived during the wait.
+        // Ordering a higher request must not restart the time of a lower one that arrived during the wait.
         let start = if lowest.request.timestamp < timestamp { wait.since.max(lowest.since) } else { now };
-        self.waits.start(&lowest.request, lowest.since, start, self.bytes);
+        self.waits.start(&lowest.request, lowest.since, start);
         if lowest.request.size() >= LARGE_BODY_BYTES && !self.is_direct(client, lowest.request.timestamp) {
             self.next_large.insert(client, lowest.request.timestamp);
         }
@@ -454,17 +453,13 @@ impl RequestPool {
 
     fn restart_wait(&mut self, client: ClientId, now: Duration) {
         match self.waiting.get(&client).and_then(ClientQueue::lowest_watched) {
-            Some(lowest) => self.waits.start(&lowest.request, lowest.since, now, self.bytes),
+            Some(lowest) => self.waits.start(&lowest.request, lowest.since, now),
             None => self.waits.end(client),
         }
     }
 
     pub const fn waits(&self) -> &Waits {
         &self.waits
-    }
-
-    pub const fn set_relay_time(&mut self, time: RelayTime) {
-        self.waits.relay_time = time;
     }
 
     /// Returns the lowest watched requests that have waited longer than `interval`, each at most once per `interval`. The primary
@@ -484,12 +479,21 @@ impl RequestPool {
         requests
     }
 
-    /// The lowest unproposed requests of the clients whose wait was due before this time, the longest wait first.
-    pub fn unproposed_due_before(&self, time: Duration, per_client: usize) -> Vec<Verified<Signed<Request>>> {
-        let queues = self.waits.iter().filter(|wait| wait.due < time).filter_map(|wait| self.waiting.get(&wait.client));
-        let unproposed =
-            queues.flat_map(|queue| queue.unproposed.iter().take(per_client).filter_map(|timestamp| queue.requests.get(timestamp)));
-        unproposed.take(MAX_REMINDERS).map(|pending| pending.request.clone()).collect()
+    /// The other small requests of the clients with these reminders, as far as the limit on reminders allows. A primary that has
+    /// missed one request has probably missed the next, and would otherwise get one of them per reminder.
+    pub fn backlog_behind(&self, reminders: &[Verified<Signed<Request>>]) -> Vec<Verified<Signed<Request>>> {
+        let mut backlog = Vec::new();
+        for lowest in reminders {
+            let Some(queue) = self.waiting.get(&lowest.client).filter(|queue| queue.unproposed.contains(&lowest.timestamp)) else {
+                continue;
+            };
+            let room = MAX_REMINDERS.saturating_sub(reminders.len()).saturating_sub(backlog.len());
+            let later = queue.unproposed.range(lowest.timestamp..).skip(1).take(room);
+            let requests = later.filter_map(|timestamp| queue.requests.get(timestamp)).map(|pending| &pending.request);
+            // The primary pulls large requests one at a time (R24).
+            backlog.extend(requests.filter(|request| request.size() < LARGE_BODY_BYTES).cloned());
+        }
+        backlog
     }
 
     /// The start of the longest wait.
@@ -509,7 +513,7 @@ impl RequestPool {
             waiting.unproposed = waiting.requests.keys().copied().collect();
             waiting.requests.values_mut().for_each(|pending| pending.watched = true);
             if let Some(lowest) = waiting.lowest_watched() {
-                self.waits.start(&lowest.request, now, now, self.bytes);
+                self.waits.start(&lowest.request, now, now);
             }
             waiting.reminded = None;
         }

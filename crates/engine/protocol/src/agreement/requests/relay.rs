@@ -7,7 +7,7 @@ use crate::agreement::effects::{Action, Output};
 use crate::agreement::rejection::Rejection;
 use crate::agreement::status::peer::Peers;
 use crate::agreement::transfer::send::Sender;
-use pbft_message::{ClientId, LARGE_BODY_BYTES, Request, RequestRefusal, Signed, Verified};
+use pbft_message::{ClientId, Request, RequestRefusal, Signed, Verified};
 
 /// The size limit of a clock report, in bytes (R25).
 const MAX_REPORT_BYTES: usize = 256;
@@ -73,7 +73,7 @@ impl Relayer<'_> {
     /// queue there for seconds, and delay the relays that backups time.
     fn is_overdue(&self, client: ClientId) -> bool {
         let Some(wait) = self.requests.waits().of(client) else { return false };
-        wait.due.saturating_add(self.context.tolerance()) < self.context.now.monotonic
+        wait.arrived.saturating_add(self.context.tolerance()) < self.context.now.monotonic
     }
 
     /// Relays the requests that have become their client's lowest: a direct one to all, and any other large one to the primary.
@@ -116,18 +116,8 @@ impl Relayer<'_> {
         result.map(|_| ()).map_err(|_| Rejection::RequestNotTaken)
     }
 
-    /// Relays the overdue requests to the primary again. The other backups are offered the oldest, so that they time it too (R18).
-    pub fn relay_overdue(&mut self, per_client: usize) {
-        let primary = self.context.primary();
-        let overdue =
-            self.requests.unproposed_due_before(self.context.now.monotonic.saturating_sub(self.context.tolerance()), per_client);
-        if let Some(oldest) = overdue.first() {
-            self.sender().offer_to_backups(oldest);
-        }
-        // Large requests are left to the reminders, because the primary pulls them one at a time (R24).
-        for request in overdue.into_iter().filter(|request| request.size() < LARGE_BODY_BYTES) {
-            self.sender().relay_to(primary, request.into_inner());
-        }
+    /// Relays the withheld requests of the clients whose turn it is.
+    pub fn release_withheld(&mut self) {
         for client in self.requests.withheld.clients_due(self.context.now.monotonic, self.context.timeout()) {
             self.relay_withheld(client);
         }

@@ -1,7 +1,5 @@
 //! The clients that wait for a turn, ordered by how long they have waited (R18).
 
-use crate::Bandwidth;
-use crate::agreement::timers::multiple;
 use pbft_invariant::{Checked, ensure_equal};
 use pbft_message::{ClientId, LARGE_BODY_BYTES, Request, Signed, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,16 +8,13 @@ use std::time::Duration;
 /// One client's wait for its next turn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Wait {
-    /// The start of the wait, plus the relay time of a large request. The ceiling counts from here.
-    pub turn_due: Duration,
+    pub since: Duration,
     pub client: ClientId,
     /// The client's lowest watched request when the wait began.
     pub timestamp: Timestamp,
-    pub since: Duration,
-    /// The time by which the primary had the request. A turn does not move it, so a trickle of turns still causes debt.
-    pub due: Duration,
-    /// The same if its relay has queued behind all other waiting requests. Until then, serving other clients is not unfair.
-    pub relayed_by: Duration,
+    pub is_large: bool,
+    /// The time at which that request arrived. It is earlier than `since` if the client has had a turn meanwhile.
+    pub arrived: Duration,
 }
 
 impl Wait {
@@ -29,53 +24,30 @@ impl Wait {
     }
 }
 
-/// The time that the primary may need to pull a large request (R24).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RelayTime {
-    pub bandwidth: Bandwidth,
-    /// Each faulty peer can offer the request first, and not deliver it.
-    pub attempts: usize,
-    /// The time for all attempts, apart from transmission.
-    pub pauses: Duration,
-    /// The time for pulling and committing one more request of a queue, apart from transmission.
-    pub rounds: Duration,
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Waits {
-    pub(super) relay_time: RelayTime,
     by_client: BTreeMap<ClientId, Wait>,
-    by_turn: BTreeSet<Wait>,
-    by_due: BTreeSet<(Duration, ClientId)>,
+    all: BTreeSet<Wait>,
+    small: BTreeSet<Wait>,
 }
 
 impl Waits {
-    /// Starts the wait of a request's client, in place of its previous one. All waiting requests total `pool_bytes`.
-    pub(super) fn start(&mut self, request: &Signed<Request>, arrived: Duration, now: Duration, pool_bytes: usize) {
-        let RelayTime { bandwidth, attempts, pauses, rounds } = self.relay_time;
-        let transmission = bandwidth.transmission_time(request.size());
-        let (due, turn_due) = if request.size() >= LARGE_BODY_BYTES {
-            let relay = pauses.saturating_add(multiple(transmission, attempts));
-            let latest = now.saturating_add(relay);
-            // The primary pulls and proposes a client's large requests one at a time, but does not lose time to faulty peers on each.
-            let previous = self.of(request.client).map_or(Duration::ZERO, |previous| previous.due);
-            let in_queue = previous.saturating_add(multiple(transmission, 2)).saturating_add(rounds);
-            (in_queue.max(arrived.saturating_add(relay)).min(latest), latest)
-        } else {
-            (arrived.saturating_add(transmission), now)
-        };
-        let relayed_by = now.saturating_add(bandwidth.transmission_time(pool_bytes)).max(due);
-        let wait = Wait { turn_due, client: request.client, timestamp: request.timestamp, since: now, due, relayed_by };
+    /// Starts the wait of a request's client, in place of its previous one.
+    pub(super) fn start(&mut self, request: &Signed<Request>, arrived: Duration, since: Duration) {
+        let is_large = request.size() >= LARGE_BODY_BYTES;
+        let wait = Wait { since, client: request.client, timestamp: request.timestamp, is_large, arrived };
         self.end(wait.client);
         self.by_client.insert(wait.client, wait);
-        self.by_turn.insert(wait);
-        self.by_due.insert((due, wait.client));
+        self.all.insert(wait);
+        if !is_large {
+            self.small.insert(wait);
+        }
     }
 
     pub(super) fn end(&mut self, client: ClientId) {
         if let Some(wait) = self.by_client.remove(&client) {
-            self.by_turn.remove(&wait);
-            self.by_due.remove(&(wait.due, client));
+            self.all.remove(&wait);
+            self.small.remove(&wait);
         }
     }
 
@@ -85,21 +57,22 @@ impl Waits {
 
     /// The wait of the client that has gone without a turn for longest.
     pub fn longest(&self) -> Option<Wait> {
-        self.by_turn.first().copied()
+        self.all.first().copied()
+    }
+
+    /// The same among the clients whose lowest request is small.
+    pub fn longest_small(&self) -> Option<Wait> {
+        self.small.first().copied()
     }
 
     /// All waits, the longest first.
     pub fn iter(&self) -> impl Iterator<Item = &Wait> {
-        self.by_turn.iter()
-    }
-
-    pub fn first_due(&self) -> Option<Duration> {
-        self.by_due.first().map(|(due, _)| *due)
+        self.all.iter()
     }
 
     pub(super) fn check_invariants(&self, watched: Vec<&ClientId>) -> Checked {
         ensure_equal("the clients that have a wait", Vec::from_iter(self.by_client.keys()), watched)?;
-        ensure_equal("the waits by turn", &self.by_turn, &self.by_client.values().copied().collect())?;
-        ensure_equal("the waits by due time", &self.by_due, &self.iter().map(|wait| (wait.due, wait.client)).collect())
+        ensure_equal("the waits by age", &self.all, &self.by_client.values().copied().collect())?;
+        ensure_equal("the waits for small requests", &self.small, &self.iter().filter(|wait| !wait.is_large).copied().collect())
     }
 }

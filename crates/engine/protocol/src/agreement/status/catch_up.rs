@@ -48,7 +48,9 @@ impl Replica {
         self.output.at_once(Action::Broadcast(Message::Status(status)));
         self.lag_detector().consider_state_transfer();
         self.lag_detector().check_full_log();
+        self.refresh_pace();
         self.remind_primary();
+        self.relayer().release_withheld();
         self.downloader().review_downloads();
         self.timers.set(Timer::Status, self.context.now.monotonic.saturating_add(self.status_period()));
     }
@@ -78,13 +80,18 @@ impl Replica {
         }
         let primary = self.context.primary();
         let half = self.context.timeout().checked_div(2).unwrap_or_default();
-        for request in self.requests.reminders(self.context.now.monotonic, half) {
+        let reminders = self.requests.reminders(self.context.now.monotonic, half);
+        let backlog = if self.context.is_active() { self.requests.backlog_behind(&reminders) } else { Vec::new() };
+        for request in reminders {
             if self.context.is_active() {
                 self.offer_to_backups_if_late(&request);
                 self.sender().relay_to(primary, request.into_inner());
             } else {
                 self.sender().relay_to_all(request.into_inner());
             }
+        }
+        for request in backlog {
+            self.sender().relay_to(primary, request.into_inner());
         }
     }
 
@@ -107,9 +114,9 @@ impl Replica {
 
     /// Offers an overdue request to the other backups, so as not to suspect the primary alone (R2).
     fn offer_to_backups_if_late(&mut self, request: &Signed<Request>) {
-        let due = self.requests.waits().of(request.client).map(|wait| wait.due);
-        let allowed = self.context.tolerance().saturating_add(self.context.transmission_time(request.size()));
-        if due.is_some_and(|due| due.saturating_add(allowed) <= self.context.now.monotonic) {
+        let arrived = self.requests.waits().of(request.client).map(|wait| wait.arrived);
+        let allowed = self.context.tolerance().saturating_add(self.context.transmission_time(request.size()).saturating_mul(2));
+        if arrived.is_some_and(|arrived| arrived.saturating_add(allowed) <= self.context.now.monotonic) {
             self.sender().offer_to_backups(request);
         }
     }

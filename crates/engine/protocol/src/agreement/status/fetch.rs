@@ -26,13 +26,15 @@ impl Downloader<'_> {
         if self.is_in_transit(&digest) {
             return;
         }
-        let Some(Wanted { attempts: attempt, .. }) = self.bodies.wanted.get_mut(&digest) else { return };
+        let Some(Wanted { attempts: attempt, sequence, .. }) = self.bodies.wanted.get_mut(&digest) else { return };
         let others: Vec<ReplicaId> = self.peers.keys().copied().collect();
-        // Different replicas begin with different peers.
-        let turn = usize::try_from(attempt.wrapping_add(self.context.id().0)).unwrap_or(0);
+        // Different replicas, and consecutive batches, begin with different peers, so that all links carry a share.
+        let first = sequence.0.wrapping_add(self.context.id().0.into());
+        let turn = usize::try_from(first.wrapping_add((*attempt).into())).unwrap_or(0);
         *attempt = attempt.wrapping_add(1);
         if let Some(peer) = turn.checked_rem(others.len()).and_then(|index| others.get(index))
             && !self.is_sent_by(*peer, &digest)
+            && !self.is_fully_booked(*peer)
         {
             self.output.at_once(Action::Send(*peer, Message::FetchBody { digest }));
         }
@@ -50,7 +52,7 @@ impl Downloader<'_> {
         // A peer sends the bodies as they were requested, and none is of use before the lower ones have arrived.
         wanted.sort_by_key(|(body, _)| body.sequence);
         for (_, digest) in wanted {
-            for _ in 0..self.senders_per_batch() {
+            for _ in 0..self.missing_senders(&digest) {
                 self.fetch(digest);
             }
         }

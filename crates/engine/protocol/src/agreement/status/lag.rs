@@ -6,7 +6,6 @@ use crate::agreement::alarm::Alarm;
 use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::{Event, Output};
-use crate::agreement::liveness::monitor::PrimaryMonitor;
 use crate::agreement::ordering::dispatch::Dispatcher;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::rules::checkpoint::Checkpoints;
@@ -23,7 +22,6 @@ pub(crate) struct LagDetector<'a> {
     pub peers: &'a Peers,
     pub ordering: &'a mut Ordering,
     pub requests: &'a mut RequestPool,
-    pub monitor: &'a mut PrimaryMonitor,
     pub catch_up: &'a mut CatchUp,
     pub output: &'a mut Output,
 }
@@ -86,7 +84,7 @@ impl LagDetector<'_> {
     }
 
     fn dispatcher(&mut self) -> Dispatcher<'_> {
-        let Self { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output, .. } = self;
-        Dispatcher { context, bodies, checkpoints, ordering, requests, monitor, catch_up, output }
+        let Self { context, bodies, checkpoints, ordering, requests, catch_up, output, .. } = self;
+        Dispatcher { context, bodies, checkpoints, ordering, requests, catch_up, output }
     }
 }

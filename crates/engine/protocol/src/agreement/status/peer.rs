@@ -3,8 +3,7 @@
 use crate::agreement::members::Members;
 use crate::agreement::ordering::unverified::UnverifiedVote;
 use crate::agreement::transfer::downloads::Downloads;
-use crate::agreement::view_change::stranded::Strandings;
-use pbft_message::{ReplicaId, SequenceNumber, StatementKind, Status, VerifiedMessage, View, Votes};
+use pbft_message::{ReplicaId, SequenceNumber, StatementKind, Status, VerifiedMessage, Votes};
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -16,13 +15,6 @@ pub(crate) struct Peer {
     pub status: Option<Status>,
     /// The time of the last answer to its status, for rate limiting.
     pub answered_at: Option<Duration>,
-    /// The view whose primary it suspects, and the expiry time. A suspicion lapses unless it is repeated.
-    pub suspects: Option<(View, Duration)>,
-    pub strandings: Strandings,
-    /// The last view to which this replica followed it.
-    pub followed_to: Option<View>,
-    /// Its highest heartbeat counter in this view.
-    pub heartbeat: u64,
     /// The last committed batch sent to it, and the estimated time of arrival.
     pub served: (SequenceNumber, Duration),
     /// Retransmitted proposals may be in flight to it until this time.
@@ -48,12 +40,6 @@ pub(crate) struct Peer {
 /// All other replicas of the epoch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Peers(BTreeMap<ReplicaId, Peer>);
-
-impl Peer {
-    pub fn suspects(&self, view: View, now: Duration) -> bool {
-        self.suspects.is_some_and(|(suspected, until)| suspected == view && until > now)
-    }
-}
 
 impl Peers {
     pub fn new(ids: impl Iterator<Item = ReplicaId>) -> Self {

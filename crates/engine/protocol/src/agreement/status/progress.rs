@@ -5,7 +5,6 @@ use crate::agreement::reason::Reason;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::delays::RequestDelays;
 use crate::agreement::timers::Timer;
-use crate::agreement::view_change::suspicion::Suspicion;
 use pbft_message::{Awaited, FastPathReport, ReplicaId, SequenceNumber, Status, TimeoutReport, View};
 use std::time::Duration;
 
@@ -68,7 +67,7 @@ impl Replica {
             transferring: self.ordering.transferring,
             timeout: self.context.timeout(),
             awaited: self.awaited(),
-            suspicion: self.context.suspicion.map(Suspicion::reason),
+            suspicion: self.pacemaker.suspicion().filter(|_| self.context.is_active() && self.context.is_voting()),
             request_bytes: self.requests.bytes(),
             watched_since: self.requests.watched_since(),
         }
@@ -76,11 +75,10 @@ impl Replica {
 
     /// The reported progress of each peer.
     pub fn peers(&self) -> impl Iterator<Item = PeerProgress> {
-        let (view, now) = (self.context.view(), self.context.now.monotonic);
-        self.peers.iter().map(move |(replica, peer)| PeerProgress {
+        self.peers.iter().map(|(replica, peer)| PeerProgress {
             replica: *replica,
             status: peer.status.clone(),
-            suspects: peer.suspects(view, now),
+            suspects: self.pacemaker.is_suspecting(&self.context, *replica),
         })
     }
 

@@ -4,8 +4,7 @@ use super::bitmap::has_bit;
 use super::peer::Peers;
 use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
-use crate::agreement::effects::{Action, Event, Output};
-use crate::agreement::liveness::monitor::PrimaryMonitor;
+use crate::agreement::effects::{Action, Output};
 use crate::agreement::ordering::times::StepTimes;
 use crate::agreement::ordering::waiting::WaitingVotes;
 use crate::agreement::rejection::Rejection;
@@ -31,7 +30,6 @@ pub(crate) struct Responder<'a> {
     pub waiting_votes: &'a WaitingVotes,
     pub times: &'a StepTimes,
     pub requests: &'a RequestPool,
-    pub monitor: &'a PrimaryMonitor,
     pub checkpoints: &'a Checkpoints,
     pub view_changes: &'a ViewChanges,
     pub peers: &'a mut Peers,
@@ -55,7 +53,6 @@ impl Responder<'_> {
         peer.answered_at = Some(now);
         self.answer_recovery(from, &status);
         self.answer_view(from, &status);
-        self.follow_if_stranded(from, &status);
         self.answer_checkpoint(from, &status);
         // A recovering replica accepts no batches (R16). It asks for them with its next status.
         if status.asks.is_none() {
@@ -93,32 +90,6 @@ impl Responder<'_> {
         let Some(peer) = self.peers.get_mut(&to).filter(|peer| peer.new_view_until <= now) else { return };
         peer.new_view_until = now.saturating_add(pause);
         self.output.at_once(Action::Send(to, Message::NewView((**new_view).clone())));
-    }
-
-    /// Asks for a view change on behalf of a peer whose status shows it waiting in the next view, once the hold is over (R10). This
-    /// SUSPECT counts only at other replicas: a faulty peer that tells just this one must not strand it in turn.
-    fn follow_if_stranded(&mut self, from: ReplicaId, status: &Status) {
-        let Some(peer) = self.peers.get_mut(&from) else { return };
-        let now = self.context.now.monotonic;
-        let base_timeout = self.context.config.timing.base_timeout;
-        let view_age = self.monitor.view_age(now);
-        peer.strandings.hold.reset_after_long_view(view_age, base_timeout);
-
-        let view = self.context.view().next();
-        let has_asked = self.view_changes.received().get(&from).is_some_and(|change| change.view == view);
-        // A peer that is fetching a state reports that it does not vote, so it is followed only after the transfer.
-        let is_stranded = has_asked && status.view == view && !status.active && status.votes;
-        if !is_stranded || !self.context.is_active() || !self.context.is_voting() {
-            return;
-        }
-        let Some(hold) = peer.strandings.observe(view, now, base_timeout) else { return };
-        if view_age < hold || !self.monitor.has_served_first_round(self.requests) {
-            return;
-        }
-        if peer.followed_to.replace(view) != Some(view) {
-            self.output.report(Event::PeerStranded { peer: from, view });
-        }
-        self.output.at_once(Action::Broadcast(Message::Suspect { view: self.context.view() }));
     }
 
     fn answer_checkpoint(&mut self, from: ReplicaId, status: &Status) {
@@ -189,7 +160,7 @@ impl Responder<'_> {
     fn retransmit_delay(&self) -> Duration {
         let min = self.context.config.timing.status.checked_div(2).unwrap_or_default();
         let max = self.context.config.timing.base_timeout.checked_div(4).unwrap_or_default();
-        let in_flight = self.monitor.commit_latency.saturating_mul(2).min(max).max(min);
+        let in_flight = self.times.commit_latency.saturating_mul(2).min(max).max(min);
         in_flight.max(self.context.overload_pause())
     }
 

@@ -5,26 +5,29 @@ use super::send::Sender;
 use crate::agreement::bodies::Bodies;
 use crate::agreement::context::Context;
 use crate::agreement::effects::Output;
-use crate::agreement::liveness::monitor::PrimaryMonitor;
+use crate::agreement::ordering::times::StepTimes;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::requests::pool::RequestPool;
 use crate::agreement::rules::execute::Ordering;
 use crate::agreement::rules::log::Log;
 use crate::agreement::rules::view_change::ViewChanges;
 use crate::agreement::status::peer::Peers;
-use crate::agreement::timers::Timers;
+use crate::agreement::timers::{Timers, fraction};
 use pbft_crypto::Digest;
 use pbft_message::{Descriptor, Item, Notice, ReplicaId, SequenceNumber, View};
+
+/// The most that a peer may promise to send, in full batches. Its queue holds four, and silently drops what it has announced beyond.
+const PROMISED_BATCHES: usize = 3;
 
 /// Obtains missing bodies and offered requests from peers.
 pub(crate) struct Downloader<'a> {
     pub context: &'a Context,
     pub log: &'a Log,
     pub ordering: &'a Ordering,
+    pub times: &'a StepTimes,
     pub requests: &'a RequestPool,
     pub view_changes: &'a ViewChanges,
     pub bodies: &'a mut Bodies,
-    pub monitor: &'a mut PrimaryMonitor,
     pub peers: &'a mut Peers,
     pub timers: &'a mut Timers,
     pub output: &'a mut Output,
@@ -40,7 +43,6 @@ impl Downloader<'_> {
     ) -> Result<(), Rejection> {
         let item = Item::Proposal(view, sequence);
         self.check_notice(from, Some(item), body)?;
-        self.monitor.await_proposal(self.context, sequence, body.bytes());
         self.expect(from, Some(item), body)
     }
 
@@ -54,7 +56,7 @@ impl Downloader<'_> {
         let enough = match item {
             _ if !body.is_large() => self.context.members().weak_quorum(),
             Item::Request(..) => 1,
-            Item::Proposal(..) => self.senders_per_batch(),
+            Item::Proposal(..) => self.senders_of(&body.digest),
         };
         if senders >= enough {
             return Err(Rejection::Duplicate);
@@ -88,15 +90,10 @@ impl Downloader<'_> {
     pub fn on_sending(&mut self, from: ReplicaId, body: Descriptor) -> Result<(), Rejection> {
         self.check_notice(from, None, body)?;
         let others = self.promised_batch(&body.digest).filter(|(sender, other)| *sender != from && other.body == body);
-        if others.count() >= self.senders_per_batch() {
+        let is_promised = self.peers.get(&from).is_some_and(|peer| peer.downloads.batch(&body.digest).is_some());
+        if others.count() >= self.senders_of(&body.digest) || (!is_promised && self.is_fully_booked(from)) {
             self.sender().notify(from, Notice::Cancel(body.digest));
             return Err(Rejection::Duplicate);
-        }
-        // A re-proposal has no announcement of its own.
-        let is_parked = |sequence: &SequenceNumber| self.proposed_digest(*sequence) == Some(body.digest);
-        let first = self.log.slots().map(|(sequence, _)| sequence).find(is_parked);
-        if let Some(sequence) = first.filter(|sequence| *sequence <= self.view_changes.reproposed_through()) {
-            self.monitor.await_proposal(self.context, sequence, body.bytes());
         }
         self.expect(from, None, body)
     }
@@ -157,12 +154,34 @@ impl Downloader<'_> {
         })
     }
 
-    /// The number of peers that may send one batch at a time. A view change waits for its batches, so a faulty peer that sends
-    /// them as slowly as it may would get a correct primary replaced.
-    pub fn senders_per_batch(&self) -> usize {
+    /// The number of peers that may send a batch at a time. A faulty peer could send one as slowly as it may, so a batch for which a
+    /// view change or execution waits comes from f + 1.
+    fn senders_of(&self, digest: &Digest) -> usize {
         let awaits_reproposals = self.ordering.frontier.max(self.log.low()) < self.view_changes.reproposed_through();
         let builds_new_view = !self.context.is_active() && self.context.is_primary();
-        if builds_new_view || awaits_reproposals { self.context.members().weak_quorum() } else { 1 }
+        let is_urgent = builds_new_view || awaits_reproposals || self.is_blocking_execution(digest);
+        if is_urgent { self.context.members().weak_quorum() } else { 1 }
+    }
+
+    /// Whether this is the next batch to execute, and was committed half a timeout ago. A proposal in transit does not count: a
+    /// slow link would otherwise have to carry each batch twice.
+    fn is_blocking_execution(&self, digest: &Digest) -> bool {
+        let next = self.ordering.frontier.next();
+        if self.ordering.committed_digest(next) != Some(*digest) {
+            return false;
+        }
+        let overdue_at = self.times.committed_at(next).saturating_add(fraction(self.context.timeout(), 2));
+        let is_overdue = self.context.now.monotonic >= overdue_at;
+        is_overdue && self.promised_batch(digest).all(|(_, download)| download.item.is_none())
+    }
+
+    /// Whether a peer has promised so much that another full batch might not fit into its queue.
+    pub fn is_fully_booked(&self, peer: ReplicaId) -> bool {
+        let downloads = self.peers.get(&peer).into_iter().flat_map(|peer| peer.downloads.iter());
+        let needed = downloads.filter(|download| self.needs(download.item, &download.body.digest));
+        let promised = needed.fold(0, |sum: usize, download| sum.saturating_add(download.body.bytes()));
+        let full_batch = self.context.parameters().max_batch_bytes;
+        promised.saturating_add(full_batch) > full_batch.saturating_mul(PROMISED_BATCHES)
     }
 
     pub fn is_sent_by(&self, peer: ReplicaId, digest: &Digest) -> bool {
@@ -171,7 +190,12 @@ impl Downloader<'_> {
 
     /// Whether enough peers are sending this batch, and can still do so in time.
     pub fn is_in_transit(&self, digest: &Digest) -> bool {
-        self.promised_batch(digest).count() >= self.senders_per_batch()
+        self.missing_senders(digest) == 0
+    }
+
+    /// The number of further peers to ask for this batch.
+    pub fn missing_senders(&self, digest: &Digest) -> usize {
+        self.senders_of(digest).saturating_sub(self.promised_batch(digest).count())
     }
 
     /// Runs once per status period: cancels the downloads that are no longer needed, and gives up on those that are overdue.

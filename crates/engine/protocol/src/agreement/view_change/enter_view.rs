@@ -1,7 +1,6 @@
 //! The work around entering a view: evidence, the pool of requests, and the timers (R10, R13, R17).
 
 use crate::agreement::effects::Event;
-use crate::agreement::reason::Reason;
 use crate::agreement::rejection::Rejection;
 use crate::agreement::replica::Replica;
 use crate::agreement::requests::pool::Source;
@@ -27,10 +26,6 @@ impl Replica {
         self.accuser().compare_new_view(new_view);
         if let Ok(false) = new_view.follows() {
             self.accuser().accuse(Evidence::FalseNewView(Box::new((**new_view).clone())));
-            if new_view.view == self.context.view() && !self.context.is_active() {
-                self.view_changer().leave_view(Reason::FalseNewView);
-                return Err(Rejection::FalseNewView);
-            }
         }
         let dropped = self.rules().accept_new_view(new_view)?;
         self.begin_view(new_view, dropped);
@@ -49,17 +44,12 @@ impl Replica {
         let longest = self.context.config.timing.base_timeout.checked_div(4).unwrap_or_default();
         let pause = self.context.retransmit_pause(new_view.size()).min(longest);
         self.peers.values_mut().for_each(|peer| peer.new_view_until = now.saturating_add(pause));
-        for timer in [Timer::NewView, Timer::Resend, Timer::PrimaryAlive, Timer::Request, Timer::Measure] {
-            self.timers.clear(timer);
-        }
         if self.context.is_primary() {
             self.timers.set(Timer::Heartbeat, now);
-            self.timers.set(Timer::IdleCheckpoint, now.saturating_add(self.context.config.timing.idle_checkpoint));
+            self.as_primary().restart_idle_timer();
         }
-        self.begin_watching();
         self.timers.set(Timer::Status, now);
         self.output.report(Event::ViewEntered { view: self.context.view(), primary: self.context.primary() });
-        self.accuser().suspect_if_proven_faulty();
         self.retry_parked();
     }
 
@@ -70,13 +60,9 @@ impl Replica {
         if let Some(left) = dropped.new_view {
             self.equivocation_cache.insert(Statement::NewView(Box::new(left.into_inner())));
         }
-        self.context.suspicion = None;
         self.bodies.fetched_candidates.clear();
         self.times.enter_view();
         self.proposer.padding_paused_at = None;
-        for peer in self.peers.values_mut() {
-            peer.heartbeat = 0;
-        }
     }
 
     /// Makes all requests wait for a proposal again, unless the new view has one for them (R10).

@@ -1,11 +1,7 @@
-//! When a replica leaves a view, and the work around entering the next (R10-R13).
+//! The work around leaving a view and entering the next (R10-R13). `liveness::pacemaker` decides when.
 
 mod collect;
-mod decline;
 mod enter_view;
-pub(super) mod hold;
-pub(super) mod leave_view;
+mod leave_view;
 mod new_view;
-pub(super) mod stranded;
-pub(super) mod suspicion;
-mod timeouts;
+mod wishes;

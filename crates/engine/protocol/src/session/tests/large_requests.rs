@@ -3,7 +3,7 @@
 use super::{WALL, allow_large_requests, ms, receivers, session};
 use crate::Bandwidth;
 use crate::session::Session;
-use pbft_message::{Blob, ReplicaId};
+use pbft_message::{Blob, ReplicaId, ReplicaMessage, View};
 
 /// A session on a wide-area link that sent the primary a request of one MiB, which takes 8 s, at time 0.
 fn with_large_request() -> Session {
@@ -49,4 +49,15 @@ fn r24_a_request_waits_for_the_large_ones_ahead_of_it() {
     session.submit(ms(0), WALL, vec![Blob::from(vec![0; 16 << 10])]).unwrap();
     assert_eq!(receivers(&mut session), [0]);
     assert_eq!(next_retransmission(&mut session).0, 24);
+}
+
+#[test]
+fn r24_a_large_request_goes_to_a_new_primary_only_after_its_transit() {
+    let mut session = with_large_request();
+    for from in [1, 2] {
+        session.handle_message(ms(100), ReplicaId(from), ReplicaMessage::View(View(1)));
+    }
+    assert_eq!(receivers(&mut session), [0; 0]);
+    assert_eq!(next_retransmission(&mut session), (24, vec![1]));
+    assert_eq!(next_retransmission(&mut session), (48, vec![2, 3]));
 }

@@ -2,6 +2,7 @@
 //! replicas have executed different batches at the same sequence number.
 
 mod executor;
+pub mod pace;
 pub mod signed;
 
 pub use executor::ChainExecutor;

@@ -253,7 +253,8 @@ impl Checker {
                 format!("replica {id} saw replica {liar} lie in view {view}, but holds no evidence of {}", kind.name())
             });
             let awaits_it = view == replica.view() && !replica.is_active() && replica.non_voting_reason().is_none();
-            self.expect(kind != EvidenceKind::FalseNewView || !awaits_it, Invariant::ProvenPrimariesAreLeft, || {
+            let is_content = awaits_it && !self.wishes_to_leave(id, view);
+            self.expect(kind != EvidenceKind::FalseNewView || !is_content, Invariant::ProvenPrimariesAreLeft, || {
                 format!("replica {id} still waits for replica {liar} to open view {view} after its false new-view")
             });
         }

@@ -98,7 +98,7 @@ impl Checker {
 
     fn forget_volatile(&mut self, id: u32) {
         self.observed.forget(id);
-        self.clock_restarted(id);
+        self.forget_wishes(id);
         self.proposals.restarted(id);
     }
 

@@ -38,7 +38,8 @@ impl Checker {
                     format!("replica {id} spreads evidence of {:?}, which is not durable", evidence.lie())
                 });
             }
-            Message::Suspect { .. } => self.suspected(id),
+            Message::Pace(pace) => self.sent_pace(id, pace),
+            Message::Suspect { view } => self.sent_suspect(id, *view),
             Message::NewView(new_view) => self.opened(id, new_view),
             Message::PrePrepare { header, body } if header.replica.0 == id => self.proposed(id, header, body, reference),
             Message::FetchBody { digest } => self.fetched(id, *digest),
@@ -125,7 +126,7 @@ impl Checker {
                 self.computed(id, checkpoint.sequence, checkpoint.digest);
             }
             Record::ViewChange(change) => {
-                self.left_view(id, change.view);
+                self.left_view(id, view, change.view);
                 if self.is_current(replica) {
                     self.check_served(change, replica);
                 }

@@ -185,6 +185,11 @@ impl Checker {
         }
     }
 
+    /// Allows such a replica to sign its checkpoints again, because the operator has withdrawn them (R9).
+    pub fn checkpoints_withdrawn(&mut self, id: u32) {
+        self.votes.retain(|(signer, kind, ..), _| (*signer, *kind) != (id, VoteKind::Checkpoint));
+    }
+
     /// Reports that a replica that halted on divergence passed a batch to its executor.
     pub fn executes_halted(&mut self, id: u32, sequence: SequenceNumber) {
         self.fail(Invariant::TheHaltedAreMute, || {
@@ -192,10 +197,10 @@ impl Checker {
         });
     }
 
-    /// Checks that a learner sends no vote, suspicion or heartbeat.
+    /// Checks that a learner sends no vote, wish or heartbeat.
     pub fn learner_sent(&mut self, id: u32, message: &Message) {
         let signs = !Vote::in_message(message, id).is_empty();
-        let affects_view = matches!(message, Message::Suspect { .. } | Message::Heartbeat { .. });
+        let affects_view = matches!(message, Message::Pace(_) | Message::Suspect { .. } | Message::Heartbeat { .. });
         self.expect(!signs && !affects_view, Invariant::LearnersAreMute, || format!("the learner {id} sends a {}", message.name()));
     }
 }

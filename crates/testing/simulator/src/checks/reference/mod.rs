@@ -241,6 +241,9 @@ impl ReferenceModel {
     fn complete_change(&mut self, change: &Change) {
         let next = self.configuration.apply(change).expect("the operators approve only valid changes");
         self.situations.reach_if(next.service_version() > self.configuration.service_version(), Situation::StoreUpgraded);
+        let protocols = (self.configuration.protocol_version(), next.protocol_version());
+        self.situations.reach_if(matches!(protocols, (1, 2..)), Situation::FastPathSwitchedOn);
+        self.situations.reach_if(matches!(protocols, (2, 3..)), Situation::RotationSwitchedOn);
         if let Amendment::Operators { add, remove, .. } = &change.amendment {
             self.clients.change_operators(add, remove);
         }
