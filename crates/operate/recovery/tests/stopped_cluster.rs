@@ -3,7 +3,7 @@
 #![cfg(test)]
 
 use pbft_ceremony::profile::Profile;
-use pbft_changes::Proposal;
+use pbft_changes::{Proposal, Subject};
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_message::{Approval, Chain, ClientEntry, ClientId, Genesis, Parameters, ReplicaEntry, ServiceParameters};
 use pbft_node::initialise_data;
@@ -132,6 +132,26 @@ fn r22_a_successor_s_genesis_can_be_written_again_but_replaces_no_other_file() {
     fs::write(&file, &other).unwrap();
     assert_eq!(repeat().unwrap_err().codes(), (ExitCode::Io, "Exists"));
     assert_eq!(fs::read_to_string(&file).unwrap(), other);
+}
+
+#[test]
+fn r22_an_invalid_genesis_on_disk_does_not_count_as_written() {
+    let cluster = Cluster::new("ledger");
+    let recovered = cluster.recover(NullService);
+    let plan = recovered.plan(&new_replicas([5, 6, 7, 8]), cluster.folder.path(), Profile::Lan, &|_| {}).unwrap();
+    let unsigned = plan.write([], &|_| {}).unwrap();
+    let Subject::Succession(mut succession) = Proposal::read(&unsigned.proposal).unwrap().subject else { panic!() };
+    succession.successor.replicas.truncate(3);
+    assert!(succession.successor.check().is_err());
+    let file = cluster.path("successor/genesis.toml");
+    fs::write(&file, pbft_ceremony::draft::finalised(&succession.successor).unwrap()).unwrap();
+
+    let lost = Chain::new(cluster.genesis.clone());
+    let approval = Approval::sign(&succession.digest(), &SecretKey::from_seed(&[OPERATOR; 32]));
+    let mut proposal = Proposal::new(Subject::Succession(succession), &lost);
+    proposal.add_approvals([approval]);
+    let error = write_genesis(&proposal, &lost, &cluster.path("successor")).unwrap_err();
+    assert_eq!(error.codes(), (ExitCode::Io, "Exists"));
 }
 
 #[test]

@@ -132,12 +132,12 @@ fn check_keys_are_new(replica: &NewReplica, chain: &Chain) -> Result<(), Error> 
 
 /// Writes the successor's `genesis.toml` into `folder` if k operators have signed. Returns the file and the new cluster id.
 ///
-/// A repeated call succeeds, but a file with other contents is never replaced.
+/// A repeated call succeeds if the genesis is valid, but a file with other contents is never replaced.
 pub fn write_genesis(proposal: &Proposal, lost: &Chain, folder: &Path) -> Result<(PathBuf, Digest), Error> {
     let successor = proposal.approved_successor(lost.head())?;
     let file = folder.join("genesis.toml");
     let is_written = read_toml::<Genesis>(&file, Limit::GENESIS).is_ok_and(|written| written == *successor);
-    if !is_written {
+    if !is_written || successor.check().is_err() {
         write_finalised(&file, successor)?;
     }
     Ok((file, successor.cluster_id()))
