@@ -5,6 +5,7 @@ mod change;
 pub mod clients;
 pub mod context;
 pub mod current_policy;
+mod failed_approval;
 mod logins;
 pub mod outcome;
 pub mod pending;

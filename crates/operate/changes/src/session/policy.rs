@@ -3,6 +3,7 @@
 use super::approve::Approved;
 use super::context::{Route, Session};
 use super::current_policy::{CurrentPolicy, PolicyRequest};
+use super::failed_approval::FailedApproval;
 use super::outcome::{Outcome, State};
 use super::secret_reuse::past_seals;
 use crate::error::{ClusterError, Error};
@@ -11,11 +12,9 @@ use crate::explain::policy_text::{edit_text, edits_of};
 use crate::explain::signers::Signers;
 use crate::proposal::file::operators_of;
 use crate::proposal::format::Proposal;
-use pbft_client::ClientErrorKind;
 use pbft_crypto::Digest;
 use pbft_kv::SEALING_DELAY;
 use pbft_message::{Approval, PolicyChange, PolicyRefusal, PostedChange};
-use pbft_process::{CodedError, ExitCode};
 use pbft_services::kv::{ApprovedAction, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -56,19 +55,25 @@ impl Session {
         change: &PolicyChange,
         signers: &Signers,
     ) -> Result<Outcome, ClusterError> {
-        let approve = async {
-            let outcome = self.check_policy(proposal, change, signers).await?;
-            let result = self.approve_edits(outcome, change, &proposal.approvals).await;
-            // The replicas ignore the posting if another operator has just given the last approval.
-            if matches!(result, Err(ClusterError::Change(Error::NotPosted { .. }))) {
-                self.check_policy(proposal, change, signers).await?;
-            }
-            result
-        };
-        match approve.await {
-            Err(error) => unless_registered(error, self.client.is_locked_out(), self.registered(change.digest())).await,
-            result => result,
+        match self.attempt_approval(proposal, change, signers).await {
+            Ok(outcome) => Ok(outcome),
+            Err(failed) => failed.unless_registered(self.client.is_locked_out(), self.registered(change.digest())).await,
         }
+    }
+
+    async fn attempt_approval(
+        &self,
+        proposal: &Proposal,
+        change: &PolicyChange,
+        signers: &Signers,
+    ) -> Result<Outcome, FailedApproval> {
+        let outcome = self.check_policy(proposal, change, signers).await?;
+        let result = self.approve_edits(outcome, change, &proposal.approvals).await;
+        // The replicas ignore the posting if another operator has just given the last approval.
+        if matches!(result, Err(ClusterError::Change(Error::NotPosted { .. }))) {
+            self.check_policy(proposal, change, signers).await?;
+        }
+        Ok(result?)
     }
 
     /// Checks a proposal against the current policy. Returns the outcome that making the change would have.
@@ -139,60 +144,5 @@ impl Session {
 async fn wait_for_seals(edits: &[PolicyEdit]) {
     if edits.iter().any(|edit| matches!(edit, PolicyEdit::Seal(_))) {
         sleep(SEALING_DELAY).await;
-    }
-}
-
-/// The result of a failed approval. The replicas also refuse a change that has just taken effect, so the register decides then.
-async fn unless_registered(
-    error: ClusterError,
-    is_locked_out: bool,
-    registered: impl Future<Output = Option<Outcome>>,
-) -> Result<Outcome, ClusterError> {
-    let is_refusal = match &error {
-        ClusterError::Change(error) => error.codes().0 == ExitCode::Refused,
-        ClusterError::Client(error) => matches!(error.kind(is_locked_out), ClientErrorKind::Refused | ClientErrorKind::LockedOut),
-        ClusterError::Store(_) => true,
-        _ => false,
-    };
-    if is_refusal { registered.await.ok_or(error) } else { Err(error) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::session::outcome::Version;
-    use pbft_client::ClientError;
-    use pbft_message::Timestamp;
-    use std::future::ready;
-
-    fn no_quorum(timestamp: Option<Timestamp>) -> ClientError {
-        ClientError::NoQuorum { timestamp, connected: 0, quorum: 3, refused: 4 }
-    }
-
-    fn done() -> Outcome {
-        let description = Description { effects: Vec::new(), warnings: Vec::new() };
-        Outcome { state: State::AlreadyDone, version: Version::Revision(2), signatures_required: 1, description, made: None }
-    }
-
-    #[tokio::test]
-    async fn r28_the_register_decides_after_a_refused_approval() {
-        let refusals =
-            [(ClientError::AlreadyInFlight(Timestamp(7)), false), (ClientError::NoTimestampLeft, false), (no_quorum(None), true)];
-        for (error, is_locked_out) in refusals {
-            let outcome = unless_registered(error.into(), is_locked_out, ready(Some(done()))).await;
-            assert_eq!(outcome.unwrap(), done());
-        }
-        let unregistered = unless_registered(ClientError::NoTimestampLeft.into(), false, ready(None)).await;
-        assert!(matches!(unregistered, Err(ClusterError::Client(ClientError::NoTimestampLeft))));
-    }
-
-    #[tokio::test]
-    async fn r28_the_register_is_not_asked_when_answers_are_missing() {
-        let failures = [(no_quorum(None), false), (no_quorum(Some(Timestamp(7))), true), (ClientError::NoAgreement, false)];
-        for (error, is_locked_out) in failures {
-            let message = error.to_string();
-            let outcome = unless_registered(error.into(), is_locked_out, ready(Some(done()))).await;
-            assert_eq!(outcome.unwrap_err().to_string(), message);
-        }
     }
 }

@@ -1,0 +1,81 @@
+//! Decides whether a failed approval of a policy's change is an error, or came after the change took effect (R28).
+
+use super::outcome::Outcome;
+use crate::error::ClusterError;
+use pbft_client::ClientErrorKind;
+use pbft_process::{CodedError, ExitCode};
+
+/// The error of an approval. It is private, so that no caller can report it without [`Self::unless_registered`].
+#[derive(Debug)]
+pub struct FailedApproval(ClusterError);
+
+impl From<ClusterError> for FailedApproval {
+    fn from(error: ClusterError) -> Self {
+        Self(error)
+    }
+}
+
+impl FailedApproval {
+    /// The approval's result. The replicas also refuse a change that has just taken effect, so the register decides after a refusal.
+    pub async fn unless_registered(
+        self,
+        is_locked_out: bool,
+        registered: impl Future<Output = Option<Outcome>>,
+    ) -> Result<Outcome, ClusterError> {
+        let Self(error) = self;
+        let is_refusal = match &error {
+            ClusterError::Change(error) => error.codes().0 == ExitCode::Refused,
+            ClusterError::Client(error) => {
+                matches!(error.kind(is_locked_out), ClientErrorKind::Refused | ClientErrorKind::LockedOut)
+            }
+            ClusterError::Store(_) => true,
+            _ => false,
+        };
+        if is_refusal { registered.await.ok_or(error) } else { Err(error) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::explain::describe::Description;
+    use crate::session::outcome::{State, Version};
+    use pbft_client::ClientError;
+    use pbft_message::Timestamp;
+    use std::future::ready;
+
+    fn no_quorum(timestamp: Option<Timestamp>) -> ClientError {
+        ClientError::NoQuorum { timestamp, connected: 0, quorum: 3, refused: 4 }
+    }
+
+    fn failed(error: ClientError) -> FailedApproval {
+        FailedApproval(error.into())
+    }
+
+    fn done() -> Outcome {
+        let description = Description { effects: Vec::new(), warnings: Vec::new() };
+        Outcome { state: State::AlreadyDone, version: Version::Revision(2), signatures_required: 1, description, made: None }
+    }
+
+    #[tokio::test]
+    async fn r28_the_register_decides_after_a_refused_approval() {
+        let refusals =
+            [(ClientError::AlreadyInFlight(Timestamp(7)), false), (ClientError::NoTimestampLeft, false), (no_quorum(None), true)];
+        for (error, is_locked_out) in refusals {
+            let outcome = failed(error).unless_registered(is_locked_out, ready(Some(done()))).await;
+            assert_eq!(outcome.unwrap(), done());
+        }
+        let unregistered = failed(ClientError::NoTimestampLeft).unless_registered(false, ready(None)).await;
+        assert!(matches!(unregistered, Err(ClusterError::Client(ClientError::NoTimestampLeft))));
+    }
+
+    #[tokio::test]
+    async fn r28_the_register_is_not_asked_when_answers_are_missing() {
+        let failures = [(no_quorum(None), false), (no_quorum(Some(Timestamp(7))), true), (ClientError::NoAgreement, false)];
+        for (error, is_locked_out) in failures {
+            let message = error.to_string();
+            let outcome = failed(error).unless_registered(is_locked_out, ready(Some(done()))).await;
+            assert_eq!(outcome.unwrap_err().to_string(), message);
+        }
+    }
+}
