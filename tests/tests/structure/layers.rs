@@ -47,6 +47,20 @@ fn manifests_depend_only_downwards() {
     assert_eq!(Vec::from_iter(upward), ["pbft-cli depends on pbft-launcher"]);
 }
 
+/// Otherwise the demo or a devnet could report a failed change with other advice than `pbft` gives.
+#[test]
+fn test_networks_submit_changes_only_through_the_options() {
+    let mut importers = BTreeSet::new();
+    for target in targets(&root()).iter().filter(|target| target.layer == Layer::Testing) {
+        for module in Crate::read(&target.root).modules() {
+            if module.packages().into_iter().any(|package| package == "pbft-changes") {
+                importers.insert(file_name(&root(), &module.file));
+            }
+        }
+    }
+    assert!(importers.is_empty(), "call pbft_options::submit_change instead: {importers:?}");
+}
+
 #[test]
 fn every_crate_is_in_a_layer() {
     let workspace: toml::Table = std::fs::read_to_string(root().join("Cargo.toml")).unwrap().parse().unwrap();

@@ -2,14 +2,13 @@
 
 use super::context::{Context, WAIT_TIMEOUT};
 use super::load::Load;
-use pbft_changes::submit_change;
 use pbft_command::client_home::{connect, load_client_home};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::is_voting;
 use pbft_localnet::{Keys, wait_until, write_replica_home};
 use pbft_message::{Amendment, ReplicaId, SignedChange};
 use pbft_node::Home;
-use pbft_options::submit_failure;
+use pbft_options::submit_change;
 use pbft_process::ExitCode;
 use pbft_testnet::cluster::start_replica;
 use std::time::Instant;
@@ -53,8 +52,7 @@ async fn replace(context: &mut Context, liar: ReplicaId) -> Result<(), Failure> 
     let change =
         operator.chain().head().propose(Amendment::ReplaceReplica { replica: liar, keys: keys.replica_entry(), address: None });
     let signed = SignedChange::new(change, [&home.config.signing_key]);
-    let submitted = submit_change(&operator, signed, false, WAIT_TIMEOUT, |step| context.narrator.step(step)).await;
-    submitted.map_err(|error| submit_failure(&operator, error))?;
+    submit_change(&operator, signed, false, WAIT_TIMEOUT, |step| context.narrator.step(step)).await?;
 
     context.narrator.step("the newcomer fetches the hand-off and the state");
     context.cluster.stop(liar).await;

@@ -1,9 +1,23 @@
-//! The conversion of the errors of a submitted change.
+//! Submits a change for a command, and converts its errors.
 
-use pbft_changes::ClusterError;
+use pbft_changes::{ClusterError, MadeBy};
 use pbft_client::Client;
 use pbft_command::client_home::client_failure;
 use pbft_command::failure::Failure;
+use pbft_message::SignedChange;
+use std::time::Duration;
+
+/// Runs [`pbft_changes::submit_change`], and fails with the same codes and advice as `pbft` does.
+pub async fn submit_change(
+    client: &Client,
+    signed: SignedChange,
+    force: bool,
+    time: Duration,
+    progress: impl Fn(&str),
+) -> Result<MadeBy, Failure> {
+    let submitted = pbft_changes::submit_change(client, signed, force, time, progress).await;
+    submitted.map_err(|error| submit_failure(client, error))
+}
 
 /// Converts an error of [`pbft_changes::submit_change`] to a failure. That of `client` gets its cause, and advice on what to do next.
 pub fn submit_failure(client: &Client, error: ClusterError) -> Failure {
@@ -25,17 +39,32 @@ mod tests {
     use pbft_client::{ClientConfig, ClientError};
     use pbft_crypto::SecretKey;
     use pbft_diagnosis::doctor::fixture::healthy;
-    use pbft_message::{ChangeError, Timestamp};
+    use pbft_message::{Amendment, ChangeError, Timestamp};
     use pbft_process::ExitCode;
     use std::net::UdpSocket;
 
-    #[tokio::test]
-    async fn r22_a_failed_change_keeps_its_codes_and_its_advice() {
+    /// A client of replicas that never answer. Their sockets must stay open while it runs.
+    fn unanswered_client() -> (Client, [UdpSocket; 4]) {
         let silent_replicas = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
         let addresses = silent_replicas.iter().map(|socket| socket.local_addr().unwrap());
         let [signing, transport] = [20, 21].map(|seed| SecretKey::from_seed(&[seed; 32]));
         let client = Client::connect(ClientConfig::new(healthy().genesis, signing, transport, addresses)).unwrap();
+        (client, silent_replicas)
+    }
 
+    #[tokio::test]
+    async fn r22_a_submitted_change_fails_with_the_codes_of_its_refusal() {
+        let (client, _replicas) = unanswered_client();
+        let change = client.chain().head().propose(Amendment::Quota { bytes: 1 << 30 });
+        let unsigned = SignedChange { change, approvals: Vec::new() };
+        let refusal = client.chain().head().check_approvals(&unsigned.change.digest(), &[]).unwrap_err();
+        let failure = submit_change(&client, unsigned, false, Duration::ZERO, |_| {}).await.unwrap_err();
+        assert_eq!(failure, Failure::new(ExitCode::Refused, refusal.name(), format!("{refusal}. Nothing was changed")));
+    }
+
+    #[tokio::test]
+    async fn r22_a_failed_change_keeps_its_codes_and_its_advice() {
+        let (client, _replicas) = unanswered_client();
         let unanswered = || ClientError::OutcomeUnknown { timestamp: Timestamp(7) };
         let check = format!("check with `pbft request status {} 7`", client.id());
         let advice = format!("{}: {check}; run `pbft doctor` for a diagnosis", unanswered());

@@ -10,7 +10,7 @@ mod profile;
 mod role;
 mod service;
 
-pub use changes::submit_failure;
+pub use changes::{submit_change, submit_failure};
 pub use names::{find_names, home_names};
 pub use observer::{ObserverOptions, load_replica, observer_failure, seen_by_note};
 pub use profile::profile_parser;

@@ -2,7 +2,6 @@
 
 use super::faults::WAIT_TIMEOUT;
 use super::testbed::{MAX_REPLICAS, Member, Testbed, unused_port};
-use pbft_changes::submit_change;
 use pbft_command::client_home::{connect, load_client_home, read_toml};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::is_voting;
@@ -10,7 +9,7 @@ use pbft_files::Limit;
 use pbft_live_view::server::ControlError;
 use pbft_localnet::{Keys, write_replica_home};
 use pbft_message::{Address, Amendment, ReplicaId, SignedChange};
-use pbft_options::submit_failure;
+use pbft_options::submit_change;
 use pbft_testnet::cluster::start_replica;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -73,7 +72,6 @@ impl Testbed<'_, '_> {
             // All replicas run this build, so a quorum's READY suffices.
             submit_change(&operator, signed, true, STEP_TIMEOUT, |step| self.set_busy(&format!("Changing the members: {step}")))
                 .await
-                .map_err(|error| submit_failure(&operator, error))
         };
         let (result, epoch) = (change.await, operator.chain().epoch());
         tokio::spawn(operator.close());
