@@ -19,7 +19,10 @@ def check(scenario: Scenario) -> str:
     ports = [scenario.endpoint.port, scenario.add_endpoint().port]
     scenario.inject()
     asyncio.run(_count_under_a_lock(ports))
-    one, other = (grpc.insecure_channel(f"{HOST}:{port}", [("grpc.enable_http_proxy", 0)]) for port in ports)
+    direct = ("grpc.enable_http_proxy", 0)
+    one = grpc.insecure_channel(f"{HOST}:{ports[0]}", [direct])
+    # On a Unix socket, the library sends such an authority by itself.
+    other = grpc.insecure_channel(f"{HOST}:{ports[1]}", [direct, ("grpc.default_authority", "run%2Fetcd.sock")])
     with one, other:
         _cancelled_lock(one, other, ports[0])
         _election(one, other, ports[0])

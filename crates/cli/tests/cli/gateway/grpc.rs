@@ -24,6 +24,8 @@ pub struct Connection {
     /// The gateway's window for a new stream.
     pub stream_window: usize,
     pub streams: BTreeMap<u32, Stream>,
+    /// The `:authority` of new streams.
+    pub authority: &'static str,
 }
 
 /// The data that has arrived on a stream.
@@ -48,7 +50,8 @@ impl Connection {
 
     /// A connection that takes only this many bytes of each stream.
     pub fn with_window(gateway: &Gateway, window: [u8; 4]) -> Self {
-        let mut connection = Self { socket: BufReader::new(gateway.connect()), stream_window: 0, streams: BTreeMap::new() };
+        let socket = BufReader::new(gateway.connect());
+        let mut connection = Self { socket, stream_window: 0, streams: BTreeMap::new(), authority: "localhost" };
         connection.write(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n");
         connection.write(&frame(SETTINGS, 0, 0, &[&INITIAL_WINDOW_SETTING[..], &window].concat()));
         connection.write(&frame(WINDOW_UPDATE, 0, 0, &RECEIVE_WINDOW));
@@ -63,7 +66,13 @@ impl Connection {
 
     pub fn stream_at<'a>(&mut self, path: &str, messages: impl IntoIterator<Item = &'a [u8]>) -> u32 {
         let id = self.streams.len() as u32 * 2 + 1;
-        let headers = [(":method", "POST"), (":scheme", "http"), (":path", path), ("content-type", "application/grpc")];
+        let headers = [
+            (":method", "POST"),
+            (":scheme", "http"),
+            (":path", path),
+            (":authority", self.authority),
+            ("content-type", "application/grpc"),
+        ];
         let literal = |(name, value): (&str, &str)| {
             [&[0, name.len() as u8], name.as_bytes(), &[value.len() as u8], value.as_bytes()].concat()
         };

@@ -30,8 +30,11 @@ fn maintenance_calls_pages_and_metrics_answer_as_in_etcd() {
     assert_eq!(other.call("lease/leases", json!({}))["leases"], json!([{ "ID": "2" }, { "ID": "3" }, { "ID": "1" }]));
 
     let mut connection = Connection::open(&gateway);
-    let health = connection.stream_at("/grpc.health.v1.Health/Watch", [&b""[..]]);
-    assert_eq!(connection.messages(health, 1), [b"\x08\x01"]);
+    for authority in ["localhost", "#initially=[127.0.0.1:2379]", "run%2Fetcd.sock", "/run/etcd.sock", ""] {
+        connection.authority = authority;
+        let health = connection.stream_at("/grpc.health.v1.Health/Watch", [&b""[..]]);
+        assert_eq!(connection.messages(health, 1), [b"\x08\x01"], "{authority}");
+    }
     let checks = "[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\nok\n";
     assert_eq!(gateway.get("/readyz?verbose&exclude=data_corruption"), (200, checks.to_owned()));
     assert_eq!(

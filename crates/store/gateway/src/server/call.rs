@@ -14,6 +14,7 @@ use crate::transport::{
 use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
@@ -58,6 +59,8 @@ pub struct Connection {
     pub common_name: OnceLock<String>,
     /// The client's address, for the log.
     pub peer: OnceLock<String>,
+    /// The gateway's address, if the connection uses TCP.
+    pub local_address: OnceLock<SocketAddr>,
 }
 
 /// A call whose headers have arrived.

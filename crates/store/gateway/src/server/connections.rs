@@ -1,5 +1,6 @@
 //! Accepts connections up to a limit, and serves HTTP/1 and HTTP/2 on each.
 
+use super::authority::AnyAuthority;
 use super::call::{Connection, Shared};
 use super::deferred::deferred;
 use super::listener::{Arrival, Listener, Site};
@@ -23,6 +24,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
+use tokio_util::either::Either;
 use tonic::Code;
 
 /// Time that calls in progress have to finish when the gateway stops.
@@ -102,6 +104,11 @@ async fn serve_socket(Arrival { socket, peer, is_private, site }: Arrival, conne
     let serve = async {
         let peer = connection.peer.get_or_init(|| peer);
         connection.is_authenticated.store(is_private, Ordering::Relaxed);
+        if let Either::Left(tcp) = &socket
+            && let Ok(address) = tcp.local_addr()
+        {
+            _ = connection.local_address.set(address);
+        }
         let Some(tls) = &site.tls else { return serve_http(socket, &site, &connection, &shared).await };
         match tls.accept(socket).await {
             Ok(Accepted::Client { stream, is_verified, common_name }) => {
@@ -127,7 +134,7 @@ async fn serve_refusal(io: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
     });
     let mut builder = http_builder();
     builder.http2().initial_connection_window_size(REFUSED_WINDOW_BYTES);
-    let _ = timeout(HANDSHAKE_TIMEOUT, builder.serve_connection(TokioIo::new(io), service)).await;
+    let _ = timeout(HANDSHAKE_TIMEOUT, builder.serve_connection(TokioIo::new(AnyAuthority::new(io)), service)).await;
 }
 
 fn http_builder() -> Builder<TokioExecutor> {
@@ -160,7 +167,7 @@ async fn serve_http(
         let response = Box::pin(routes::respond(request, site.clone(), connection.clone(), shared.clone()));
         async { Ok::<_, Infallible>(response.await) }
     });
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(io), service));
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(AnyAuthority::new(io)), service));
     // An error concerns only this client, which sees it too.
     if shared.stopping.run_until_cancelled(deferred(serving.as_mut())).await.is_none() {
         serving.as_mut().graceful_shutdown();

@@ -1,5 +1,6 @@
 //! The listening sockets, their connections, and the routing of their requests.
 
+mod authority;
 mod browser;
 mod call;
 mod config;

@@ -1,5 +1,6 @@
 //! Passes each request to the handler of its method.
 
+use super::authority::reachable_at;
 use super::call::{Call, Connection, Shared};
 use super::listener::Site;
 use super::{browser, health, pages};
@@ -70,7 +71,8 @@ pub async fn respond(
         (LEASE, "LeaseTimeToLive") => call.unary(|request| api.time_to_live(request)).await,
         (LEASE, "LeaseLeases") => call.unary(|request| api.leases(request)).await,
         (CLUSTER, "MemberList") => {
-            let members = api.member_list(shared.config.member_urls(&site.url, authority));
+            let address = reachable_at(authority, connection.local_address.get());
+            let members = api.member_list(shared.config.member_urls(&site.url, address));
             call.unary(|_: EmptyRequest| async { Ok(members) }).await
         }
         (HEALTH, "Check") => call.unary(health::check).await,
