@@ -184,7 +184,7 @@ def _compaction(etcdctl: Etcdctl) -> None:
 def _endpoints(etcdctl: Etcdctl) -> None:
     url = re.escape(etcdctl.url)
     etcdctl.matches("endpoint health", rf"{url} is healthy: successfully committed proposal: took = [\d.]+[µm]?s")
-    status = rf"{url}, ([0-9a-f]+), 3\.5\.\d+, [\d.]+ [kM]?B, true, false, \d+, \d+, \d+, "
+    status = rf"{url}, ([0-9a-f]+), 3\.[56]\.\d+, [\d.]+ [kM]?B, true, false, \d+, \d+, \d+, "
     member = etcdctl.matches("endpoint status", status)[1]
     etcdctl.matches("member list", rf"{member}, started, [^,]+, [^,]*, {url}, false")
     etcdctl.prints("alarm list")

@@ -73,7 +73,7 @@ fn the_gateway_serves_keys_watches_and_leases_while_a_replica_lies() {
     assert_eq!(gateway.call("lease/revoke", json!({ "ID": 7 })), json!({ "header": "5" }));
     assert_eq!(gateway.call("lease/timetolive", json!({ "ID": 7 })), json!({ "header": "5", "ID": "7", "TTL": "-1" }));
     assert_eq!(gateway.call("cluster/member/list", json!({}))["members"][0]["clientURLs"], json!([gateway.url]));
-    assert_eq!(gateway.get("/version"), (200, r#"{"etcdcluster":"3.5.0","etcdserver":"3.5.24"}"#.to_owned()));
+    assert_eq!(gateway.get("/version"), (200, r#"{"etcdcluster":"3.6.0","etcdserver":"3.6.6","storage":"3.6.0"}"#.to_owned()));
     assert!(gateway.get("/metrics").1.contains("pbft_gateway_requests_total{method=\"Put\",code=\"Ok\"} 2\n"));
 
     // A watcher resumes on the next gateway, from the replicas' history.

@@ -14,6 +14,11 @@ fn maintenance_calls_pages_and_metrics_answer_as_in_etcd() {
     let hash = |gateway: &Gateway, revision: u64| gateway.call("maintenance/hashkv", json!({ "revision": revision }));
     assert_eq!((hash(&gateway, 0), &hash(&gateway, 2)["compact_revision"]), (hash(&other, 3), &json!("-1")));
     assert_ne!(hash(&gateway, 2)["hash"], hash(&gateway, 3)["hash"]);
+    assert_eq!([0, 2, 3].map(|revision| hash(&gateway, revision)["hash_revision"].clone()), ["3", "2", "3"]);
+    let mut snapshot = gateway.stream_with("maintenance/snapshot", &[json!({})]);
+    assert_eq!(snapshot.status(), 200);
+    assert_eq!(snapshot.next()["version"], "3.6.0");
+    drop(snapshot);
     gateway.call("kv/compaction", json!({ "revision": 3 }));
     assert_eq!(gateway.call("maintenance/hash", json!({})), json!({ "header": "3", "hash": hash(&other, 3)["hash"] }));
     let refusal = |revision: u64| gateway.error("maintenance/hashkv", json!({ "revision": revision }));

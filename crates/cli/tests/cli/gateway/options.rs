@@ -33,7 +33,7 @@ fn limits_compaction_and_listeners_follow_etcds_options() {
     assert_contains(gateway.error("kv/range", json!({ "key": "YQ==", "revision": 1 })), "has been compacted");
 
     for (socket, request, expected) in [
-        (&clients, "POST /v3/maintenance/status", r#""storageVersion":"3.5.0","dbSizeQuota":"2147483648","downgradeInfo":{}"#),
+        (&clients, "POST /v3/maintenance/status", r#""storageVersion":"3.6.0","dbSizeQuota":"2147483648","downgradeInfo":{}"#),
         (&metrics, "POST /v3/maintenance/status", "404 Not Found"),
         (&metrics, "GET /metrics", "\netcd_server_version"),
     ] {

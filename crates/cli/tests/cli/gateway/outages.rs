@@ -19,6 +19,7 @@ fn stream_error(gateway: &Gateway, route: &str, request: impl ToString) -> Strin
     let (status, body) = gateway.request(&format!("POST /v3/{route} HTTP/1.1"), &request.to_string());
     assert_ne!(status, 200, "{body}");
     let error = &serde_json::from_str::<Value>(&body).unwrap()["error"];
+    assert_eq!(error["code"], error["grpc_code"]);
     format!("{status} {} {}", error["grpc_code"], error["message"].as_str().unwrap())
 }
 

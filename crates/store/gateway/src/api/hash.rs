@@ -11,7 +11,7 @@ use tonic::{Code, Status};
 
 impl Api {
     pub async fn hash_store(&self, _: EmptyRequest) -> Result<HashResponse, Status> {
-        Ok(HashResponse { compact_revision: 0, ..self.hash_keys(HashRequest::default()).await? })
+        Ok(HashResponse { compact_revision: 0, hash_revision: 0, ..self.hash_keys(HashRequest::default()).await? })
     }
 
     /// The checksum of all entries, as of one revision. It depends neither on the history nor on the
@@ -36,7 +36,7 @@ impl Api {
             }
         }
         let compact_revision = if status.compacted == 0 { -1 } else { signed(status.compacted) };
-        Ok(HashResponse { header: self.header(status.revision), hash, compact_revision })
+        Ok(HashResponse { header: self.header(status.revision), hash, compact_revision, hash_revision: signed(revision) })
     }
 
     /// Fails unless `readable` holds every key that the store has, and every key that an account may write.

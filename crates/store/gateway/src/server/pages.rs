@@ -19,7 +19,8 @@ pub async fn respond(method: &Method, uri: &Uri, shared: &Shared) -> Response<Bo
             method_not_allowed("GET, HEAD")
         }
         ("/version", _) => {
-            let version = json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION });
+            let version =
+                json!({ "etcdserver": ETCD_VERSION, "etcdcluster": ETCD_CLUSTER_VERSION, "storage": ETCD_CLUSTER_VERSION });
             page_response(StatusCode::OK, JSON, version.to_string())
         }
         ("/health", _) => {

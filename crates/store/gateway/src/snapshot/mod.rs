@@ -12,6 +12,7 @@ use crate::errors::gateway_error;
 use crate::limits::DOWNLOAD_STALL_TIMEOUT;
 use crate::proto::{EmptyRequest, SnapshotResponse};
 use crate::transport::{Inbound, Outbound};
+use crate::version::ETCD_CLUSTER_VERSION;
 use capture::{Captured, capture};
 use pbft_kv::ExternalSort;
 use ring::digest::{Context, SHA256};
@@ -100,7 +101,12 @@ impl Write for Blobs {
         let blob = bytes.get(..BLOB_BYTES).unwrap_or(bytes);
         self.hash.update(blob);
         self.remaining_bytes = self.remaining_bytes.saturating_sub(blob.len() as u64);
-        let message = SnapshotResponse { header: None, remaining_bytes: self.remaining_bytes, blob: blob.to_vec().into() };
+        let message = SnapshotResponse {
+            header: None,
+            remaining_bytes: self.remaining_bytes,
+            blob: blob.to_vec().into(),
+            version: ETCD_CLUSTER_VERSION.to_owned(),
+        };
         self.messages.blocking_send(message).map(|()| blob.len()).map_err(|_| ErrorKind::BrokenPipe.into())
     }
 

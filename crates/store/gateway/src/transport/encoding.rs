@@ -133,10 +133,16 @@ pub fn json_error(status: &Status) -> String {
     json!({ "error": status.message(), "code": status.code() as i32, "message": status.message() }).to_string()
 }
 
-/// The last line of a failed JSON stream.
+/// The last line of a failed JSON stream. etcd 3.6 names the code `code`, and earlier versions `grpc_code`.
 pub fn json_stream_error(status: &Status) -> String {
     let (code, http) = (status.code() as i32, http_status(status.code()));
-    let error = json!({ "grpc_code": code, "http_code": http.as_u16(), "message": status.message(), "http_status": http.canonical_reason() });
+    let error = json!({
+        "code": code,
+        "message": status.message(),
+        "grpc_code": code,
+        "http_code": http.as_u16(),
+        "http_status": http.canonical_reason(),
+    });
     format!("{}\n", json!({ "error": error }))
 }
 
