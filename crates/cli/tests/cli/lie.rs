@@ -62,10 +62,22 @@ fn a_backup_becomes_the_primary_to_equivocate_even_if_the_path_is_too_long_for_a
     let home = "n".repeat(120);
     let _devnet = start(folder.path(), &["--home", &home]);
     let done = shell.with("PBFT_HOME", format!("{home}/client-0")).succeed("devnet lie 2 equivocate");
-    // Its first turn may be skipped, if it was the last to start.
     let view = catch(&shell, &home, 2)["view"].as_u64().unwrap();
     assert_eq!(view % 4, 2);
     assert_eq!(done["message"], format!("Replica 2 now lies, with the strategy equivocate. It is the primary of view {view}."));
+}
+
+#[test]
+fn r10_a_replica_that_the_others_skip_leads_the_view_that_is_named() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path());
+    let _devnet = start(folder.path(), &["--home", "net"]);
+    // Its silence as the primary earns it a strike.
+    shell.succeed("devnet lie 0 mute --home net");
+    shell.succeed("put a 0 --home net/client-0 --timeout 30s");
+    let done = shell.succeed("devnet lie 0 intermittent:equivocate --home net");
+    let view = catch(&shell, "net", 0)["view"].as_u64().unwrap();
+    assert_contains(done["message"].as_str().unwrap(), &format!("It was made the primary of view {view}."));
 }
 
 #[test]

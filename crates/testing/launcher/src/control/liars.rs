@@ -3,16 +3,19 @@
 use super::faults::WAIT_TIMEOUT;
 use super::testbed::{Member, QUERY_TIMEOUT, Testbed};
 use pbft_byzantine::Lie;
+use pbft_diagnosis::doctor::observation::is_voting;
 use pbft_diagnosis::evidence::{self, Proof};
 use pbft_live_view::monitor::ProcessState;
 use pbft_live_view::server::ControlError;
 use pbft_localnet::{ClusterStatus, wait_until};
-use pbft_message::{EvidenceKind, ReplicaId, View};
+use pbft_message::{EvidenceKind, ReplicaId, SequenceNumber, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// Time allowed for each step of fetching the evidence.
 const EVIDENCE_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time allowed for an idle primary to pad the log to a checkpoint.
+const PADDING_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Testbed<'_, '_> {
     /// The members that lie, by their current ids.
@@ -58,21 +61,36 @@ impl Testbed<'_, '_> {
         self.set_busy(&format!("Making replica {id} the primary"));
         // An earlier strategy could keep it from starting its view.
         self.set_strategy(member, None).await?;
+        self.wait_for(&[member], "vote", is_voting).await?;
+        // Padding is work. In the liar's view it would start the term, which could then end before the user's first request.
+        let checkpoint = self.wait_for_padding().await;
+        let current = self.enter_view(View(0)).await?;
         let chain = self.observer.chain();
-        let leads = |view| chain.head().amended().primary(view) == id;
-        if lie.strategy.leads() == Some(0) && !lie.intermittent {
-            let view = self.end_views_until(leads).await?;
+        let members = chain.head().amended();
+        let turn = distant_turn(id, members.replica_count(), current);
+        if lie.strategy.leads() != Some(0) || lie.intermittent {
+            // These strategies act in the view change that makes the replica the primary, and may lose that view at once.
             self.set_strategy(member, Some(lie)).await?;
-            return Ok(format!(" It is the primary of view {view}."));
+            self.enter_view(turn).await?;
+            return Ok(format!(" It was made the primary of view {turn}."));
         }
-        // The other strategies act in the view change that makes the replica the primary, and may lose that view at once.
-        let mut turn = self.end_views_until(|_| true).await?.next();
-        while !leads(turn) {
-            turn = turn.next();
+        let has_whole_term = members.primary(current) == id && checkpoint == Some(SequenceNumber(0));
+        let view = if has_whole_term { current } else { self.enter_view(turn).await? };
+        if members.primary(view) != id {
+            return Err(ControlError::Failed(format!("replica {id} does not stay the primary: see pbft doctor")));
         }
         self.set_strategy(member, Some(lie)).await?;
-        self.end_views_until(|view| view >= turn).await?;
-        Ok(format!(" It was made the primary of view {turn}."))
+        Ok(format!(" It is the primary of view {view}."))
+    }
+
+    /// Returns the stable checkpoint at which the replicas rest, or `None` if they stay busy.
+    async fn wait_for_padding(&self) -> Option<SequenceNumber> {
+        let poll = async || {
+            let status = ClusterStatus::query(&self.observer, QUERY_TIMEOUT).await;
+            let replicas: Vec<ReplicaId> = status.reports.keys().copied().collect();
+            status.common_checkpoint(&replicas).map(|(sequence, _)| sequence)
+        };
+        wait_until(PADDING_TIMEOUT, poll).await
     }
 
     /// Backups refuse a primary that is proven faulty, unless more than f members are (R10).
@@ -86,14 +104,15 @@ impl Testbed<'_, '_> {
         Ok(())
     }
 
-    /// Ends one view after another, until a quorum is active in one that is wanted. Returns that view.
-    async fn end_views_until(&self, is_wanted: impl Fn(View) -> bool) -> Result<View, ControlError> {
+    /// Makes the replicas wish for `wanted`, until a quorum is active in that view or a higher one. Returns the view of that quorum.
+    async fn enter_view(&self, wanted: View) -> Result<View, ControlError> {
         let step = async || {
             let view = self.active_view().await?;
-            if is_wanted(view) {
+            if view >= wanted {
                 return Some(view);
             }
-            self.collector.set_suspect(Some(view));
+            // A suspicion of a view is a wish for the next.
+            self.collector.set_suspect(Some(View(wanted.0.saturating_sub(1))));
             None
         };
         let reached = wait_until(WAIT_TIMEOUT, step).await;
@@ -112,5 +131,27 @@ impl Testbed<'_, '_> {
 
     fn max_faulty(&self) -> usize {
         self.observer.chain().head().amended().max_faulty()
+    }
+}
+
+/// The first view that `replica` leads after a whole round from `current`. The replicas would pass over a nearer one if they skip
+/// that replica, for example because it has failed as the primary a moment ago (R10).
+fn distant_turn(replica: ReplicaId, replica_count: usize, current: View) -> View {
+    let round = replica_count as u64;
+    let earliest = current.0.saturating_add(round).saturating_add(1);
+    let offset = u64::from(replica.0);
+    let start_of_round = earliest.saturating_sub(offset).next_multiple_of(round);
+    View(start_of_round.saturating_add(offset))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_liars_turn_is_its_first_after_a_whole_round() {
+        let turns = |current| [0, 1, 2, 3].map(|replica| distant_turn(ReplicaId(replica), 4, View(current)).0);
+        assert_eq!(turns(0), [8, 5, 6, 7]);
+        assert_eq!(turns(6), [12, 13, 14, 11]);
     }
 }

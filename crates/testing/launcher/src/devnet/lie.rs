@@ -29,8 +29,8 @@ const EXAMPLES: &str = "Examples:\n  pbft devnet lie 0 equivocate\n  pbft devnet
 pub(super) enum DevnetCommand {
     /// Turn a replica of a running devnet into a liar, or make it honest again.
     ///
-    /// If the strategy acts as the primary, the replicas first change views until this one is the primary. The command returns
-    /// once the lie is in place. Most lies show only when a client then sends a request.
+    /// If the strategy acts as the primary, the replicas first change to a view in which this one is the primary. The command
+    /// returns once the lie is in place. Most lies show only when a client then sends a request.
     #[command(after_help = format!("{}\n\n{EXAMPLES}", Strategy::help()))]
     Lie(LieCommand),
 }
