@@ -39,7 +39,7 @@ fn check_answers(found: &Value) {
 fn a_short_run_yields_the_documented_figures() {
     let found = figures(&["--clients", "2", "--keys", "100"]);
     check_answers(&found);
-    for of in ["client", "primary", "backup", "total"] {
+    for of in ["client", "replica", "total"] {
         assert!(found["cpu_us_per_op"][of].as_f64().unwrap() > 0.0, "{of}: {found}");
     }
     for figure in ["floor_fraction", "rss_mb", "mean_ops_per_request", "requests_per_batch", "written_bytes_per_op"] {
@@ -50,9 +50,14 @@ fn a_short_run_yields_the_documented_figures() {
     }
     assert_eq!((&found["floor"]["keys"], &found["unanswered"]), (&Value::from(2), &Value::Null));
     let roles: Vec<&str> = found["by_replica"].as_array().unwrap().iter().map(|of| of["role"].as_str().unwrap()).collect();
-    // A busy machine may change the view before the timeouts have adapted.
-    let primary = found["view"].as_u64().unwrap() % 4;
-    assert_eq!(roles, [0, 1, 2, 3].map(|replica| if replica == primary { "primary" } else { "backup" }));
+    // On a busy machine, the run is repeated for longer than a turn.
+    if found["cpu_us_per_op"]["primary"].is_null() {
+        assert!(found["view"].as_u64() > Some(0), "{found}");
+        assert_eq!(roles, ["varying"; 4]);
+    } else {
+        let primary = found["view"].as_u64().unwrap() % 4;
+        assert_eq!(roles, [0, 1, 2, 3].map(|replica| if replica == primary { "primary" } else { "backup" }));
+    }
 }
 
 #[test]
@@ -85,7 +90,8 @@ fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected
     check_answers(&found);
     assert_eq!((&found["ops_per_request"], &found["mean_ops_per_request"]), (&Value::from(4), &Value::from(4.0)));
     assert_eq!(found["operations"].as_u64().unwrap() % 4, 0, "{found}");
-    assert_eq!((&found["service"], &found["by_replica"][3]["role"]), (&Value::from("null"), &Value::from("backup, mute")));
+    assert_eq!(found["service"], "null");
+    assert!(found["by_replica"][3]["role"].as_str().unwrap().ends_with(", mute"), "{found}");
 }
 
 #[test]
@@ -119,7 +125,7 @@ fn an_existing_cluster_is_measured_at_a_fixed_rate() {
     assert!(answered + unanswered < 5000.0 * (time + 1.0), "more operations than the rate allows, including warm-up: {found}");
     let cpu = &found["cpu_us_per_op"];
     assert!(cpu["client"].is_f64(), "{found}");
-    for of_replicas in [&cpu["primary"], &cpu["total"], &found["rss_mb"], &found["floor"], &found["floor_fraction"]] {
+    for of_replicas in [&cpu["replica"], &cpu["total"], &found["rss_mb"], &found["floor"], &found["floor_fraction"]] {
         assert_eq!(of_replicas, &Value::Null, "{found}");
     }
 }

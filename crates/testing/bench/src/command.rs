@@ -43,8 +43,9 @@ const MAX_BACKLOG_MEGABYTES: u32 = 100;
 /// Measure a cluster's throughput, latency and cost per operation.
 ///
 /// Starts a cluster of real processes on this machine, or uses an existing one (--home). Signatures, QUIC and fsync are all
-/// enabled. CPU time per operation is reported for the clients, the primary and an average backup, and throughput is compared
-/// with the limit that signature costs impose.
+/// enabled. CPU time per operation is reported for the clients and an average replica, and throughput is compared with the
+/// limit that signature costs impose. If the primary does not change, as in a run shorter than its turn or with
+/// --protocol-version 2, the primary and an average backup are shown apart.
 #[derive(Debug, clap::Args)]
 #[command(after_help = after_help())]
 pub struct Bench {
@@ -106,8 +107,8 @@ pub struct Bench {
     /// The replicas' base timeout; their other timers scale with it. Default: that of the profile.
     #[arg(long, value_name = "TIME", value_parser = parse_timeout)]
     base_timeout: Option<Duration>,
-    /// Make a replica Byzantine, as in 0=equivocate or 3=intermittent:mute. Repeatable. A Byzantine primary is soon replaced; use
-    /// --warmup 0s to include that in the measurement.
+    /// Make a replica Byzantine, as in 0=equivocate or 3=intermittent:mute. Repeatable. A liar leads in its turns, unless the others skip it;
+    /// use --warmup 0s to include the first turn of replica 0 in the measurement.
     #[arg(long, value_name = "ID=STRATEGY", value_parser = parse_liar)]
     byzantine: Vec<(ReplicaId, Lie)>,
     /// Give the last replica a fault.

@@ -12,7 +12,7 @@ use super::traffic::{LinkSettings, Traffic};
 use super::workload::{Grouping, Workload};
 use hdrhistogram::Histogram;
 use pbft_ceremony::profile::Profile;
-use pbft_message::{ReplicaId, ReplicaReport};
+use pbft_message::{ReplicaId, ReplicaReport, View};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,7 +54,7 @@ pub struct Report {
     pub latency_ms: Option<Latency>,
     pub cpu_us_per_op: CpuPerOperation,
     /// CPU time by pipeline stage. Time outside all stages is listed as `quic`.
-    pub stage_us_per_op: BTreeMap<String, StageCost>,
+    pub stage_us_per_op: BTreeMap<String, ReplicaCost>,
     pub mean_ops_per_request: Option<f64>,
     /// The mean number of requests per sequence number.
     pub requests_per_batch: Option<f64>,
@@ -103,16 +103,17 @@ pub struct Latency {
 pub struct CpuPerOperation {
     /// The sum over all clients.
     pub client: Option<f64>,
-    pub primary: Option<f64>,
-    /// The mean over the honest backups.
-    pub backup: Option<f64>,
+    #[serde(flatten)]
+    pub replicas: ReplicaCost,
     /// The sum over all clients and replicas.
     pub total: Option<f64>,
 }
 
-/// CPU microseconds per operation in one pipeline stage.
+/// The replicas' CPU microseconds per operation. The roles have figures only if one primary has led throughout.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
-pub struct StageCost {
+pub struct ReplicaCost {
+    /// The mean over the honest replicas.
+    pub replica: Option<f64>,
     pub primary: Option<f64>,
     /// The mean over the honest backups.
     pub backup: Option<f64>,
@@ -132,7 +133,7 @@ pub struct Floor {
 #[derive(Clone, Debug, Serialize)]
 pub struct ReplicaUsage {
     pub replica: ReplicaId,
-    /// `primary` or `backup`, followed by the strategy if the replica is Byzantine.
+    /// `primary` or `backup`, or `varying` if the primary has changed, followed by the strategy if the replica is Byzantine.
     pub role: String,
     pub cpu_us_per_op: Option<f64>,
     pub rss_mb: f64,
@@ -144,6 +145,7 @@ pub struct ReplicaUsage {
 struct PerOperation<'a> {
     measured: &'a Measured,
     operations: f64,
+    /// `None` if the primary has changed.
     primary: Option<ReplicaId>,
     honest: Vec<ReplicaId>,
 }
@@ -235,6 +237,13 @@ impl Measured {
         self.last.values().max_by_key(|report| report.executed)
     }
 
+    /// The view, if it was the same throughout the measurement.
+    fn lasting_view(&self) -> Option<View> {
+        let last = self.most_advanced()?;
+        let first = self.first.get(&last.replica)?;
+        (first.view == last.view).then_some(last.view)
+    }
+
     /// The increase of a counter during the measurement, at the replica that has executed the most.
     fn progress(&self, number: impl Fn(&ReplicaReport) -> u64) -> Option<f64> {
         let last = self.most_advanced()?;
@@ -244,8 +253,7 @@ impl Measured {
 
 impl<'a> PerOperation<'a> {
     fn new(target: &Target, measured: &'a Measured) -> Self {
-        // Primaries rotate, so in a run of several terms each replica has had both roles.
-        let primary = measured.most_advanced().map(|report| target.genesis.primary(report.view));
+        let primary = measured.lasting_view().map(|view| target.genesis.primary(view));
         let honest = measured.replicas.keys().copied().filter(|id| !target.liars.contains_key(id)).collect();
         Self { measured, operations: measured.readings.operations as f64, primary, honest }
     }
@@ -256,18 +264,16 @@ impl<'a> PerOperation<'a> {
 
     fn cpu(&self) -> CpuPerOperation {
         let replicas = self.measured.replicas.values().map(|used| used.cpu).reduce(Duration::saturating_add);
-        let StageCost { primary, backup } = self.by_role(|id| Some(self.measured.replicas.get(&id)?.cpu.as_secs_f64()));
         let clients = self.measured.clients.as_ref().map(|used| used.cpu);
         CpuPerOperation {
             client: clients.and_then(|clients| self.micros(clients)),
-            primary,
-            backup,
+            replicas: self.by_role(|id| Some(self.measured.replicas.get(&id)?.cpu.as_secs_f64())),
             total: replicas.zip(clients).and_then(|(replicas, clients)| self.micros(replicas.saturating_add(clients))),
         }
     }
 
     /// The cost of each stage. CPU time outside all stages is attributed to `quic`.
-    fn stages(&self) -> BTreeMap<String, StageCost> {
+    fn stages(&self) -> BTreeMap<String, ReplicaCost> {
         let stages_of = |id: ReplicaId| -> BTreeMap<String, f64> {
             let metrics = self.measured.metrics.get(&id);
             let mut stages =
@@ -283,13 +289,16 @@ impl<'a> PerOperation<'a> {
         by_replica.values().flat_map(BTreeMap::keys).map(|stage| (stage.clone(), cost(stage))).collect()
     }
 
-    /// Converts each replica's CPU seconds into microseconds per operation, for the primary and the mean backup.
-    fn by_role(&self, seconds: impl Fn(ReplicaId) -> Option<f64>) -> StageCost {
-        let backups: Vec<f64> = self.honest.iter().filter(|id| Some(**id) != self.primary).filter_map(|id| seconds(*id)).collect();
-        let each = |seconds: f64| ratio(seconds * 1e6, self.operations);
-        StageCost {
-            primary: self.primary.and_then(&seconds).and_then(each),
-            backup: ratio(backups.iter().sum(), backups.len() as f64).and_then(each),
+    /// Converts each replica's CPU seconds into microseconds per operation.
+    fn by_role(&self, seconds: impl Fn(ReplicaId) -> Option<f64>) -> ReplicaCost {
+        let micros = |id: &ReplicaId| Some(seconds(*id)? * 1e6);
+        let replica = self.mean_per_replica(self.honest.iter().filter_map(micros));
+        let Some(primary) = self.primary else { return ReplicaCost { replica, primary: None, backup: None } };
+        let backups = self.honest.iter().filter(|id| **id != primary);
+        ReplicaCost {
+            replica,
+            primary: micros(&primary).and_then(|micros| ratio(micros, self.operations)),
+            backup: self.mean_per_replica(backups.filter_map(micros)),
         }
     }
 
@@ -310,7 +319,11 @@ impl<'a> PerOperation<'a> {
     }
 
     fn replica_usage(&self, replica: ReplicaId, used: &ResourceUsage, target: &Target) -> ReplicaUsage {
-        let role = if self.primary == Some(replica) { "primary" } else { "backup" };
+        let role = match self.primary {
+            Some(primary) if primary == replica => "primary",
+            Some(_) => "backup",
+            None => "varying",
+        };
         let lie = target.liars.get(&replica).map(|lie| format!(", {lie}")).unwrap_or_default();
         ReplicaUsage {
             replica,
@@ -356,4 +369,33 @@ pub struct Measured {
     pub first: BTreeMap<ReplicaId, ReplicaReport>,
     /// The honest replicas' status reports at the end.
     pub last: BTreeMap<ReplicaId, ReplicaReport>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_roles_have_figures_only_under_a_lasting_primary() {
+        let measured = Measured {
+            fill: None,
+            signatures: None,
+            time: Duration::from_secs(1),
+            readings: Readings::new().unwrap(),
+            min_answered: 0,
+            clients: None,
+            replicas: BTreeMap::new(),
+            metrics: BTreeMap::new(),
+            link_bytes: None,
+            first: BTreeMap::new(),
+            last: BTreeMap::new(),
+        };
+        let figures = |primary| {
+            let per_op = PerOperation { measured: &measured, operations: 1e6, primary, honest: (0..4).map(ReplicaId).collect() };
+            let cost = per_op.by_role(|id| Some(if id == ReplicaId(1) { 6.0 } else { 2.0 }));
+            [cost.replica, cost.primary, cost.backup]
+        };
+        assert_eq!(figures(Some(ReplicaId(1))), [Some(3.0), Some(6.0), Some(2.0)]);
+        assert_eq!(figures(None), [Some(3.0), None, None]);
+    }
 }

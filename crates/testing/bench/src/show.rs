@@ -3,7 +3,7 @@
 use super::figures::number;
 use super::fill::Fill;
 use super::folder::Durability;
-use super::report::{Floor, Latency, ReplicaUsage, Report};
+use super::report::{Floor, Latency, ReplicaCost, ReplicaUsage, Report};
 use super::workload::Grouping;
 use pbft_command::output::{print_table, print_text};
 
@@ -13,10 +13,7 @@ impl Report {
         print_text(&self.settings());
         print_table(&["measured", ""], self.fill.map(Fill::row).into_iter().chain(self.rows()));
         if !self.stage_us_per_op.is_empty() {
-            let stages = self.stage_us_per_op.iter();
-            let rows =
-                stages.map(|(stage, cost)| [stage.replace("quic", "quic and other"), number(cost.primary), number(cost.backup)]);
-            print_table(&["CPU us/op by stage", "primary", "backup"], rows);
+            self.show_stages();
         }
         if !self.by_replica.is_empty() {
             print_table(&["replica", "role", "CPU us/op", "by thread", "MB"], self.by_replica.iter().map(ReplicaUsage::row));
@@ -36,6 +33,26 @@ impl Report {
             );
         } else if self.rate.is_some_and(|rate| self.throughput_ops_per_s < rate * 0.9) {
             print_text("The requested rate was not reached: operations queued up, so latencies grow with the duration of the run.");
+        }
+    }
+
+    fn show_stages(&self) {
+        let mut header = vec!["CPU us/op by stage"];
+        header.extend(self.by_role(self.cpu_us_per_op.replicas).into_iter().map(|(role, _)| role));
+        let rows = self.stage_us_per_op.iter().map(|(stage, cost)| {
+            let mut row = vec![stage.replace("quic", "quic and other")];
+            row.extend(self.by_role(*cost).into_iter().map(|(_, micros)| number(micros)));
+            row
+        });
+        print_table(&header, rows);
+    }
+
+    /// The figures to show, with their names. Once the primary has changed, a replica's time is that of both roles.
+    fn by_role(&self, cost: ReplicaCost) -> Vec<(&'static str, Option<f64>)> {
+        if self.cpu_us_per_op.replicas.primary.is_some() {
+            vec![("primary", cost.primary), ("backup", cost.backup)]
+        } else {
+            vec![("mean replica", cost.replica)]
         }
     }
 
@@ -73,7 +90,7 @@ impl Report {
             format!("{:.0} operations/s on {} cores; reached: {:.1} %", floor.ops_per_s, floor.cores, fraction * 100.0)
         });
         let least = self.least_client_share.map_or("-".to_owned(), |share| format!("{:.0} % of the average", share * 100.0));
-        let cpu = [("all", cpu.total), ("clients", cpu.client), ("primary", cpu.primary), ("backup", cpu.backup)];
+        let cpu = [("all", cpu.total), ("clients", cpu.client)].into_iter().chain(self.by_role(cpu.replicas));
         let bytes =
             [("journal", self.journal_bytes_per_op), ("all files", self.written_bytes_per_op), ("sent", self.sent_bytes_per_op)];
         let view = self.view.map_or("-".to_owned(), |view| {
@@ -119,8 +136,9 @@ pub fn percentiles(latency: Option<Latency>) -> String {
     })
 }
 
-fn named<const N: usize>(values: [(&str, Option<f64>); N]) -> String {
-    values.map(|(name, value)| format!("{name} {}", number(value))).join(", ")
+fn named(values: impl IntoIterator<Item = (&'static str, Option<f64>)>) -> String {
+    let texts: Vec<String> = values.into_iter().map(|(name, value)| format!("{name} {}", number(value))).collect();
+    texts.join(", ")
 }
 
 #[cfg(test)]
