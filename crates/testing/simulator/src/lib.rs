@@ -38,5 +38,6 @@ pub use campaign::{Extent, Summary, run_all};
 pub use checks::{Invariant, Situation, Violation};
 pub use delay::{Delays, Throughput, WorstSchedule, search_delay};
 pub use options::{Fault, Options, UnknownFault};
+pub use plan::Workload;
 pub use run::{Outcome, run, run_accounts, run_membership, run_program, run_store, run_with_situations};
 pub use twins::run_twins;

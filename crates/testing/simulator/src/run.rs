@@ -51,9 +51,9 @@ pub fn run_program(seed: u64, verbose: bool) -> Outcome {
     run_catching_panics(seed, &mut draw_world(Workload::Program, seed, &Options::default(), verbose), run_phases)
 }
 
-/// Like [`run()`], but also returns the rare situations that the run reached.
-pub fn run_with_situations(seed: u64, options: &Options) -> (Outcome, BTreeSet<Situation>) {
-    let mut world = draw_world(Workload::Any, seed, options, false);
+/// Runs one seed of a workload with the default options, and also returns the rare situations that it reached.
+pub fn run_with_situations(workload: Workload, seed: u64) -> (Outcome, BTreeSet<Situation>) {
+    let mut world = draw_world(workload, seed, &Options::default(), false);
     (run_catching_panics(seed, &mut world, run_phases), world.situations.reached())
 }
 
@@ -175,9 +175,9 @@ mod tests {
     fn expect_reached(workload: Workload, seeds: &[u64], wanted: &[Situation]) {
         let mut missing: BTreeSet<Situation> = wanted.iter().copied().collect();
         for &seed in seeds {
-            let mut world = draw_world(workload, seed, &Options::default(), false);
-            assert_eq!(run_catching_panics(seed, &mut world, run_phases).violation, None, "seed {seed}");
-            missing = &missing - &world.situations.reached();
+            let (outcome, reached) = run_with_situations(workload, seed);
+            assert_eq!(outcome.violation, None, "seed {seed}");
+            missing = &missing - &reached;
         }
         assert!(missing.is_empty(), "{seeds:?} no longer reach {missing:?}: find new seeds with the example `situations`");
     }

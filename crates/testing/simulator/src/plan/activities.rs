@@ -13,6 +13,7 @@ pub const SMALL_QUOTAS: [u64; 3] = [1 << 10, 2 << 10, 4 << 10];
 /// The activities that a run is certain to have. It draws the others as any run does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Workload {
+    /// No certain activity.
     Any,
     /// Several changes, with reads and receipts.
     Membership,

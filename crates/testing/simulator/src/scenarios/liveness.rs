@@ -93,7 +93,7 @@ impl World {
         // A lagging replica may wait for a request without knowing that its client has been revoked. On the slow links of a
         // wide-area run, a small request may wait behind large ones for longer than the patience.
         let revokes_early = self.plan.operators > 0 && self.plan.slow_executor.is_some();
-        if self.plan.value_bytes == 0 && !revokes_early && !self.plan.is_wide_area {
+        if self.plan.value_bytes == 0 && !revokes_early && !self.may_queue_for_the_patience() {
             self.expect_quiet();
         }
         if self.plan.is_wide_area && !self.plan.activities.has_queries && self.plan.old_replicas.is_empty() {
@@ -122,14 +122,11 @@ impl World {
         true
     }
 
-    /// A replica may be alone in the next view, because restarts or losses have cost the others its quorum of wishes. The end of the
-    /// term brings them there. Without rotation they follow only when they need its vote.
+    /// A replica may be alone in the next view, because restarts or losses have cost the others its quorum of wishes. They follow it
+    /// when their own view ends.
     fn expect_voters_enter(&mut self) {
-        if !self.checker().rotates() {
-            return;
-        }
         for _ in 0..=self.members().weak_quorum() {
-            if self.wait_for(self.now + self.term_limit(), Self::have_voters_entered) {
+            if self.wait_for(self.now + self.follow_time(), Self::have_voters_entered) {
                 return;
             }
             self.submit_one(0);

@@ -43,6 +43,12 @@ impl World {
         self.term() * 9 / 8
     }
 
+    /// The time after which the replicas follow a peer that has left their view alone: a term, or without rotation the view's old age.
+    pub(super) fn follow_time(&self) -> Duration {
+        let old_age = if self.checker().rotates() { Duration::ZERO } else { self.patience() * STRAINED_TERM };
+        old_age + self.term_limit()
+    }
+
     /// In an epoch without rotation, lets an idle view reach the age at which a slow primary loses it.
     pub(super) fn age_view(&mut self) {
         if !self.checker().rotates() {

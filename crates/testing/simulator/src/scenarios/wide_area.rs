@@ -25,6 +25,12 @@ impl World {
         self.plan.min_bandwidth.transmission_time(self.members().parameters.max_batch_bytes)
     }
 
+    /// Whether the requests that the clients can have in flight may take longer to send than a small one may wait behind them (R18).
+    pub(super) fn may_queue_for_the_patience(&self) -> bool {
+        let requests = self.plan.clients * self.plan.in_flight as u32;
+        self.plan.is_wide_area && self.request_transmission_time() * requests > self.plan.timing.base_timeout * 2
+    }
+
     /// Checks the bytes sent in a run without faults. Each request must reach each replica once, and each reply its client once.
     pub fn expect_few_copies(&mut self) {
         let sent: u64 = self.links.values().map(Link::payload_bytes).sum();
