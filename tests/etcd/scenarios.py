@@ -53,7 +53,7 @@ class Healthy(Scenario):
 
 
 class EquivocatingPrimary(Healthy):
-    """The cluster replaces a liar at its first lie, so each fault hands it the primary's role again."""
+    """Each fault restarts the primaries before the liar's next turn. Once it is proven faulty, the others skip that turn."""
 
     stalls = True
     LIAR = 1

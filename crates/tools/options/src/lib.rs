@@ -12,7 +12,7 @@ mod service;
 
 pub use changes::{submit_change, submit_failure};
 pub use names::{find_names, home_names};
-pub use observer::{ObserverOptions, load_replica, observer_failure, seen_by_note};
+pub use observer::{ObserverOptions, load_replica, observer_failure, rotation_note, seen_by_note};
 pub use profile::profile_parser;
 pub use role::role_parser;
 pub use service::{ServiceArguments, parse_quota, protocol_help, quota_help, quota_range};

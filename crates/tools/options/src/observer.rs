@@ -4,7 +4,7 @@ use pbft_client::{ClientHome, HomeError};
 use pbft_command::client_home::{ClientOptions, client_failure, known_chain, run_until_interrupted};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::observer::{LocalReplica, Observer, ObserverError};
-use pbft_message::ReplicaId;
+use pbft_message::{Genesis, ROTATION_PROTOCOL, ReplicaId, ReplicaReport};
 use pbft_node::Home;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -51,4 +51,35 @@ pub fn observer_failure(observer: &Observer, error: ObserverError) -> Failure {
 /// The note that goes with output that is one replica's view.
 pub fn seen_by_note(replica: ReplicaId) -> String {
     format!("as seen by replica {replica}; pass a client's home to ask every replica")
+}
+
+/// The note that explains a view above a replica's count of view changes, if rotation can be the cause.
+pub fn rotation_note<'a>(members: &Genesis, mut reports: impl Iterator<Item = &'a ReplicaReport>) -> Option<&'static str> {
+    let rotates = members.protocol_version() >= ROTATION_PROTOCOL;
+    let is_needed = rotates && reports.any(|report| report.view.0 > report.view_changes);
+    is_needed.then_some("primaries take turns, which raises the view but does not count as a view change")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pbft_diagnosis::doctor::fixture::healthy;
+    use pbft_message::View;
+
+    #[test]
+    fn rotation_is_explained_only_where_it_can_have_raised_the_view() {
+        let is_explained = |protocol, view, view_changes| {
+            let mut observed = healthy();
+            let mut members = Genesis::clone(&observed.genesis);
+            members.set_protocol_version(protocol);
+            for report in observed.reports.values_mut() {
+                (report.view, report.view_changes) = (View(view), view_changes);
+            }
+            rotation_note(&members, observed.reports.values()).is_some()
+        };
+        assert!(is_explained(3, 2, 0));
+        assert!(!is_explained(3, 0, 0));
+        assert!(!is_explained(3, 2, 2));
+        assert!(!is_explained(2, 2, 0));
+    }
 }

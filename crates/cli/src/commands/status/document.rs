@@ -5,6 +5,7 @@ use pbft_crypto::Digest;
 use pbft_diagnosis::observer::{NOT_VOTING, RaisedTimeout};
 use pbft_diagnosis::status::{Problem, Status};
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
+use pbft_options::rotation_note;
 use pbft_process::CodedError;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,9 @@ pub struct StatusDocument {
     /// The replica whose view this is, if the home is a replica's.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seen_by: Option<ReplicaId>,
+    /// Only the table has this note.
+    #[serde(skip)]
+    pub rotation_note: Option<&'static str>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<StatusError>,
 }
@@ -101,6 +105,7 @@ impl StatusDocument {
             replicas: genesis.replica_ids().map(replica).collect(),
             proven_faulty,
             seen_by,
+            rotation_note: rotation_note(genesis, reports.values()),
             error: problem.map(|problem| StatusError::new(problem, cause)),
         }
     }

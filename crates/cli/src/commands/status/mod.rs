@@ -15,6 +15,7 @@ use pbft_process::{ExitCode, escape};
 /// Show the status of every replica.
 ///
 /// Each row is the replica's own report: role, view, last executed sequence number, stable checkpoint and its state root.
+/// Primaries take turns, so the view rises under load. `view changes` counts only the views that ended for another reason.
 /// `evidence` counts the proofs that it holds against any replica; they are verified, and a replica that lied is named.
 /// `refused` counts its refusals by reason. With a replica's home, the other rows show what that replica last heard.
 /// A note below the table names each replica that has raised its timeout, and gives the reason.
@@ -63,6 +64,9 @@ fn show(document: &StatusDocument) {
         if let Some(raised) = &status.raised_timeout {
             print_text(&format!("replica {} {raised}", label(status)));
         }
+    }
+    if let Some(note) = document.rotation_note {
+        print_text(note);
     }
     if let Some(replica) = document.seen_by {
         print_text(&seen_by_note(replica));

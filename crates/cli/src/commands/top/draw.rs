@@ -3,7 +3,7 @@
 use super::history::History;
 use pbft_diagnosis::observer::accused;
 use pbft_message::{Genesis, ReplicaReport};
-use pbft_options::seen_by_note;
+use pbft_options::{rotation_note, seen_by_note};
 use pbft_process::escape;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -128,6 +128,7 @@ fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
             lines.push(Line::from(format!("replica {} refused {count}: {}", report.replica, reason.escape_debug())).dim());
         }
     }
+    lines.extend(rotation_note(genesis, history.reports.values()).map(|note| Line::from(note).dim()));
     lines
 }
 

@@ -25,7 +25,7 @@ use pbft_gateway::{Gateway, GatewayConfig};
 use pbft_gateway_program::bind as bind_gateway;
 use pbft_live_view::server::Server;
 use pbft_localnet::{Cluster, Link};
-use pbft_message::{Chain, ReplicaId};
+use pbft_message::{Chain, ROTATION_PROTOCOL, ReplicaId};
 use pbft_process::{ExitCode, escape};
 use pbft_services::kv;
 use pbft_testnet::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
@@ -170,6 +170,9 @@ fn print_introduction(
     print_text(&format!("A cluster of {n} replicas, of which {f} may fail in any way, is ready."));
     if liars.len() > f {
         print_text(&format!("{} of them are Byzantine: more than it tolerates, so nothing is guaranteed.", liars.len()));
+    }
+    if genesis.protocol_version() >= ROTATION_PROTOCOL {
+        print_text("While there are requests, the replicas take turns as the primary, so the view rises.");
     }
     print_text("\nIn another terminal:");
     for command in events::client_commands(cluster) {
