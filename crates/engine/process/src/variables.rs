@@ -3,7 +3,7 @@
 use strsim::jaro_winkler;
 
 /// The variables of both programs, which often share an environment. A name that ends with an underscore is a prefix.
-const KNOWN: [&str; 37] = [
+const KNOWN: [&str; 38] = [
     "PBFT_BACKUP_KEEP",
     "PBFT_BACKUP_KEEP_DAILY",
     "PBFT_BACKUP_METRICS_FILE",
@@ -25,6 +25,7 @@ const KNOWN: [&str; 37] = [
     "PBFT_GATEWAY_LISTEN",
     "PBFT_GATEWAY_LISTEN_CLIENT_URLS",
     "PBFT_GATEWAY_LISTEN_METRICS_URLS",
+    "PBFT_GATEWAY_MAX_MEMORY",
     "PBFT_GATEWAY_MAX_REQUEST_BYTES",
     "PBFT_GATEWAY_MAX_TXN_OPS",
     "PBFT_GATEWAY_TLS_MIN_VERSION",

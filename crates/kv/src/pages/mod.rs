@@ -62,6 +62,14 @@ impl Pages {
         }
     }
 
+    /// Sets the memory beyond which a sort uses a temporary file.
+    #[doc(hidden)]
+    pub fn limit_sort_memory(&mut self, bytes: usize) {
+        if let Source::Sorted(source) = &mut self.source {
+            source.run_bytes = bytes;
+        }
+    }
+
     /// The next page, or `None` after the last. Each has the revision and count of the first. If that revision is compacted in
     /// between, the read fails with [`Compacted`](pbft_services::kv::StoreError::Compacted).
     pub async fn next(&mut self) -> Result<Option<RangeResult>, Error> {

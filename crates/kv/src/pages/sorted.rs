@@ -2,7 +2,7 @@
 
 use super::key_order::KeyOrder;
 use super::pinned::{Attempt, attempt, fetch};
-use super::sorter::{Merge, Sorter};
+use super::sorter::{Merge, RUN_BYTES, Sorter};
 use crate::{Error, Store};
 use pbft_services::kv::{FetchQuestion, Range, RangeResult, Rank, Sort, SortField, StoreError};
 use std::io;
@@ -15,6 +15,7 @@ const RESTARTS: usize = 3;
 
 pub(super) struct Sorted {
     sort: Sort,
+    pub run_bytes: usize,
     pinned: Option<u64>,
     /// A call that fails or is cancelled leaves none, and the next one sorts the range anew.
     progress: Option<Progress>,
@@ -28,7 +29,7 @@ enum Progress {
 
 impl Sorted {
     pub const fn new(sort: Sort) -> Self {
-        Self { sort, pinned: None, progress: None }
+        Self { sort, run_bytes: RUN_BYTES, pinned: None, progress: None }
     }
 
     /// The first page of `range`, which must follow the page of the last call.
@@ -86,7 +87,7 @@ impl Sorted {
         let count = if range.offset == 0 { page.count } else { 0 };
 
         let max_page_bytes = store.client().chain().head().amended().service.max_result_bytes;
-        let mut sorter = Sorter::new(range, self.sort, max_page_bytes);
+        let mut sorter = Sorter::new(range, self.sort, max_page_bytes, self.run_bytes);
         while page.is_partial {
             rest = rest.after(&page);
             (sorter, page) = tokio::try_join!(in_background(move || sorter.with(page.entries)), source.read(store, &rest))?;

@@ -5,8 +5,8 @@ use pbft_message::{Blob, codec};
 use pbft_services::kv::{Entry, Range, RangeResult, Rank, Sort};
 use std::io;
 
-/// The memory of the entries that are sorted at once.
-const RUN_BYTES: usize = if cfg!(test) { 4 << 10 } else { 32 << 20 };
+/// The memory of the entries that are sorted at once, unless the reader sets it.
+pub(super) const RUN_BYTES: usize = if cfg!(test) { 4 << 10 } else { 32 << 20 };
 const MAX_PAGE_BYTES: usize = 1536 << 10;
 
 /// Collects the entries of a range.
@@ -30,9 +30,9 @@ pub(super) struct Merge {
 }
 
 impl Sorter {
-    pub fn new(range: &Range, sort: Sort, max_page_bytes: usize) -> Self {
+    pub fn new(range: &Range, sort: Sort, max_page_bytes: usize, run_bytes: usize) -> Self {
         Self {
-            entries: ExternalSort::new(RUN_BYTES),
+            entries: ExternalSort::new(run_bytes),
             sort,
             keys_only: range.keys_only,
             offset: usize::try_from(range.offset).unwrap_or(usize::MAX),
@@ -106,7 +106,7 @@ mod tests {
         for (offset, limit, wanted) in [(0, 0, 0..300), (0, 1, 0..1), (40, 100, 40..140), (200, 100, 200..300), (999, 0, 300..300)]
         {
             let range = Range { offset, limit, ..Range::new(KeyRange::prefix("")) };
-            let mut sorter = Sorter::new(&range, Sort { field: SortField::Version, descending: true }, 2000);
+            let mut sorter = Sorter::new(&range, Sort { field: SortField::Version, descending: true }, 2000, RUN_BYTES);
             for page in entries.chunks(7) {
                 sorter = sorter.with(page.to_vec()).unwrap();
             }

@@ -16,9 +16,10 @@
 //!
 //! A call passes through `server` (connections and routes), `transport` (gRPC and JSON framing within memory budgets), and then
 //! `api`, `watch`, `locks` or `snapshot`, which translate it for the store. `login` finds the call's user, whose rights the replicas
-//! then check. [`import`] works the other way round, as a client of etcd.
+//! then check. `budgets` divides the gateway's memory among all of them. [`import`] works the other way round, as a client of etcd.
 
 mod api;
+mod budgets;
 mod calls;
 mod compaction;
 mod database;
@@ -42,6 +43,7 @@ mod transport;
 mod version;
 mod watch;
 
+pub use budgets::MIN_MEMORY_BYTES;
 pub use compaction::AutoCompaction;
 pub use etcd_client::EtcdClient;
 pub use limits::{MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};

@@ -1,10 +1,10 @@
-//! etcd's options for limits and compaction.
+//! The options for limits and compaction. All but that for memory are etcd's.
 
 use clap::ValueEnum;
 use pbft_client::Client;
 use pbft_command::failure::Failure;
 use pbft_files::{duration, size};
-use pbft_gateway::{AutoCompaction, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};
+use pbft_gateway::{AutoCompaction, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, MIN_MEMORY_BYTES};
 use pbft_kv::Store;
 use pbft_process::ExitCode;
 use pbft_services::kv::{is_store, max_command_value_bytes};
@@ -27,6 +27,10 @@ pub struct Tuning {
     ))]
     #[arg(long, env = "PBFT_GATEWAY_MAX_REQUEST_BYTES", value_name = "BYTES", value_parser = parse_size)]
     max_request_bytes: Option<usize>,
+    /// The bound on memory, such as 512MiB, from which the limits on connections, calls and watchers derive. The default is 4GiB.
+    /// A lower limit of the container or the machine takes its place.
+    #[arg(long, env = "PBFT_GATEWAY_MAX_MEMORY", value_name = "BYTES", value_parser = parse_memory)]
+    max_memory: Option<usize>,
     /// Whether --auto-compaction-retention is a time or a number of revisions.
     #[arg(long, env = "PBFT_GATEWAY_AUTO_COMPACTION_MODE", value_name = "MODE", value_enum, default_value = "periodic")]
     auto_compaction_mode: Mode,
@@ -45,6 +49,7 @@ impl Tuning {
     pub fn apply(&self, config: &mut GatewayConfig) -> Result<(), Failure> {
         config.max_txn_operations = self.max_txn_ops as usize;
         config.max_request_bytes = self.max_request_bytes.unwrap_or(config.max_request_bytes);
+        config.max_memory_bytes = self.max_memory.unwrap_or(config.max_memory_bytes);
         config.auto_compaction = retention(self.auto_compaction_mode, &self.auto_compaction_retention)
             .map_err(|problem| Failure::new(ExitCode::Usage, "Usage", format!("invalid --auto-compaction-retention: {problem}")))?;
         Ok(())
@@ -84,6 +89,14 @@ fn parse_size(text: &str) -> Result<usize, String> {
     if bytes == 0 { Err("it must be above 0".to_owned()) } else { Ok(bytes) }
 }
 
+fn parse_memory(text: &str) -> Result<usize, String> {
+    let bytes = size::parse(text)?;
+    if bytes < MIN_MEMORY_BYTES {
+        return Err(format!("the gateway needs at least {}", size::display(MIN_MEMORY_BYTES as u64)));
+    }
+    Ok(bytes)
+}
+
 fn retention(mode: Mode, text: &str) -> Result<Option<AutoCompaction>, String> {
     let time = match (mode, text.parse::<u64>()) {
         (Mode::Revision, Ok(count)) => return Ok((count > 0).then_some(AutoCompaction::Revisions(count))),
@@ -97,6 +110,11 @@ fn retention(mode: Mode, text: &str) -> Result<Option<AutoCompaction>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bound_on_memory_that_the_gateway_cannot_keep_is_refused() {
+        assert_eq!(["128MiB", "512"].map(parse_memory), [Ok(128 << 20), Err("the gateway needs at least 128 MiB".to_owned())]);
+    }
 
     #[test]
     fn a_retention_is_read_as_etcd_reads_it() {

@@ -1,11 +1,13 @@
-//! Tests the options that the gateway shares with etcd.
+//! Tests the gateway's options and limits.
 
 use super::http::{Gateway, base64};
 use super::{CERTIFICATE, KEY};
-use crate::harness::{Network, assert_contains, eventually, path, pbft};
+use crate::harness::{Network, assert_contains, command, eventually, path, pbft};
+use pbft_localnet::Process;
 use serde_json::json;
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
+use std::process::Command;
 
 #[test]
 fn limits_compaction_and_listeners_follow_etcds_options() {
@@ -51,6 +53,28 @@ fn limits_compaction_and_listeners_follow_etcds_options() {
         assert_eq!(refused.code, 2, "{}", refused.stderr);
         assert_contains(refused.stderr, "give a short path in a writable directory with the --listen options");
     }
+}
+
+#[test]
+fn clients_leave_the_gateway_its_own_files_and_its_metrics() {
+    let network = Network::start(None);
+    let metrics = network.folder().join("metrics");
+    let mut limited = Command::new("sh");
+    limited.args(["-c", r#"ulimit -n 256 && exec "$@""#, "sh"]).arg(command().get_program());
+    limited.args(["gateway", "--listen=127.0.0.1:0", "--max-memory=200MiB", "--timeout=60s"]);
+    limited.arg(format!("--listen-metrics-urls=unix://{}", path(&metrics)));
+    limited.arg("--home").arg(network.folder().join("net/client-1"));
+    let process = Process::spawn(&mut limited, network.folder().join("limited.log")).unwrap();
+    let gateway = Gateway::wait_for(process, "Serving the etcd v3 API at ");
+    eventually("the budgets", || gateway.process.log().find("memory_bound_mb=200 connections=96"));
+
+    let mut watches = Vec::from_iter((0..96).map(|_| gateway.watch(json!({ "key": base64("a") }))));
+    assert_eq!(gateway.connect().read(&mut [0]).unwrap(), 0);
+    let mut socket = UnixStream::connect(metrics).unwrap();
+    write!(socket, "GET /metrics HTTP/1.1\r\nConnection: close\r\n\r\n").unwrap();
+    assert_contains(std::io::read_to_string(socket).unwrap(), "\npbft_gateway_watchers 96\n");
+    network.succeed("put a 1");
+    assert_eq!(watches[95].events(1)[0]["kv"]["value"], base64("1"));
 }
 
 #[test]

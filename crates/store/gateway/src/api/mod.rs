@@ -18,10 +18,8 @@ pub use permissions::permission;
 pub use requests::key_range;
 pub use responses::{key_value, signed};
 
+use crate::budgets::Budgets;
 use crate::errors::{EtcdError, gateway_error, to_status, unexpected_result};
-use crate::limits::{
-    MAX_CALLS, MAX_CONCURRENT_LARGE_RANGES, MAX_CONCURRENT_RANGES, MAX_CONCURRENT_SCANS, MAX_GROUPED_RENEWALS, SPOOL_MEMORY_BYTES,
-};
 use crate::login::Logins;
 use crate::mutex::lock;
 use crate::proto::ResponseHeader;
@@ -64,7 +62,8 @@ struct Common {
     renewals: Arc<Semaphore>,
     grouped_renewals: Arc<Semaphore>,
     buffering_streams: Semaphore,
-    ranges: Semaphore,
+    sorts: Semaphore,
+    sort_bytes: usize,
     streamed_pages: Semaphore,
     large_ranges: Arc<Semaphore>,
     spool_memory: Arc<Semaphore>,
@@ -95,7 +94,7 @@ pub struct WatchStart {
 }
 
 impl Api {
-    pub fn new(client: Client, secret_file: Option<PathBuf>) -> Self {
+    pub fn new(client: Client, secret_file: Option<PathBuf>, budgets: &Budgets) -> Self {
         let cluster = *client.chain().cluster_id().as_bytes();
         let common = Common {
             is_store: is_store(client.chain().head().genesis()),
@@ -104,16 +103,17 @@ impl Api {
             member_id: short_id(client.id().0.as_bytes()),
             latest_revision: AtomicU64::new(0),
             administrative_changes: AtomicU64::new(0),
-            grouped_renewals: Arc::new(Semaphore::new(MAX_GROUPED_RENEWALS)),
-            buffering_streams: Semaphore::new(MAX_CONCURRENT_LARGE_RANGES),
+            grouped_renewals: Arc::new(Semaphore::new(budgets.grouped_renewals)),
+            buffering_streams: Semaphore::new(budgets.buffering_streams),
             last_refusal: Mutex::new(None),
-            calls: Semaphore::new(MAX_CALLS),
-            renewals: Arc::new(Semaphore::new(MAX_CALLS)),
-            ranges: Semaphore::new(MAX_CONCURRENT_RANGES),
-            large_ranges: Arc::new(Semaphore::new(MAX_CONCURRENT_LARGE_RANGES)),
-            spool_memory: Arc::new(Semaphore::new(SPOOL_MEMORY_BYTES)),
-            streamed_pages: Semaphore::new(MAX_CONCURRENT_RANGES),
-            scans: Semaphore::new(MAX_CONCURRENT_SCANS),
+            calls: Semaphore::new(budgets.calls),
+            renewals: Arc::new(Semaphore::new(budgets.renewals)),
+            sorts: Semaphore::new(budgets.sorts),
+            sort_bytes: budgets.sort_bytes,
+            large_ranges: Arc::new(Semaphore::new(budgets.large_ranges)),
+            spool_memory: Arc::new(Semaphore::new(budgets.spool_bytes)),
+            streamed_pages: Semaphore::new(budgets.streamed_pages),
+            scans: Semaphore::new(budgets.scans),
         };
         // A call is dropped when its client's deadline has passed.
         Self { store: Store::new(client).patient(), common: Arc::new(common), last_watch_start: Mutex::default() }
@@ -136,6 +136,11 @@ impl Api {
 
     pub const fn store(&self) -> &Store {
         &self.store
+    }
+
+    /// The memory for the entries of one sort.
+    pub fn sort_bytes(&self) -> usize {
+        self.common.sort_bytes
     }
 
     /// The header of a response at `revision`.

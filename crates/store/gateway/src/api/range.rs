@@ -20,10 +20,10 @@ const ATTEMPTS: usize = 4;
 impl Api {
     pub async fn range(&self, request: RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
         let range = requests::range(&request)?;
-        let mut pages = self.store.pages(range.clone());
+        let mut pages = self.pages(range.clone());
         // Only a sort needs a turn here. The client fetches only a few first pages at once, and small ranges must not wait for large ones.
         let unsorted = pages.first_unless_sorting().await.map_err(|error| first_page_status(error, &range))?;
-        let sort_turn = if unsorted.is_none() { Some(turn(&self.common.ranges).await?) } else { None };
+        let sort_turn = if unsorted.is_none() { Some(turn(&self.common.sorts).await?) } else { None };
         let first = match unsorted {
             Some(first) => first,
             None => first_page(&mut pages, &range).await?,
@@ -57,7 +57,7 @@ impl Api {
             let (first, pages) = match begun.take() {
                 Some(begun) => begun,
                 None => {
-                    let mut pages = self.store.pages(range.clone());
+                    let mut pages = self.pages(range.clone());
                     (first_page(&mut pages, &range).await?, pages)
                 }
             };
@@ -101,7 +101,7 @@ impl Api {
     async fn send_pages(&self, range: Range, outbound: &Outbound) -> Result<(), Status> {
         let buffers = &self.common.buffering_streams;
         let buffer = if may_sort_here(&range) { Some(turn(buffers).await?) } else { buffers.try_acquire().ok() };
-        let mut pages = self.store.pages(range);
+        let mut pages = self.pages(range);
         if buffer.is_none() {
             pages.stop_reading_ahead();
         }
@@ -114,6 +114,12 @@ impl Api {
             let Some(page) = pages.next().await.map_err(to_status)? else { return Ok(()) };
             outbound.send(&RangeStreamResponse { range_response: Some(self.part(page)) }).await?;
         }
+    }
+
+    fn pages(&self, range: Range) -> Pages {
+        let mut pages = self.store.pages(range);
+        pages.limit_sort_memory(self.sort_bytes());
+        pages
     }
 
     /// A part of the response. Only the last has the header, the count and `more`.

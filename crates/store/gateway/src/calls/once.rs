@@ -6,7 +6,7 @@
 use super::key_log::{Binding, KeyLog, KeyLogError, Progress};
 use super::request::{CallRequest, IdempotencyKey, encode_answer};
 use crate::errors::gateway_error;
-use crate::limits::{IDEMPOTENCY_KEYS, MAX_REMEMBERED_ANSWER_BYTES, MIN_IDEMPOTENCY_KEY_LIFETIME};
+use crate::limits::{MAX_REMEMBERED_ANSWER_BYTES, MIN_IDEMPOTENCY_KEY_LIFETIME};
 use crate::mutex::lock;
 use pbft_client::{Client, ClientError};
 use pbft_crypto::Digest;
@@ -24,6 +24,8 @@ pub struct Calls {
     client: Client,
     /// Opened by the first call with a key, so that a gateway with a read-only home can serve the others.
     log: Mutex<Option<KeyLog>>,
+    /// The keys in one generation of the log.
+    log_capacity: usize,
     /// The keys for which an attempt is in progress.
     claimed: watch::Sender<HashSet<Digest>>,
     /// Bounds the attempts, which outlive their callers. More than the client's window could not be sent anyway.
@@ -43,10 +45,10 @@ impl Drop for Claim {
 }
 
 impl Calls {
-    pub fn new(client: Client) -> Arc<Self> {
+    pub fn new(client: Client, log_capacity: usize) -> Arc<Self> {
         let window = client.chain().head().amended().parameters.requests_in_flight;
         let attempts = Arc::new(Semaphore::new(window));
-        Arc::new(Self { client, log: Mutex::default(), claimed: watch::Sender::default(), attempts })
+        Arc::new(Self { client, log: Mutex::default(), log_capacity, claimed: watch::Sender::default(), attempts })
     }
 
     /// Runs a call, and returns the body of its response.
@@ -159,7 +161,7 @@ impl Calls {
 
     fn open_log(&self) -> Result<KeyLog, KeyLogError> {
         let directory = self.client.state_directory().ok_or_else(|| io::Error::other("the gateway's client has no home"))?;
-        KeyLog::open(directory, IDEMPOTENCY_KEYS)
+        KeyLog::open(directory, self.log_capacity)
     }
 }
 

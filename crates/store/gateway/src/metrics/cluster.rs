@@ -109,6 +109,7 @@ fn vouched_increase(earlier: &Counts, counts: &Counts, max_faulty: usize) -> u64
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budgets::Budgets;
     use pbft_client::ClientConfig;
     use pbft_crypto::SecretKey;
     use pbft_message::{Genesis, ReplicaEntry};
@@ -136,7 +137,8 @@ mod tests {
         };
         let silent = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
         let addresses = silent.iter().map(|socket| socket.local_addr().unwrap());
-        let api = Api::new(Client::connect(ClientConfig::new(genesis.into(), key(100), key(101), addresses)).unwrap(), None);
+        let client = Client::connect(ClientConfig::new(genesis.into(), key(100), key(101), addresses)).unwrap();
+        let api = Api::new(client, None, &Budgets::default());
         let _waiting_calls: Vec<_> = std::iter::from_fn(|| api.admit().ok()).collect();
 
         let metrics = ClusterMetrics::new(&mut Registry::default());

@@ -1,6 +1,7 @@
 //! The gateway's settings.
 
 use super::url::{Address, ListenUrl};
+use crate::budgets::{DEFAULT_MEMORY_BYTES, MIN_OPEN_FILES};
 use crate::compaction::AutoCompaction;
 use crate::limits::{MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};
 use crate::login::{SecretError, check_secret_file};
@@ -42,6 +43,8 @@ pub struct GatewayConfig {
     pub max_request_bytes: usize,
     /// The limit on the operations in a transaction, counted as etcd does.
     pub max_txn_operations: usize,
+    /// The bound on memory, from which the limits on clients derive. A lower limit of the container or the machine takes its place.
+    pub max_memory_bytes: usize,
     /// If set, the gateway compacts the history of the whole store.
     pub auto_compaction: Option<AutoCompaction>,
 }
@@ -84,6 +87,11 @@ pub enum BindError {
     /// There are TLS files, and no URL for clients uses them.
     #[error("a certificate is given, but no client URL starts with https:// or unixs://")]
     UnusedCertificate,
+    /// The process's limit on open files leaves too few for clients.
+    #[error(
+        "the gateway needs {MIN_OPEN_FILES} open files, but this process may have {0}: raise its limit (LimitNOFILE, ulimit -n)"
+    )]
+    TooFewFiles(u64),
 }
 
 impl GatewayConfig {
@@ -102,6 +110,7 @@ impl GatewayConfig {
             requires_tls_1_3: false,
             max_request_bytes: MAX_REQUEST_BYTES,
             max_txn_operations: MAX_TXN_OPERATIONS,
+            max_memory_bytes: DEFAULT_MEMORY_BYTES,
             auto_compaction: None,
         }
     }

@@ -6,7 +6,7 @@ use super::deferred::deferred;
 use super::listener::{Arrival, Listener, Site};
 use super::routes;
 use crate::errors::gateway_error;
-use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_CONNECTIONS, MAX_HEADER_BYTES};
+use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_HEADER_BYTES, MAX_METRICS_CONNECTIONS};
 use crate::metrics::GaugeGuard;
 use crate::tls::Accepted;
 use crate::transport::{Encoding, error_response};
@@ -44,25 +44,38 @@ const CONNECTION_WINDOW_BYTES: u32 = 64 << 20;
 /// The same for a connection whose certificate is refused.
 const REFUSED_WINDOW_BYTES: u32 = 128 << 10;
 
-/// Serves connections until `stop` completes.
-pub async fn serve(mut listeners: Vec<Listener>, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
-    let (mut tasks, mut open, mut stop) = (JoinSet::new(), OpenConnections::default(), pin!(stop));
+/// Serves connections until `stop` completes. At most `max_clients` of them are to the URLs for clients.
+pub async fn serve(mut listeners: Vec<Listener>, max_clients: usize, shared: Arc<Shared>, stop: impl Future<Output = ()>) {
+    let mut tasks = JoinSet::new();
+    let mut clients = OpenConnections::default();
+    let mut monitors = OpenConnections::default();
+    let mut stop = pin!(stop);
     loop {
         // No listener is always first, so a flood on one does not shut out the others.
         listeners.rotate_left(1);
+        // A replaced connection keeps its file until its task has ended, so a burst must wait for that.
+        let has_room = tasks.len() <= max_clients.saturating_add(MAX_METRICS_CONNECTIONS);
         let accepted = tokio::select! {
-            (accepted, ..) = select_all(listeners.iter().map(|listener| Box::pin(listener.accept()))) => accepted,
+            (accepted, ..) = select_all(listeners.iter().map(|listener| Box::pin(listener.accept()))), if has_room => accepted,
             Some(_) = tasks.join_next() => continue,
             () = &mut stop => break,
         };
         match accepted {
-            Ok(arrival) => match open.admit(MAX_CONNECTIONS) {
-                Some(connection) => drop(tasks.spawn(serve_socket(arrival, connection, shared.clone()))),
-                None => tracing::warn!(event = "connection_refused", limit = MAX_CONNECTIONS, "too many busy connections"),
-            },
+            Ok(arrival) => {
+                let (open, limit) =
+                    if arrival.site.serves_calls { (&mut clients, max_clients) } else { (&mut monitors, MAX_METRICS_CONNECTIONS) };
+                match open.admit(limit) {
+                    Some(connection) => drop(tasks.spawn(serve_socket(arrival, connection, shared.clone()))),
+                    None => tracing::warn!(
+                        event = "connection_refused",
+                        limit,
+                        "too many busy connections: the limit follows the gateway's memory and its limit on open files"
+                    ),
+                }
+            }
             Err(error) => {
                 tracing::warn!(event = "accept_failed", %error, "cannot accept a connection: check the limit on open files");
-                open.close_oldest_idle();
+                clients.close_oldest_idle();
                 sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -9,6 +9,7 @@ mod deferred;
 mod health;
 mod listener;
 mod pages;
+mod resources;
 mod routes;
 mod socket;
 mod url;
@@ -17,11 +18,9 @@ pub use config::{BindError, GatewayConfig};
 pub use url::ListenUrl;
 
 use crate::api::Api;
+use crate::budgets::Budgets;
 use crate::calls::Calls;
 use crate::compaction;
-use crate::limits::{
-    MAX_CONTENDERS, MAX_STREAMS, REQUEST_BUDGET_BYTES, RESPONSE_BUDGET_BYTES, SMALL_RESPONSE_BUDGET_BYTES, STREAM_BUDGET_BYTES,
-};
 use crate::metrics::Metrics;
 use crate::tls::Tls;
 use crate::transport::SendBudget;
@@ -40,12 +39,14 @@ pub struct Gateway {
     /// Those for clients come first.
     listeners: Vec<Listener>,
     config: GatewayConfig,
+    budgets: Budgets,
 }
 
 impl Gateway {
     /// Checks the configuration, reads the TLS files and opens the port. Must be called within a tokio runtime.
     pub fn bind(config: GatewayConfig) -> Result<Self, BindError> {
         config.check()?;
+        let budgets = resources::budgets(&config)?;
         let tls = config
             .tls
             .clone()
@@ -63,7 +64,7 @@ impl Gateway {
                 listeners.push(listener);
             }
         }
-        Ok(Self { listeners, config })
+        Ok(Self { listeners, config, budgets })
     }
 
     /// The first URL for clients.
@@ -83,17 +84,19 @@ impl Gateway {
     /// The box has the server compiled here, with this crate's optimisations, and not in the program that awaits it.
     #[inline(never)]
     fn serve_until(self, client: Client, stop: CancellationToken) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let (api, metrics) = (Arc::new(Api::new(client, self.config.secret_file.clone())), Arc::new(Metrics::new()));
+        let budgets = self.budgets;
+        let api = Arc::new(Api::new(client, self.config.secret_file.clone(), &budgets));
+        let metrics = Arc::new(Metrics::new());
         let shared = Arc::new(Shared {
-            hub: Hub::new(api.store().clone(), metrics.clone()),
-            calls: Calls::new(api.store().client().clone()),
-            contenders: Semaphore::new(MAX_CONTENDERS),
-            other_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
-            keep_alive_streams: Arc::new(Semaphore::new(MAX_STREAMS)),
-            request_budget: Arc::new(Semaphore::new(REQUEST_BUDGET_BYTES)),
-            response_budget: SendBudget::new(RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),
-            small_response_budget: SendBudget::new(SMALL_RESPONSE_BUDGET_BYTES, metrics.slow_clients.clone()),
-            stream_budget: SendBudget::new(STREAM_BUDGET_BYTES, metrics.slow_clients.clone()),
+            hub: Hub::new(api.store().clone(), budgets, metrics.clone()),
+            calls: Calls::new(api.store().client().clone(), budgets.idempotency_keys),
+            contenders: Semaphore::new(budgets.contenders),
+            other_streams: Arc::new(Semaphore::new(budgets.other_streams)),
+            keep_alive_streams: Arc::new(Semaphore::new(budgets.keep_alive_streams)),
+            request_budget: Arc::new(Semaphore::new(budgets.request_bytes)),
+            response_budget: SendBudget::new(budgets.response_bytes, metrics.slow_clients.clone()),
+            small_response_budget: SendBudget::new(budgets.small_response_bytes, metrics.slow_clients.clone()),
+            stream_budget: SendBudget::new(budgets.watch_response_bytes, metrics.slow_clients.clone()),
             stopping: CancellationToken::new(),
             config: self.config,
             anonymous: Arc::new(api.for_anonymous_callers()),
@@ -104,7 +107,7 @@ impl Gateway {
         let compaction = retention.map(|retention| compaction::run(shared.api.store().clone(), retention));
         Box::pin(async move {
             let _compacting = compaction.map(|compaction| AbortOnDropHandle::new(tokio::spawn(compaction)));
-            connections::serve(self.listeners, shared, stop.cancelled_owned()).await;
+            connections::serve(self.listeners, budgets.connections, shared, stop.cancelled_owned()).await;
         })
     }
 }

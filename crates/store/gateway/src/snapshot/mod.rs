@@ -26,8 +26,6 @@ use users::read_users;
 
 /// The most bytes in one message.
 const BLOB_BYTES: usize = 64 << 10;
-/// The memory in which records are sorted.
-const RUN_BYTES: usize = 16 << 20;
 
 pub async fn serve(api: Arc<Api>, mut inbound: Inbound, outbound: Outbound) -> Result<(), Status> {
     inbound.only_small::<EmptyRequest>().await?;
@@ -41,7 +39,9 @@ async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let users = read_users(api, protection.has_logins()).await?;
 
     let (records, received) = mpsc::channel(1);
-    let collecting = spawn_blocking(move || collect(received));
+    // The other half is for the pages that are being read.
+    let run_bytes = api.sort_bytes() / 2;
+    let collecting = spawn_blocking(move || collect(received, run_bytes));
     let captured = capture(api, &readable, &protection, records).await;
     // If the sort has failed, that is why the capture has too.
     let records = file_result(collecting.await)?;
@@ -71,8 +71,8 @@ fn file_result<T>(result: Result<io::Result<T>, JoinError>) -> Result<T, Status>
     })
 }
 
-fn collect(mut received: mpsc::Receiver<Vec<Record>>) -> io::Result<ExternalSort<u64, Record>> {
-    let mut records = ExternalSort::new(RUN_BYTES);
+fn collect(mut received: mpsc::Receiver<Vec<Record>>, run_bytes: usize) -> io::Result<ExternalSort<u64, Record>> {
+    let mut records = ExternalSort::new(run_bytes);
     for record in std::iter::from_fn(|| received.blocking_recv()).flatten() {
         records.push(record.revision, record)?;
     }

@@ -4,7 +4,7 @@ use super::registry::Obstacle;
 use super::segment::Segment;
 use super::state::{Lagging, Page, State};
 use crate::errors::to_status;
-use crate::limits::{CATCH_UP_BYTES, MAX_CONCURRENT_CATCH_UPS};
+use crate::limits::CATCH_UP_BYTES;
 use crate::metrics::Metrics;
 use crate::mutex::lock;
 use futures_util::StreamExt;
@@ -19,11 +19,12 @@ type Group = Vec<Lagging>;
 
 pub async fn serve(store: &Store, state: &Mutex<State>, metrics: &Metrics) {
     let wake = lock(state).catch_up_wake.clone();
+    let max_running = lock(state).budgets.catch_ups;
     let mut left_over: VecDeque<Group> = VecDeque::new();
     let mut running = FuturesUnordered::new();
     let mut is_turn_of_new = true;
     loop {
-        while running.len() < MAX_CONCURRENT_CATCH_UPS {
+        while running.len() < max_running {
             let mut state = lock(state);
             is_turn_of_new = !state.lagging.is_empty() && (!is_turn_of_new || left_over.is_empty());
             let next = if is_turn_of_new { Some(std::mem::take(&mut state.lagging)) } else { left_over.pop_front() };
@@ -99,6 +100,7 @@ fn have_all_lost(group: &[Lagging], is_total: bool) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budgets::Budgets;
     use crate::watch::index::WatcherId;
     use crate::watch::registry::Interest;
     use pbft_services::kv::Interval;
@@ -106,7 +108,7 @@ mod tests {
     #[test]
     fn r26_a_group_is_cancelled_at_once_only_if_each_watcher_has_lost_its_events() {
         let retried = [([2, 2], true), ([2, 2], false), ([2, 8], true)].map(|(starts, is_total)| {
-            let mut state = State::new(9, RightsVersion::default());
+            let mut state = State::new(9, RightsVersion::default(), Budgets::default());
             for (id, start) in (0..).zip(starts) {
                 let watcher = WatcherId { stream: 0, id };
                 state.add(watcher, Interest { keys: Interval::prefix(id.to_string()), wants_previous: false, start });

@@ -5,7 +5,7 @@ use super::registry::{Interest, Obstacle};
 use super::segment::Batch;
 use super::state::{Progress, State};
 use super::{catch_up, follower};
-use crate::limits::MAX_WATCHERS;
+use crate::budgets::Budgets;
 use crate::metrics::Metrics;
 use crate::mutex::lock;
 use pbft_kv::Store;
@@ -21,7 +21,8 @@ pub struct Hub {
     store: Store,
     supply: Mutex<Weak<Supply>>,
     next_stream: AtomicU64,
-    /// The permits for [`MAX_WATCHERS`].
+    pub budgets: Budgets,
+    /// The permits for watchers.
     pub capacity: Arc<Semaphore>,
     pub metrics: Arc<Metrics>,
 }
@@ -33,9 +34,9 @@ struct Supply {
 }
 
 impl Hub {
-    pub fn new(store: Store, metrics: Arc<Metrics>) -> Arc<Self> {
-        let capacity = Arc::new(Semaphore::new(MAX_WATCHERS));
-        Arc::new(Self { store, supply: Mutex::default(), next_stream: AtomicU64::new(0), capacity, metrics })
+    pub fn new(store: Store, budgets: Budgets, metrics: Arc<Metrics>) -> Arc<Self> {
+        let capacity = Arc::new(Semaphore::new(budgets.watchers));
+        Arc::new(Self { store, supply: Mutex::default(), next_stream: AtomicU64::new(0), budgets, capacity, metrics })
     }
 
     pub(super) fn subscribe(self: &Arc<Self>) -> Subscription {
@@ -49,7 +50,7 @@ impl Hub {
         if let Some(supply) = running.upgrade() {
             return supply;
         }
-        let state = Arc::new(Mutex::new(State::new(start, rights)));
+        let state = Arc::new(Mutex::new(State::new(start, rights, self.budgets)));
         let task = tokio::spawn(self.clone().fill(state.clone()));
         let supply = Arc::new(Supply { state, _task: AbortOnDropHandle::new(task) });
         *running = Arc::downgrade(&supply);

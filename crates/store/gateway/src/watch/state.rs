@@ -6,7 +6,8 @@
 use super::index::WatcherId;
 use super::registry::{Interest, Obstacle, Registry, Tracked};
 use super::segment::{Batch, Segment};
-use crate::limits::{EVENT_CACHE_BYTES, EVENT_RING_BYTES, MAX_CACHED_PAGES};
+use crate::budgets::Budgets;
+use crate::limits::MAX_CACHED_PAGES;
 use pbft_services::kv::{Revision, RightsVersion, Selection, Wait};
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,6 +16,7 @@ use tokio::sync::Notify;
 
 #[derive(Default)]
 pub struct State {
+    pub budgets: Budgets,
     pub registry: Registry,
     /// The latest revisions.
     pub ring: Segment,
@@ -66,8 +68,8 @@ impl Progress {
 }
 
 impl State {
-    pub fn new(start: u64, rights: RightsVersion) -> Self {
-        Self { ring: Segment::new(start, rights), ..Self::default() }
+    pub fn new(start: u64, rights: RightsVersion, budgets: Budgets) -> Self {
+        Self { budgets, ring: Segment::new(start, rights), ..Self::default() }
     }
 
     pub fn add(&mut self, watcher: WatcherId, interest: Interest) {
@@ -147,7 +149,7 @@ impl State {
         }
         self.registry.mark_concerned(&(self.ring.end()..end), &revisions, self.ring.rights);
         self.ring.extend(revisions, end);
-        self.ring.trim(EVENT_RING_BYTES);
+        self.ring.trim(self.budgets.event_ring_bytes);
     }
 
     /// Continues after a gap, or under new rights. Watchers before a gap fetch their own events, or learn that those are gone.
@@ -198,7 +200,8 @@ impl State {
     pub fn cache_page(&mut self, page: Page) {
         self.cache.push_front(page);
         self.cache.truncate(MAX_CACHED_PAGES);
-        while self.cache.len() > 1 && self.cache.iter().map(|page| page.segment.bytes()).sum::<usize>() > EVENT_CACHE_BYTES {
+        let limit = self.budgets.event_cache_bytes;
+        while self.cache.len() > 1 && self.cache.iter().map(|page| page.segment.bytes()).sum::<usize>() > limit {
             self.cache.pop_back();
         }
     }
@@ -239,7 +242,7 @@ mod tests {
 
     #[test]
     fn r26_a_step_concerns_the_watchers_of_its_events_and_those_that_its_question_did_not_name() {
-        let mut state = State::new(5, RightsVersion::default());
+        let mut state = State::new(5, RightsVersion::default(), Budgets::default());
         add(&mut state, 0, "a", 5, false);
         add(&mut state, 1, "idle", 5, false);
         assert_eq!(state.begin_step(), Wait::No);
@@ -255,7 +258,7 @@ mod tests {
 
     #[test]
     fn r28_an_idle_watcher_skips_no_revision_that_was_selected_under_other_rights() {
-        let mut state = State::new(5, RightsVersion { policy: 1, users: 0 });
+        let mut state = State::new(5, RightsVersion { policy: 1, users: 0 }, Budgets::default());
         add(&mut state, 0, "a", 5, false);
         state.begin_step();
         state.finish_step(Vec::new(), 10);
@@ -264,7 +267,7 @@ mod tests {
 
     #[test]
     fn r26_the_first_unwatched_event_makes_the_selection_exact() {
-        let mut state = State::new(5, RightsVersion::default());
+        let mut state = State::new(5, RightsVersion::default(), Budgets::default());
         (0..100).for_each(|id| add(&mut state, id, &format!("{id:02}/own"), 5, false));
         state.narrow();
         assert!(state.selection.keys.contains(b"95/other"));
@@ -275,7 +278,7 @@ mod tests {
 
     #[test]
     fn r26_the_feed_drops_the_keys_of_a_cancelled_watcher() {
-        let mut state = State::new(5, RightsVersion::default());
+        let mut state = State::new(5, RightsVersion::default(), Budgets::default());
         add(&mut state, 0, "a", 5, false);
         add(&mut state, 1, "c", 5, false);
         state.begin_step();

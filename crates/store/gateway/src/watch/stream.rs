@@ -7,7 +7,7 @@ use super::state::Progress;
 use super::watcher::Watcher;
 use crate::api::{Api, WatchStart, key_range, outlast_outage, signed};
 use crate::errors::{EtcdError, to_status};
-use crate::limits::{MAX_SHARED_CREATIONS, MAX_WATCHERS, SMALL_MESSAGE_BYTES};
+use crate::limits::{MAX_SHARED_CREATIONS, SMALL_MESSAGE_BYTES};
 use crate::metrics::GaugeGuard;
 use crate::proto::watch_request::RequestUnion;
 use crate::proto::{WatchCreateRequest, WatchRequest, WatchResponse};
@@ -150,7 +150,7 @@ impl WatchStream {
         }
         let weight = (request.key.len().saturating_add(request.range_end.len()) / 1024).saturating_add(1);
         let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
-            return self.refuse(format!("pbft: a gateway serves at most {MAX_WATCHERS} watchers")).await;
+            return self.refuse(format!("pbft: a gateway serves at most {} watchers", self.hub.budgets.watchers)).await;
         };
         let read = self.start_for(&keys, shared).await?;
         self.enforce(&read.rights).await?;
