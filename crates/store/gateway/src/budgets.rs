@@ -18,10 +18,14 @@ const OWN_MEMORY_BYTES: usize = 48 * MIB;
 
 /// The lowest limit on open files with which the gateway starts.
 pub const MIN_OPEN_FILES: u64 = 256;
-/// Clients cannot take a quarter of the open files, within these bounds. Those files are for the links to the replicas,
-/// temporary files and the connections for metrics.
-const MIN_OWN_FILES: usize = 160;
-const MAX_OWN_FILES: usize = 1024;
+/// The files that clients cannot take: for the program, its temporary files and the connections for metrics.
+const OWN_FILES: usize = 128;
+/// Further files for the link to each replica. Attempts to reach one overlap.
+const FILES_PER_REPLICA: usize = 8;
+/// Files are kept for this many replicas, as far as a quarter of all files allows, because the cluster may grow.
+const EXPECTED_REPLICAS: usize = 100;
+/// A few clients are served even if the links might need all files.
+const MIN_CONNECTIONS: usize = 16;
 
 /// The limits that follow from the memory and the open files that the gateway may use.
 #[derive(Clone, Copy, Debug)]
@@ -81,8 +85,8 @@ pub struct Budgets {
 }
 
 impl Budgets {
-    /// `max_message_bytes` is the size of the largest request, for which there is always room. `open_files` is the process's limit.
-    pub fn new(memory_bytes: usize, max_message_bytes: usize, open_files: Option<u64>) -> Self {
+    /// `max_message_bytes` is the size of the largest request, for which there is always room.
+    pub fn new(memory_bytes: usize, max_message_bytes: usize, client_files: usize) -> Self {
         let memory_bytes = memory_bytes.max(MIN_MEMORY_BYTES);
         let one_percent = memory_bytes.saturating_sub(OWN_MEMORY_BYTES) / 100;
         // The number of things of `cost` bytes each that fit into a share.
@@ -113,7 +117,7 @@ impl Budgets {
             event_cache_bytes: bytes(2, 64 * MIB),
             catch_ups: count(2, 8 * MIB, 1..=8),
             watchers: count(4, KIB, 1..=65_536),
-            connections: count(14, 32 * KIB, 1..=MAX_CONNECTIONS).min(files_for_clients(open_files)),
+            connections: count(14, 32 * KIB, 1..=MAX_CONNECTIONS).min(client_files),
             calls: count(5, 8 * KIB, 1..=8192),
             contenders: count(2, 8 * KIB, 1..=8192),
             keep_alive_streams: count(4, 12 * KIB, 1..=8192),
@@ -129,13 +133,16 @@ impl Budgets {
 
 impl Default for Budgets {
     fn default() -> Self {
-        Self::new(DEFAULT_MEMORY_BYTES, 0, None)
+        Self::new(DEFAULT_MEMORY_BYTES, 0, usize::MAX)
     }
 }
 
-fn files_for_clients(open_files: Option<u64>) -> usize {
+/// The connections that clients may have if the process may have `open_files`, and has links to `replicas`.
+pub fn files_for_clients(open_files: Option<u64>, replicas: usize) -> usize {
     let files = open_files.and_then(|files| usize::try_from(files).ok()).unwrap_or(usize::MAX);
-    files.saturating_sub((files / 4).clamp(MIN_OWN_FILES, MAX_OWN_FILES))
+    let needed_with = |replicas: usize| replicas.saturating_mul(FILES_PER_REPLICA).saturating_add(OWN_FILES);
+    let with_growth = needed_with(EXPECTED_REPLICAS).min(files / 4);
+    files.saturating_sub(needed_with(replicas).max(with_growth)).max(MIN_CONNECTIONS)
 }
 
 #[cfg(test)]
@@ -157,14 +164,14 @@ mod tests {
     #[test]
     fn the_budgets_add_up_to_no_more_than_the_bound() {
         for mebibytes in [512, 700, 1024, 2048, 4096, 1 << 20] {
-            let total = total(&Budgets::new(mebibytes * MIB, 3 * MIB, None));
+            let total = total(&Budgets::new(mebibytes * MIB, 3 * MIB, usize::MAX));
             assert!(total <= mebibytes * MIB, "{total} bytes for {mebibytes} MiB");
         }
     }
 
     #[test]
     fn the_lowest_bound_leaves_room_for_the_largest_request_and_a_whole_group_of_renewals() {
-        let budgets = Budgets::new(1, 24 * MIB, None);
+        let budgets = Budgets::new(1, 24 * MIB, usize::MAX);
         assert_eq!((budgets.memory_bytes, budgets.request_bytes), (MIN_MEMORY_BYTES, 48 * MIB));
         assert_eq!((budgets.renewals, budgets.large_ranges, budgets.catch_ups), (MAX_GROUP_RENEWALS, 1, 1));
     }
@@ -172,7 +179,7 @@ mod tests {
     #[test]
     fn the_limits_on_clients_are_those_of_the_manual() {
         let row = |mebibytes: usize| {
-            let all = Budgets::new(mebibytes * MIB, 3 * MIB, None);
+            let all = Budgets::new(mebibytes * MIB, 3 * MIB, usize::MAX);
             let counts = [all.connections, all.calls, all.renewals, all.contenders, all.keep_alive_streams, all.other_streams];
             (counts, all.watchers, all.request_bytes / MIB, all.large_ranges)
         };
@@ -183,7 +190,9 @@ mod tests {
 
     #[test]
     fn clients_cannot_take_the_files_that_the_gateway_needs() {
-        let connections = |files| Budgets::new(DEFAULT_MEMORY_BYTES, 0, files).connections;
-        assert_eq!([Some(MIN_OPEN_FILES), Some(1024), Some(4096), Some(5120), None].map(connections), [96, 768, 3072, 4096, 4096]);
+        let connections = |files, replicas| Budgets::new(DEFAULT_MEMORY_BYTES, 0, files_for_clients(files, replicas)).connections;
+        let limits = [Some(MIN_OPEN_FILES), Some(1024), Some(4096), Some(5120), None];
+        assert_eq!(limits.map(|files| connections(files, 4)), [96, 768, 3168, 4096, 4096]);
+        assert_eq!(limits.map(|files| connections(files, 100)), [16, 96, 3168, 4096, 4096]);
     }
 }

@@ -18,7 +18,6 @@ pub use config::{BindError, GatewayConfig};
 pub use url::ListenUrl;
 
 use crate::api::Api;
-use crate::budgets::Budgets;
 use crate::calls::Calls;
 use crate::compaction;
 use crate::metrics::Metrics;
@@ -39,14 +38,13 @@ pub struct Gateway {
     /// Those for clients come first.
     listeners: Vec<Listener>,
     config: GatewayConfig,
-    budgets: Budgets,
 }
 
 impl Gateway {
     /// Checks the configuration, reads the TLS files and opens the port. Must be called within a tokio runtime.
     pub fn bind(config: GatewayConfig) -> Result<Self, BindError> {
         config.check()?;
-        let budgets = resources::budgets(&config)?;
+        resources::check_open_files()?;
         let tls = config
             .tls
             .clone()
@@ -64,7 +62,7 @@ impl Gateway {
                 listeners.push(listener);
             }
         }
-        Ok(Self { listeners, config, budgets })
+        Ok(Self { listeners, config })
     }
 
     /// The first URL for clients.
@@ -84,7 +82,7 @@ impl Gateway {
     /// The box has the server compiled here, with this crate's optimisations, and not in the program that awaits it.
     #[inline(never)]
     fn serve_until(self, client: Client, stop: CancellationToken) -> Pin<Box<dyn Future<Output = ()> + Send>> {
-        let budgets = self.budgets;
+        let budgets = resources::budgets(&self.config, client.chain().head().genesis().replica_count());
         let api = Arc::new(Api::new(client, self.config.secret_file.clone(), &budgets));
         let metrics = Arc::new(Metrics::new());
         let shared = Arc::new(Shared {

@@ -1,16 +1,19 @@
 //! Finds the memory and the open files that the gateway may use.
 
 use super::config::{BindError, GatewayConfig};
-use crate::budgets::{Budgets, MIN_MEMORY_BYTES, MIN_OPEN_FILES};
+use crate::budgets::{Budgets, MIN_MEMORY_BYTES, MIN_OPEN_FILES, files_for_clients};
 use crate::transport::Encoding;
 use pbft_files::process::{max_memory, max_open_files};
 
-/// The budgets that fit both the configuration and the limits of this process.
-pub fn budgets(config: &GatewayConfig) -> Result<Budgets, BindError> {
-    let open_files = max_open_files();
-    if let Some(limit) = open_files.filter(|limit| *limit < MIN_OPEN_FILES) {
-        return Err(BindError::TooFewFiles(limit));
+pub fn check_open_files() -> Result<(), BindError> {
+    match max_open_files() {
+        Some(limit) if limit < MIN_OPEN_FILES => Err(BindError::TooFewFiles(limit)),
+        _ => Ok(()),
     }
+}
+
+/// The budgets that fit both the configuration and the limits of this process.
+pub fn budgets(config: &GatewayConfig, replicas: usize) -> Budgets {
     let available = max_memory().and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(usize::MAX);
     if available < MIN_MEMORY_BYTES {
         let (limit_mb, needed_mb) = (available >> 20, MIN_MEMORY_BYTES >> 20);
@@ -22,7 +25,8 @@ pub fn budgets(config: &GatewayConfig) -> Result<Budgets, BindError> {
         );
     }
     let max_message_bytes = Encoding::Json.max_message_bytes(config.max_request_bytes);
-    let budgets = Budgets::new(config.max_memory_bytes.min(available), max_message_bytes, open_files);
+    let client_files = files_for_clients(max_open_files(), replicas);
+    let budgets = Budgets::new(config.max_memory_bytes.min(available), max_message_bytes, client_files);
     tracing::info!(
         event = "budgets",
         memory_bound_mb = budgets.memory_bytes >> 20,
@@ -31,5 +35,5 @@ pub fn budgets(config: &GatewayConfig) -> Result<Budgets, BindError> {
         watchers = budgets.watchers,
         "the limits that follow from the memory and the open files"
     );
-    Ok(budgets)
+    budgets
 }
