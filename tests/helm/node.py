@@ -15,6 +15,14 @@ Object = dict[str, Any]
 CORE: str = "/api/v1/namespaces/pbft"
 
 
+def value_of(variable: Object, container: Object) -> str:
+    """The value of an environment variable. The chart takes only the request for memory from elsewhere."""
+    if "value" in variable:
+        return str(variable["value"])
+    expect_equal("the variable's source", variable["valueFrom"]["resourceFieldRef"]["resource"], "requests.memory")
+    return str(int(container["resources"]["requests"]["memory"].removesuffix("Mi")) << 20)
+
+
 class Node:
     def __init__(self, server: Server, folder: Path, network: str) -> None:
         self.server, self.folder, self.network = server, folder, network
@@ -111,7 +119,7 @@ class Node:
                 options.append(f"--network-alias={service['metadata']['name']}")
         for source in container.get("envFrom", []):
             options += [f"--env={name}={value.decode()}" for name, value in self._secret(source["secretRef"]["name"]).items()]
-        options += [f"--env={variable['name']}={variable['value']}" for variable in container.get("env", [])]
+        options += [f"--env={variable['name']}={value_of(variable, container)}" for variable in container.get("env", [])]
         for mount in container["volumeMounts"]:
             options.append(f"--volume={self._mount(pod, mount['name'])}:{mount['mountPath']}:{'ro' if mount.get('readOnly') else 'rw'}")
         command = ["docker", "run", *options, container["image"], *container["args"]]

@@ -19,6 +19,10 @@ storageClass: ""
 serviceAccountName: ""
 nodeSelector: {}
 tolerations: []
+# The services get an address of each IP family that the cluster has. For a load balancer that supports only one, set SingleStack
+# and name that family, such as [IPv6]. Kubernetes cannot change the first family of an existing service.
+ipFamilyPolicy: PreferDualStack
+ipFamilies: []
 
 replica:
   # The ports of --address and --client-address on the card. 0 means that clients use `port` too.
@@ -31,6 +35,8 @@ replica:
     # Other organisations reach these ports. A test cluster, or a member that only dials out, needs only ClusterIP.
     type: LoadBalancer
     annotations: {}
+    # A TCP port that has the number of a UDP port gets a service of its own, RELEASE-NAME-tcp. These are its annotations.
+    tcpAnnotations: {}
   # Twice the quota plus a few GiB, and as much again for the staging copy if backups are on.
   storage: 20Gi
   resources:
@@ -42,6 +48,16 @@ replica:
     command: ""
     # The program's working directory in the image.
     directory: /home
+  # For a signing key in an HSM: see "An SSH agent" in docs/operate/helm.md. Set `container` or `volume`.
+  sshAgent:
+    # A container that runs ssh-agent at $SSH_AUTH_SOCK, and adds the key. It needs Kubernetes 1.29.
+    container: {}
+    # Further volumes for that container, such as a Secret with the PIN. The replica does not mount them.
+    containerVolumes: []
+    # For an agent outside the pod: the source of a volume that holds its socket, such as { hostPath: { path: /run/hsm } }.
+    volume: {}
+    # The socket's name in that volume.
+    socket: agent.sock
   # Settings, such as PBFT_CONFIG_STORAGE__CACHE_BYTES: 1GiB.
   env: {}
   # The number of this release's replicas that a drain may evict at once. With 0, a drain waits until you delete the pod yourself.
@@ -58,8 +74,9 @@ gateway:
   # The volume in which `etcdctl snapshot save` is sorted, which needs room for the store's quota. Empty selects the node's disk.
   # Any source of a volume works, such as { ephemeral: { volumeClaimTemplate: ... } }.
   temporaryVolume: {}
+  # The gateway fits its limits on clients to the limit on memory, or to the request if there is no limit. It needs 128Mi.
   resources:
-    requests: { cpu: 250m, memory: 256Mi }
+    requests: { cpu: 250m, memory: 512Mi }
   env: {}
 
 backup:

@@ -32,10 +32,22 @@ securityContext:
 {{- end -}}
 image: {{ quote $image }}
 terminationMessagePolicy: FallbackToLogsOnError
+{{ include "pbft.restricted" . }}
+{{- end }}
+
+{{- define "pbft.restricted" -}}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* The IP families of a service. */}}
+{{- define "pbft.families" -}}
+ipFamilyPolicy: {{ .Values.ipFamilyPolicy | default "PreferDualStack" }}
+{{- with .Values.ipFamilies }}
+ipFamilies: {{ toJson . }}
+{{- end }}
 {{- end }}
 
 {{- define "pbft.homeMounts" -}}
@@ -43,14 +55,35 @@ securityContext:
 - { name: keys, mountPath: /home/keys, readOnly: true }
 {{- end }}
 
-{{/* The init container that makes a home of the volume and the Secret. It fails while a replica has no journal (R16). */}}
+{{/* The init container that makes a home of the volume and the Secret. It fails while a replica has no journal (R16).
+The argument is a list of the root and the socket of an SSH agent, which may be empty. */}}
 {{- define "pbft.prepare" -}}
 - name: prepare
-  {{- include "pbft.container" (list . "pbft") | nindent 2 }}
+  {{- include "pbft.container" (list (first .) "pbft") | nindent 2 }}
   args: [volume, prepare]
   resources:
     requests: { cpu: 100m, memory: 64Mi }
   volumeMounts: {{- include "pbft.homeMounts" . | nindent 4 }}
+  {{- with last . }}
+    - { name: ssh-agent, mountPath: /ssh-agent }
+  # Checking the grant takes a signature.
+  env: {{- include "pbft.env" (dict "SSH_AUTH_SOCK" .) | indent 4 }}
+  {{- end }}
+{{- end }}
+
+{{/* The container of an SSH agent. As a sidecar, it starts before the replica and stops after it. The argument is a list of the
+container in the values and the agent's socket. */}}
+{{- define "pbft.agent" -}}
+{{- $container := include "pbft.restricted" . | fromYaml }}
+{{- /* The probe passes once the agent holds a key. */}}
+{{- $probe := dict "exec" (dict "command" (list "ssh-add" "-l")) "periodSeconds" 2 "timeoutSeconds" 5 "failureThreshold" 150 }}
+{{- $_ := mergeOverwrite $container (deepCopy (first .)) (dict "name" "ssh-agent" "restartPolicy" "Always") }}
+{{- $_ := required "replica.sshAgent.container needs an image" $container.image }}
+{{- $_ := set $container "startupProbe" ($container.startupProbe | default $probe) }}
+{{- $_ := set $container "env" (prepend ($container.env | default list) (dict "name" "SSH_AUTH_SOCK" "value" (last .))) }}
+{{- $mount := dict "name" "ssh-agent" "mountPath" "/ssh-agent" }}
+{{- $_ := set $container "volumeMounts" (prepend ($container.volumeMounts | default list) $mount) }}
+{{- toJson $container }}
 {{- end }}
 
 {{/* The claim of a home, which outlives the release. The argument is a list of the root and the size. */}}

@@ -5,6 +5,10 @@
 {{- end }}
 {{- /* Values for chart 0.1.2 name only pbftd and pbft, and their registry may lack pbft-gateway. */}}
 {{- $program := ternary "pbft" "pbft-gateway" (empty (or .Values.images.registry .Values.images.gateway)) }}
+{{- /* The gateway finds a limit on memory itself, but cannot see a request. */}}
+{{- $resources := $gateway.resources | default dict }}
+{{- $hasBound := or ($resources.limits).memory ($gateway.env).PBFT_GATEWAY_MAX_MEMORY }}
+{{- $followsRequest := and ($resources.requests).memory (not $hasBound) }}
 {{- range .Values.organisations }}
 {{- $name := printf "%s-%v-gateway" $.Release.Name . }}
 {{- $labels := include "pbft.labels" (list $ "gateway" .) }}
@@ -15,6 +19,7 @@ metadata:
   name: {{ $name }}
   labels: {{ $labels }}
 spec:
+  {{- include "pbft.families" $ | nindent 2 }}
   selector: {{ $labels }}
   ports:
     - { name: etcd, port: 2379 }
@@ -38,7 +43,7 @@ spec:
     spec:
       {{- include "pbft.pod" $ | nindent 6 }}
       serviceAccountName: {{ include "pbft.serviceAccount" $.Values.serviceAccountName }}
-      initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
+      initContainers: {{- include "pbft.prepare" (list $ "") | nindent 8 }}
       containers:
         - name: gateway
           {{- include "pbft.container" (list $ $program) | nindent 10 }}
@@ -57,6 +62,11 @@ spec:
             {{- end }}
           {{- $defaults := dict "PBFT_LOG_FORMAT" "json" "PBFT_SECRET_FILE" "/home/gateway.secret" "TMPDIR" "/tmp" }}
           env: {{- include "pbft.env" (mergeOverwrite $defaults $gateway.env) | indent 12 }}
+            {{- if $followsRequest }}
+            - name: PBFT_GATEWAY_MAX_MEMORY
+              valueFrom:
+                resourceFieldRef: { resource: requests.memory }
+            {{- end }}
           resources: {{ toJson $gateway.resources }}
           ports:
             - { name: etcd, containerPort: 2379 }

@@ -8,6 +8,12 @@
 {{- $_ := set $env "PBFT_CONFIG_SERVICE__COMMAND" . }}
 {{- $_ := set $env "PBFT_CONFIG_SERVICE__DIRECTORY" $replica.program.directory }}
 {{- end }}
+{{- $agent := $replica.sshAgent | default dict }}
+{{- $socket := "" }}
+{{- if or $agent.container $agent.volume }}
+{{- $socket = printf "/ssh-agent/%s" ($agent.socket | default "agent.sock") }}
+{{- $_ := set $env "SSH_AUTH_SOCK" $socket }}
+{{- end }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -23,42 +29,6 @@ spec:
 {{- range .Values.organisations }}
 {{- $name := printf "%s-%v" $.Release.Name . }}
 {{- $labels := include "pbft.labels" (list $ "replica" .) }}
----
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}
-  labels: {{ $labels }}
-  annotations: {{ toJson $replica.service.annotations }}
-spec:
-  type: {{ $replica.service.type }}
-  # A replica becomes ready only after its peers have reached it.
-  publishNotReadyAddresses: true
-  selector: {{ $labels }}
-  ports:
-    - { name: replicas, protocol: UDP, port: {{ $replica.port }} }
-    {{- with $replica.clientPort }}
-    - { name: clients, protocol: UDP, port: {{ . }} }
-    {{- end }}
-    {{- with $replica.tcpPort }}
-    - { name: replicas-tcp, protocol: TCP, port: {{ . }}, targetPort: 7443 }
-    {{- end }}
-    {{- with $replica.clientTcpPort }}
-    - { name: clients-tcp, protocol: TCP, port: {{ . }}, targetPort: 7444 }
-    {{- end }}
----
-# The HTTP endpoints have no authentication, so they stay out of the public service.
-apiVersion: v1
-kind: Service
-metadata:
-  name: {{ $name }}-http
-  labels: {{ $labels }}
-spec:
-  clusterIP: None
-  publishNotReadyAddresses: true
-  selector: {{ $labels }}
-  ports:
-    - { name: http, port: 7180 }
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -88,7 +58,11 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{ include "pbft.labels" (list $ "replica") }}
-      initContainers: {{- include "pbft.prepare" $ | nindent 8 }}
+      initContainers:
+        {{- with $agent.container }}
+        - {{ include "pbft.agent" (list . $socket) }}
+        {{- end }}
+        {{- include "pbft.prepare" (list $ $socket) | nindent 8 }}
       containers:
         - name: replica
           {{- include "pbft.container" (list $ "pbftd") | nindent 10 }}
@@ -112,12 +86,21 @@ spec:
             timeoutSeconds: 5
           volumeMounts:
             {{- include "pbft.homeMounts" $ | nindent 12 }}
+            {{- if $socket }}
+            - { name: ssh-agent, mountPath: /ssh-agent }
+            {{- end }}
             {{- if $replica.initialStateClaim }}
             - { name: initial-state, mountPath: /home/initial-state, subPath: initial-state, readOnly: true }
             {{- end }}
       volumes:
         - name: keys
           secret: { secretName: {{ $name }}-replica, defaultMode: 0400 }
+        {{- if $socket }}
+        - {{ toJson (merge (dict "name" "ssh-agent") ($agent.volume | default (dict "emptyDir" (dict)))) }}
+        {{- range $agent.containerVolumes }}
+        - {{ toJson . }}
+        {{- end }}
+        {{- end }}
         {{- with $replica.initialStateClaim }}
         - name: initial-state
           persistentVolumeClaim: { claimName: {{ quote . }} }
