@@ -20,6 +20,9 @@ pub enum RunError {
     /// The service could not be created.
     #[error(transparent)]
     NoService(Box<dyn std::error::Error + Send + Sync>),
+    /// The agent that holds the signing key cannot sign. It may be back at the next start, so this is no error of configuration.
+    #[error("the replica cannot sign: {0}. For a key or token that is lost, see docs/operate/hsm.md")]
+    Signer(String),
     /// The journal could not be opened.
     #[error(
         "the journal in {path} is not usable: {source}. If it is lost, run pbft member restore. Or move {path} away and start \
@@ -113,6 +116,16 @@ impl RunError {
     /// Whether the run ended only so that the next can start from a snapshot whose files are back.
     pub(crate) fn is_repaired(&self) -> bool {
         matches!(self, Self::Execution(ExecutionError::Disk(source)) if source.is_repaired())
+    }
+
+    /// Whether one of the replica's ports is occupied.
+    pub(crate) const fn is_port_in_use(&self) -> bool {
+        matches!(
+            self,
+            Self::Bind(BindError::AddressInUse { .. })
+                | Self::Http(HttpError::AddressInUse(_))
+                | Self::Home(HomeError::TcpPortInUse { .. })
+        )
     }
 
     /// The process's exit code for this error.

@@ -34,6 +34,7 @@ mod lifecycle;
 mod memory_bound;
 mod network;
 mod pipeline;
+mod ports;
 mod run;
 mod setup;
 mod shared;
@@ -43,7 +44,7 @@ mod threads;
 mod version;
 mod wiring;
 
-pub use check::{check, check_with};
+pub use check::{Prediction, check, check_with};
 pub use error::RunError;
 pub use lifecycle::{run, run_with, try_run_with};
 pub use pbft_network::NetworkConfig;

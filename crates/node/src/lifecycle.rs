@@ -1,22 +1,19 @@
 //! Runs a replica from its admission to its removal, through any rotations of its keys (R22).
 
-use crate::epoch::join::{Admission, Search, find_admission};
+use crate::epoch::admission::{Admitted, admit};
+use crate::epoch::join::Search;
 use crate::error::RunError;
 use crate::run::{Ended, Run, run_with_keys};
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::membership::was_admitted;
-use crate::setup::safe_range::make_safe;
 use crate::setup::signer::require_signer;
-use crate::setup::warnings::config_warnings;
-use crate::telemetry::http::HttpError;
+use crate::startup::prepare;
 use pbft_crypto::SecretKey;
-use pbft_message::Chain;
-use pbft_network::BindError;
 use pbft_process::NonBlockingLog;
 use pbft_protocol::Outbound;
 use pbft_protocol::service::Service;
-use pbft_storage::{Identity, LockError};
+use pbft_storage::LockError;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -86,20 +83,22 @@ async fn run_all_keys(
     stop: CancellationToken,
 ) -> Result<(), RunError> {
     let _log = NonBlockingLog::begin();
-    for warning in config_warnings(&home.config) {
+    for warning in prepare(&mut home)? {
         tracing::warn!(event = "doubtful_setting", "{warning}");
     }
-    make_safe(&mut home.config);
-    home.check_data()?;
-    let Some(admitted) = stop.run_until_cancelled(admit(home.finish_promotion()?)).await else { return Ok(()) };
-    let (home, mut chain, identity) = admitted?;
+    home = home.finish_promotion()?;
+    let Some(admitted) = stop.run_until_cancelled(admit(&home, Some(Search::Join))).await else { return Ok(()) };
+    let Admitted { next_keys, mut chain, identity } = admitted?;
+    if let Some(keys) = next_keys {
+        home = promote(&home, keys)?;
+    }
     let (mut home, mut restarted_at, mut damage, mut damaged_chunks) = (Arc::new(home), None, None, 0);
     loop {
         let rotated = || HomeError::Config {
             path: home.path.join("keys"),
             reason: "the keys have been rotated: start the replica again".to_owned(),
         };
-        require_signer(&home.signing_key);
+        require_signer(&home.signing_key).map_err(RunError::Signer)?;
         let service = new_service()?.ok_or_else(|| damage.take().unwrap_or_else(|| rotated().into()))?;
         let run = Run { home: home.clone(), chain: chain.clone(), identity, service, outbound: outbound.take(), damaged_chunks };
         match run_boxed(run, &stop).await {
@@ -138,31 +137,6 @@ fn run_boxed(run: Run, stop: &CancellationToken) -> Pin<Box<dyn Future<Output = 
     Box::pin(run_with_keys(run, stop))
 }
 
-/// Finds the keys to run with, a chain that admits them, and the identity of the data.
-async fn admit(home: Home) -> Result<(Home, Chain, Identity), RunError> {
-    let (chain, next_keys) = (home.chain_in_file()?, home.next_keys()?);
-    if home.is_founder() && next_keys.is_none() {
-        let identity = home.identity();
-        return Ok((home, chain, identity));
-    }
-    let (chain, owner) = home.read_membership(chain);
-    // The rotation may have taken effect while the replica was down. The others then refuse its old keys.
-    if let Some(keys) = next_keys
-        && let Admission::Admitted(chain) = find_admission(&home, chain.clone(), keys.each_ref(), Search::Probe).await?
-    {
-        let home = promote(&home, keys)?;
-        let identity = home.identity_in(&chain, owner);
-        return Ok((home, chain, identity));
-    }
-    match find_admission(&home, chain, [&home.signing_key, &home.transport_key], Search::Join).await? {
-        Admission::Admitted(chain) => {
-            let identity = home.identity_in(&chain, owner);
-            Ok((home, chain, identity))
-        }
-        Admission::Unknown(cause) => Err(home.not_a_member(cause).into()),
-    }
-}
-
 fn promote(home: &Home, keys: [SecretKey; 2]) -> Result<Home, HomeError> {
     let rest = if home.signing_key.is_external() { "; destroy the old signing key in its HSM" } else { " and erased the old ones" };
     let home = home.promote(keys)?;
@@ -171,10 +145,5 @@ fn promote(home: &Home, keys: [SecretKey; 2]) -> Result<Home, HomeError> {
 }
 
 const fn is_still_held(error: &RunError) -> bool {
-    matches!(
-        error,
-        RunError::Bind(BindError::AddressInUse { .. })
-            | RunError::Http(HttpError::AddressInUse(_))
-            | RunError::Home(HomeError::Lock(LockError::Locked { .. }))
-    )
+    error.is_port_in_use() || matches!(error, RunError::Home(HomeError::Lock(LockError::Locked { .. })))
 }

@@ -75,23 +75,24 @@ fn check(arguments: &HomeArguments) -> Outcome {
         print(&format!("started the program `{command}`, which runs the service {name:?} up to version {version}"))?;
     }
     let checked = pbft_node::check(&home, service, kv::genesis_warnings(&home.genesis));
-    let warnings = checked.map_err(|error| (error.to_string(), error.exit_code()))?;
-    print_warnings(&warnings);
-    let chain = home.chain().map_err(|error| (error.to_string(), error.exit_code()))?;
-    let (members, cluster) = (chain.head().amended(), chain.cluster_id());
-    print(&match chain.head().replica_with(home.signing_key.public()) {
+    let predicted = checked.map_err(|error| (error.to_string(), error.exit_code()))?;
+    print_warnings(&predicted.warnings);
+    let members = predicted.chain.head().amended();
+    let cluster = predicted.chain.cluster_id();
+    print(&match predicted.replica {
         Some(replica) => {
             format!("replica {replica} of {} (f = {}), cluster {cluster}", members.replica_count(), members.max_faulty())
         }
-        None if chain.head().has_listed(home.signing_key.public()) => {
-            format!("a former replica of cluster {cluster}: a change has removed its keys")
-        }
+        None if predicted.is_admitted => format!("a former replica of cluster {cluster}: a change has removed its keys"),
         None => format!("a new replica of cluster {cluster}: its first start fetches the change that admitted it"),
     })?;
-    if home.signing_key.is_external() {
+    if predicted.switches_keys {
+        print("a rotation of its keys has taken effect: a start switches to the new keys")?;
+    }
+    if predicted.has_external_key {
         print("ssh-agent holds the signing key, and signs quickly enough for a view change")?;
     }
-    let verdict = if warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
+    let verdict = if predicted.warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
     print(&format!("{} {verdict}", home.path.display()))?;
     Ok(ExitCode::Yes)
 }

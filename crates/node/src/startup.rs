@@ -2,9 +2,12 @@
 
 use crate::clock::Clock;
 use crate::error::RunError;
+use crate::ports::check_collisions;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::recovery;
+use crate::setup::safe_range::make_safe;
+use crate::setup::warnings::config_warnings;
 use pbft_message::{Authenticator, Chain, Signer};
 use pbft_protocol::agreement::Config;
 use pbft_protocol::service::Service;
@@ -23,6 +26,16 @@ impl From<RecoveryError> for Failure {
     fn from(error: RecoveryError) -> Self {
         Self::Data(error)
     }
+}
+
+/// The first step: replaces unsafe settings, and refuses a home without a journal or with ports that collide. Returns a warning for
+/// each doubtful setting.
+pub fn prepare(home: &mut Home) -> Result<Vec<String>, HomeError> {
+    let warnings = config_warnings(&home.config);
+    make_safe(&mut home.config);
+    home.check_data()?;
+    check_collisions(home)?;
+    Ok(warnings)
 }
 
 /// Creates the verification pool: one thread per CPU, named `pbft-verify-N`.

@@ -1,13 +1,14 @@
 //! `pbftd check` refuses each home that a start refuses, with the same message and exit code, and changes no home.
 
 use crate::stored_data::Stored;
-use pbft_crypto::Digest;
+use pbft_crypto::{Digest, SecretKey, write_secret_key};
 use pbft_message::{Checkpoint, ReplicaId, SequenceNumber, Signer, codec};
-use pbft_node::{Home, initialise_data};
+use pbft_node::{Home, NEXT_KEY_FILES, initialise_data};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{FileDisk, Journal, Snapshots};
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -61,6 +62,12 @@ fn replace_by_directory(file: PathBuf) {
     fs::create_dir(file).unwrap();
 }
 
+fn set_tcp(home: &Path, settings: &str) {
+    edit(home.join("config.toml"), |text| format!("{text}\n[tcp]\n{settings}\n"));
+}
+
+const ONE_PORT_TWICE: &str = "listen = '0.0.0.0:1'\nlisten_clients = '[::1]:1'";
+
 const FOUNDER: &str = "net/replica-1";
 const ROTATED: &str = "net/replica-2";
 const SUCCESSOR: &str = "../successor/net/replica-0";
@@ -68,7 +75,7 @@ const SUCCESSOR: &str = "../successor/net/replica-0";
 /// A valid home, a change that breaks it, and words of the resulting error.
 type Case = (&'static str, fn(&Path), &'static str);
 
-const CASES: [Case; 14] = [
+const CASES: [Case; 16] = [
     (SUCCESSOR, |home| fs::remove_file(home.join("initial-state")).unwrap(), "the file that pbft recover wrote"),
     (SUCCESSOR, |home| fs::write(home.join("initial-state"), "").unwrap(), "initial-state, offset 0"),
     (SUCCESSOR, |home| _ = fs::copy(home.join("../backup.snapshot"), home.join("initial-state")).unwrap(), "not the state"),
@@ -83,6 +90,8 @@ const CASES: [Case; 14] = [
     (FOUNDER, |home| fs::write(home.join("data/journal-00000099.log"), "text").unwrap(), "journal-00000099.log, offset 0"),
     (ROTATED, |home| fs::write(home.join("data/journal-00000099.log"), "text").unwrap(), "journal-00000099.log, offset 0"),
     (ROTATED, forge_snapshot, "Move it away"),
+    (ROTATED, |home| set_tcp(home, ONE_PORT_TWICE), "have the same TCP port"),
+    (ROTATED, |home| set_tcp(home, "listen = '127.0.0.1:1'\nlisten_clients = '127.0.0.1:1'"), "have the same TCP port"),
 ];
 
 #[test]
@@ -125,6 +134,78 @@ fn check_says_that_it_has_not_examined_the_data_of_a_running_replica() {
     let stored = Stored::unpack("89946c9", "later");
     let _lock = FileDisk::open(&stored.folder.join(FOUNDER).join("data")).unwrap();
     stored.assert_exit(&format!("pbftd check --home {FOUNDER}"), 0, "data was not examined, because the replica is running");
+}
+
+#[test]
+fn check_finds_ports_that_collide_while_the_replica_runs() {
+    let stored = Stored::unpack("89946c9", "later");
+    let home = stored.copy(ROTATED, "home");
+    let _lock = FileDisk::open(&home.join("data")).unwrap();
+    for command in ["check", "start"] {
+        let line = format!("pbftd {command} --home home --listen 0.0.0.0:1 --listen-clients 127.0.0.1:1");
+        stored.assert_exit(&line, 3, "listen and listen_clients must be different ports");
+    }
+    set_tcp(&home, ONE_PORT_TWICE);
+    stored.assert_exit("pbftd check --home home", 3, "tcp.listen and tcp.listen_clients have the same TCP port");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn check_tells_the_ports_of_the_running_replica_from_those_of_other_processes() {
+    let stored = Stored::unpack("89946c9", "later");
+    let home = stored.copy(ROTATED, "home");
+    let occupant = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = occupant.local_addr().unwrap();
+    set_tcp(&home, &format!("listen = '{address}'"));
+    let in_use = format!("TCP address {address} (tcp.listen) is already in use");
+    let warns = || {
+        let (code, output) = stored.run("pbftd check --home home");
+        assert_eq!(code, 0, "{output}");
+        output.contains(&in_use)
+    };
+    assert!(warns(), "the replica is stopped");
+    stored.assert_exit("pbftd start --home home", 6, &in_use);
+
+    let _lock = FileDisk::open(&home.join("data")).unwrap();
+    assert!(!warns(), "the process that holds the lock has the port");
+    let mut other = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
+    fs::write(home.join("data/LOCK"), other.id().to_string()).unwrap();
+    assert!(warns(), "the lock names a process without the port");
+    other.wait().unwrap();
+}
+
+#[test]
+fn check_predicts_that_a_start_completes_an_interrupted_rotation() {
+    let stored = Stored::unpack("89946c9", "later");
+    let home = stored.copy(ROTATED, "home");
+    // The journal has the change, but the key files are those from before it.
+    for (name, next) in ["signing.key", "transport.key"].into_iter().zip(NEXT_KEY_FILES) {
+        let present = home.join("keys").join(name);
+        fs::rename(&present, home.join("keys").join(next)).unwrap();
+        write_secret_key(&present, &SecretKey::generate().unwrap()).unwrap();
+    }
+    let assert_predicted = || {
+        let before = listing(&home);
+        let (code, output) = stored.run("pbftd check --home home");
+        assert!(code == 0 && output.contains("replica 2 of 4") && output.contains("a start switches to the new keys"), "{output}");
+        assert!(!output.contains("never votes") && !output.contains("will stop"), "{output}");
+        assert_eq!(listing(&home), before);
+    };
+    assert_predicted();
+    let lock = FileDisk::open(&home.join("data")).unwrap();
+    assert_predicted();
+    drop(lock);
+    fs::rename(home.join("keys/signing.next.key"), home.join("keys/signing.key")).unwrap();
+    assert_predicted();
+}
+
+#[test]
+fn check_only_warns_of_a_repeated_address_because_a_start_accepts_it() {
+    let stored = Stored::unpack("89946c9", "later");
+    let home = stored.copy(ROTATED, "home");
+    let replicas = Home::read_config(&home).unwrap().replicas;
+    edit(home.join("config.toml"), |text| text.replace(&replicas[0], &replicas[1]));
+    stored.assert_exit("pbftd check --home home", 0, "twice, so one of those replicas cannot be reached");
 }
 
 #[test]

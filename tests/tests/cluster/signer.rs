@@ -112,7 +112,7 @@ async fn the_check_refuses_a_signer_that_is_absent_or_too_slow_for_a_view_change
     // systemd restarts the replica after exit code 6, by when the agent may be back.
     for (command, socket, code, cause) in [
         ("check", agent.socket.as_str(), 3, "too slow for a view change"),
-        ("check", "", 3, "SSH_AUTH_SOCK"),
+        ("check", "", 6, "SSH_AUTH_SOCK"),
         ("start", "", 6, "SSH_AUTH_SOCK"),
     ] {
         let (found, message) = run(command, socket);

@@ -59,7 +59,7 @@ pub use fault::FrameError;
 pub use frame::{Assembler, coalesce};
 pub use inbound::{Channels, ConnectionId, Handshake, Inbound, LARGE_FRAMES};
 pub use lane::Lane;
-pub use listen::listen_tcp;
+pub use listen::{listen_tcp, try_tcp, try_udp};
 pub use route::{Proxy, ProxyError, Route, RouteConfig, Routes};
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
 pub use shared::Turn;

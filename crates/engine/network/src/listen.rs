@@ -14,6 +14,16 @@ pub fn listen_tcp(address: SocketAddr, backlog: u16) -> io::Result<TcpListener> 
     TcpListener::from_std(socket.into())
 }
 
+/// Fails if [`listen_tcp`] could not open the address now. It accepts no connection, and needs no runtime.
+pub fn try_tcp(address: SocketAddr) -> io::Result<()> {
+    bind_socket(address, Type::STREAM).map(drop)
+}
+
+/// Fails if an endpoint could not listen on the UDP address now.
+pub fn try_udp(address: SocketAddr) -> io::Result<()> {
+    bind_socket(address, Type::DGRAM).map(drop)
+}
+
 /// Binds a non-blocking socket, with the same meaning of wildcards.
 pub(crate) fn bind_socket(address: SocketAddr, kind: Type) -> io::Result<Socket> {
     if !address.ip().is_unspecified() {
@@ -55,5 +65,13 @@ mod tests {
             let hosts: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
             assert_eq!(hosts.map(|host| TcpStream::connect((host, port)).is_ok()), [true, has_ipv6], "{wildcard}");
         }
+    }
+
+    #[test]
+    fn trying_the_ipv6_wildcard_finds_a_port_that_only_ipv6_has_taken() {
+        let (Ok(tcp), Ok(udp)) = (std::net::TcpListener::bind("[::1]:0"), std::net::UdpSocket::bind("[::1]:0")) else { return };
+        let wildcard = |taken: io::Result<SocketAddr>| SocketAddr::from((Ipv6Addr::UNSPECIFIED, taken.unwrap().port()));
+        assert_eq!(try_tcp(wildcard(tcp.local_addr())).unwrap_err().kind(), ErrorKind::AddrInUse);
+        assert_eq!(try_udp(wildcard(udp.local_addr())).unwrap_err().kind(), ErrorKind::AddrInUse);
     }
 }

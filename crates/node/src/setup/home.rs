@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::{fs, io};
 
 /// A replica's validated home directory: `config.toml`, `genesis.toml`, `keys/signing.key`, `keys/transport.key` and `data/`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Home {
     /// The path of the directory.
     pub path: PathBuf,

@@ -6,6 +6,7 @@ use pbft_message::{GenesisError, ReplicaId};
 use pbft_process::{CodedError, ExitCode};
 use pbft_storage::{CreateError, LockError};
 use std::io;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 /// An error from loading or initialising a home.
@@ -82,6 +83,14 @@ pub enum HomeError {
     /// The data directory is in use or not accessible.
     #[error(transparent)]
     Lock(#[from] LockError),
+    /// Another process has a port of `[tcp]`.
+    #[error("TCP address {address} ({setting}) is already in use: stop what listens there, or set another port in config.toml")]
+    TcpPortInUse {
+        /// The setting that names the port.
+        setting: &'static str,
+        /// The requested address.
+        address: SocketAddr,
+    },
     /// The journal already exists or cannot be written.
     #[error(transparent)]
     CreateJournal(#[from] CreateError),
@@ -103,7 +112,7 @@ impl HomeError {
     /// The process's exit code for this error.
     pub const fn exit_code(&self) -> ExitCode {
         match self {
-            Self::CreateData { .. } | Self::Lock(_) | Self::CreateJournal(_) => ExitCode::Io,
+            Self::CreateData { .. } | Self::Lock(_) | Self::TcpPortInUse { .. } | Self::CreateJournal(_) => ExitCode::Io,
             _ => ExitCode::Configuration,
         }
     }

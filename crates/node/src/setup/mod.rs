@@ -2,6 +2,7 @@
 
 pub mod arguments;
 pub mod config;
+pub mod held_ports;
 pub mod home;
 pub mod home_error;
 pub mod keys;

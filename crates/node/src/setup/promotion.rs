@@ -7,6 +7,7 @@ use crate::setup::pairing::end_pairing;
 use crate::setup::signer::read_signing_key;
 use pbft_crypto::{SecretKey, read_secret_key};
 use pbft_files::sync_directory;
+use rustix::fs::{Access, access};
 use std::fs;
 use std::io::ErrorKind;
 
@@ -20,8 +21,20 @@ impl Home {
         Ok(Some([admit_key(read_signing_key(&signing)?, &signing, &self.genesis)?, read_key(&transport, &self.genesis)?]))
     }
 
+    /// The same home with another signing key and transport key. Its files stay as they are.
+    pub(crate) fn with_keys(&self, [signing_key, transport_key]: [SecretKey; 2]) -> Self {
+        Self { signing_key, transport_key, ..self.clone() }
+    }
+
+    /// Fails if this user could not switch the key files.
+    pub(crate) fn check_promotion(&self) -> Result<(), HomeError> {
+        let folder = self.path.join("keys");
+        let writable = access(&folder, Access::WRITE_OK);
+        writable.map_err(|error| HomeError::CreateData { path: folder.join(KEY_FILES[0]), source: error.into() })
+    }
+
     /// Overwrites the key files with the next ones. The old signing key is thereby erased, unless it is external.
-    pub(crate) fn promote(&self, [signing_key, transport_key]: [SecretKey; 2]) -> Result<Self, HomeError> {
+    pub(crate) fn promote(&self, keys: [SecretKey; 2]) -> Result<Self, HomeError> {
         end_pairing(&self.path)?;
         let folder = self.path.join("keys");
         for (next, current) in NEXT_KEY_FILES.into_iter().zip(KEY_FILES) {
@@ -32,13 +45,18 @@ impl Home {
                 _ => {}
             }
         }
-        Ok(Self { path: self.path.clone(), config: self.config.clone(), genesis: self.genesis.clone(), signing_key, transport_key })
+        Ok(self.with_keys(keys))
+    }
+
+    /// Whether a crash has interrupted a promotion between its two files.
+    pub(crate) fn is_half_promoted(&self) -> bool {
+        let next = self.path.join("keys").join(NEXT_KEY_FILES[1]);
+        read_secret_key(&next).is_ok_and(|key| key.public() == self.transport_key.public())
     }
 
     /// Completes a promotion that a crash interrupted.
     pub(crate) fn finish_promotion(self) -> Result<Self, HomeError> {
-        let next = self.path.join("keys").join(NEXT_KEY_FILES[1]);
-        if !read_secret_key(&next).is_ok_and(|key| key.public() == self.transport_key.public()) {
+        if !self.is_half_promoted() {
             return Ok(self);
         }
         self.promote([self.signing_key.clone(), self.transport_key.clone()])

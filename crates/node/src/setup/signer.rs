@@ -1,6 +1,5 @@
 //! A signing key that an SSH agent holds, usually in an HSM. The key file then has only the public half.
 
-use crate::setup::home_error::HomeError;
 use pbft_crypto::agent::{Agent, parse_public_key};
 use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
 use pbft_files::{Limit, decode_text, read_bytes};
@@ -33,18 +32,21 @@ pub fn read_signing_key(path: &Path) -> Result<SecretKey, KeyFileError> {
 /// Ends the process like a crash, from which the journal recovers. The core cannot continue without the signature that it asked for.
 fn stop(key: PublicKey, problem: &str) -> ! {
     let log = NonBlockingLog::begin();
-    tracing::error!(event = "signer_failed", signing_key = %key, "the replica stops because its signer failed: {}", escape(problem));
+    log_failure(key, problem);
     drop(log);
     std::process::exit(ExitCode::Io as i32)
 }
 
-/// Stops the process unless an external key can sign. The agent may be back at the next start, so this is no error of configuration.
-pub(crate) fn require_signer(key: &SecretKey) {
-    if key.is_external()
-        && let Err(problem) = try_signer(key.public())
-    {
-        stop(key.public(), &problem);
+fn log_failure(key: PublicKey, problem: &str) {
+    tracing::error!(event = "signer_failed", signing_key = %key, "the replica stops because its signer failed: {}", escape(problem));
+}
+
+/// Fails if the key is external and cannot sign.
+pub(crate) fn require_signer(key: &SecretKey) -> Result<(), String> {
+    if !key.is_external() {
+        return Ok(());
     }
+    try_signer(key.public()).inspect_err(|problem| log_failure(key.public(), problem))
 }
 
 /// Checks that the agent holds a key, and that it signs as RFC 8032 says.
@@ -64,19 +66,19 @@ pub(crate) fn try_signer_within(key: PublicKey, timeout: Duration) -> Result<(),
 }
 
 /// Refuses a signer that cannot sign the `log_window` headers of a new view in half of the `timeout`.
-pub(crate) fn check_signer(key: &SecretKey, path: &Path, log_window: u64, timeout: Duration) -> Result<(), HomeError> {
+pub(crate) fn check_signer(key: &SecretKey, log_window: u64, timeout: Duration) -> Result<(), String> {
     if !key.is_external() {
         return Ok(());
     }
-    let median = try_signer(key.public()).and_then(|()| median_time(key.public())).map_err(|problem| unusable(path, &problem))?;
+    try_signer(key.public())?;
+    let median = median_time(key.public())?;
     let needed = median.saturating_mul(u32::try_from(log_window).unwrap_or(u32::MAX));
     if needed.saturating_mul(2) > timeout {
-        let problem = format!(
+        return Err(format!(
             "the signer is too slow for a view change: one signature takes {median:.1?}, so the {log_window} of a new primary take \
              {needed:.1?}, which is more than half of the timeout of {timeout:?}. Use a faster signer, or raise timing.base_timeout \
              at every replica"
-        );
-        return Err(unusable(path, &problem).into());
+        ));
     }
     Ok(())
 }

@@ -2,18 +2,17 @@
 
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
-use crate::setup::transport::checked_address;
 use pbft_files::process::{max_open_files, raise_max_open_files};
 use pbft_network::{Class, Endpoint, MAX_TCP_HANDSHAKES};
 use std::io::{self, ErrorKind};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 
 /// The file descriptors that stay free for the journal, the chunk files and the other replicas.
 const RESERVED_FILES: usize = 1024;
 
-struct Port {
-    setting: &'static str,
-    address: SocketAddr,
+pub struct Port {
+    pub setting: &'static str,
+    pub address: SocketAddr,
     /// The only class of peers that it accepts.
     only: Option<Class>,
 }
@@ -21,47 +20,22 @@ struct Port {
 /// `has_client_port` says whether clients have a UDP port of their own.
 pub fn listen(home: &Home, endpoint: &Endpoint, has_client_port: bool) -> Result<(), HomeError> {
     for port in ports(home, has_client_port)? {
-        endpoint.listen_tcp(port.address, port.only).map_err(|error| refusal(home, port.describe(&error)))?;
+        endpoint.listen_tcp(port.address, port.only).map_err(|error| port.failure(home, &error))?;
     }
     Ok(())
 }
 
-/// Opens and closes each port. One that is in use gives only a warning, because it may be free by the time of the start.
-pub fn check(home: &Home) -> Result<Vec<String>, HomeError> {
-    let mut warnings = Vec::new();
-    for port in ports(home, false)? {
-        match TcpListener::bind(checked_address(port.address)) {
-            Ok(_) => {}
-            Err(error) if error.kind() == ErrorKind::AddrInUse => warnings.push(port.describe(&error)),
-            Err(error) => return Err(refusal(home, port.describe(&error))),
-        }
-    }
-    Ok(warnings)
-}
-
 /// The ports to open, if the settings allow it.
-fn ports(home: &Home, has_client_port: bool) -> Result<Vec<Port>, HomeError> {
+pub fn ports(home: &Home, has_client_port: bool) -> Result<Vec<Port>, HomeError> {
     let tcp = home.tcp()?;
     let only = (has_client_port || tcp.listen_clients.is_some()).then_some(Class::Replica);
     let main = tcp.listen.map(|address| Port { setting: "tcp.listen", address, only });
     let for_clients = tcp.listen_clients.map(|address| Port { setting: "tcp.listen_clients", address, only: Some(Class::Client) });
     let ports: Vec<Port> = main.into_iter().chain(for_clients).collect();
-    let http = home.config.http_address();
-    if let Some(Port { setting, .. }) = ports.iter().find(|port| overlap(port.address, http)) {
-        let reason = format!(
-            "{setting} and the monitoring address {http} have the same TCP port: set http to another, such as \"127.0.0.1:7180\""
-        );
-        return Err(refusal(home, reason));
-    }
     if !ports.is_empty() {
         reserve_files(home, ports.len())?;
     }
     Ok(ports)
-}
-
-fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
-    let shares_host = one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified();
-    shares_host && one.port() == other.port() && one.port() != 0
 }
 
 /// Each TCP connection takes a file descriptor, and a replica that cannot open its journal stops.
@@ -85,12 +59,13 @@ fn refusal(home: &Home, reason: String) -> HomeError {
 }
 
 impl Port {
-    fn describe(&self, error: &io::Error) -> String {
+    /// The error of a replica that cannot open this port.
+    pub fn failure(&self, home: &Home, error: &io::Error) -> HomeError {
         let advice = match error.kind() {
-            ErrorKind::AddrInUse => "stop what listens there, or set another port",
+            ErrorKind::AddrInUse => return HomeError::TcpPortInUse { setting: self.setting, address: self.address },
             ErrorKind::PermissionDenied => "a port below 1024 needs CAP_NET_BIND_SERVICE; or forward it to a higher one",
             _ => "it needs an address of this machine",
         };
-        format!("cannot listen on TCP address {} ({}): {error}; {advice}", self.address, self.setting)
+        refusal(home, format!("cannot listen on TCP address {} ({}): {error}; {advice}", self.address, self.setting))
     }
 }

@@ -3,15 +3,9 @@
 use crate::setup::home::Home;
 use pbft_message::{Configuration, alpn};
 use pbft_network::Settings;
-use std::net::{Ipv4Addr, SocketAddr};
 
 /// Room for all the pages that a distant client fetches at once (R34).
 const MIN_CLIENT_QUEUE_BYTES: usize = 32 << 20;
-
-/// The address to try when a port is checked. A start does not need IPv6 for a wildcard, so neither does the check.
-pub fn checked_address(address: SocketAddr) -> SocketAddr {
-    if address.ip().is_unspecified() { (Ipv4Addr::UNSPECIFIED, address.port()).into() } else { address }
-}
 
 /// The settings for the epoch of `configuration`.
 pub fn settings(home: &Home, configuration: &Configuration) -> Settings {

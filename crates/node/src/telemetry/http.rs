@@ -51,12 +51,18 @@ pub enum HttpError {
     },
 }
 
+impl HttpError {
+    pub(crate) fn new(address: SocketAddr, source: io::Error) -> Self {
+        match source.kind() {
+            io::ErrorKind::AddrInUse => Self::AddressInUse(address),
+            _ => Self::Socket { address, source },
+        }
+    }
+}
+
 /// Binds the address. Must be called within a tokio runtime.
 pub fn listen(address: SocketAddr) -> Result<TcpListener, HttpError> {
-    listen_tcp(address, BACKLOG).map_err(|source| match source.kind() {
-        io::ErrorKind::AddrInUse => HttpError::AddressInUse(address),
-        _ => HttpError::Socket { address, source },
-    })
+    listen_tcp(address, BACKLOG).map_err(|source| HttpError::new(address, source))
 }
 
 /// Serves requests forever. All endpoints are read-only, and connections are limited in number, rate, duration and request size.
