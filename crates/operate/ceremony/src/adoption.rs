@@ -6,11 +6,12 @@ use crate::cluster_file::{ClusterFile, ClusterFileError};
 use crate::codes::CONFIGURATION;
 use crate::document::{InvalidFile, read_config};
 use crate::draft_text::finalised;
+use crate::inherited_routes::InheritedRoutes;
 use crate::names::Names;
 use crate::settings::{apply_changes, settings};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::paths::{PathError, copy_file, rename, write_file};
-use pbft_files::{Kind, ReadError, ServiceConfig};
+use pbft_files::{Kind, ReadError, ServiceConfig, parent_directory};
 use pbft_message::{Chain, ChainError, Genesis};
 use pbft_process::{CodedError, ExitCode};
 use pbft_replica::INITIAL_STATE_FILE;
@@ -129,6 +130,7 @@ pub fn owner_warnings(file: &ClusterFile, adoptions: &[Adoption<'_>]) -> Vec<Str
     warnings.extend(adoptions.iter().flat_map(Adoption::moves).collect::<BTreeSet<_>>());
     warnings.extend(adoptions.iter().flat_map(Adoption::renames).collect::<BTreeSet<_>>());
     warnings.extend(adoptions.iter().filter_map(Adoption::missing_command));
+    warnings.extend(adoptions.iter().filter_map(|adoption| adoption.routes.as_ref()).map(InheritedRoutes::warning));
     warnings
 }
 
@@ -158,6 +160,8 @@ pub struct Adoption<'a> {
     initial_state: Option<PathBuf>,
     /// The `[service]` table to write, which only the home's owner may choose.
     service: Option<ServiceConfig>,
+    /// The routes for a replica that has no settings yet.
+    routes: Option<InheritedRoutes>,
 }
 
 /// The cluster that a home belongs to before the adoption.
@@ -210,7 +214,8 @@ impl<'a> Adoption<'a> {
         if let (Some(earlier), Origin::Same(chain)) = (&earlier, &origin) {
             check_names(earlier, file, chain)?;
         }
-        Ok(Self { home, file, key, is_replica, origin, config, earlier, initial_state, service: None })
+        let routes = if is_replica && config.is_empty() { inherited_routes(home) } else { None };
+        Ok(Self { home, file, key, is_replica, origin, config, earlier, initial_state, service: None, routes })
     }
 
     /// Makes a replica's home start this program. Other homes ignore it.
@@ -291,6 +296,9 @@ impl<'a> Adoption<'a> {
         if let Some(before) = before {
             apply_changes(&mut config, &before, settings_of(self.file));
         }
+        if let Some(routes) = &self.routes {
+            config.extend(routes.settings.clone());
+        }
         if let Some(service) = &self.service {
             config.insert("service".to_owned(), Value::try_from(service)?);
         }
@@ -308,6 +316,15 @@ impl<'a> Adoption<'a> {
         let mut files = directories.map(|directory| self.home.join(directory).join(Chain::FILE)).filter(|path| path.exists());
         Ok(files.try_for_each(|path| rename(&path, &path.with_file_name(format!("{}-{id}", Chain::FILE))))?)
     }
+}
+
+/// The routes of the replica that `home` replaces. If its home is lost, the organisation's other homes are the best guess.
+fn inherited_routes(home: &Path) -> Option<InheritedRoutes> {
+    if let Some(earlier) = InheritedRoutes::of_earlier_home(home) {
+        return earlier.unless_empty();
+    }
+    let others = [Role::Operator, Role::Client].map(|role| parent_directory(home).join(role.to_string()));
+    others.iter().find_map(|other| InheritedRoutes::of_client(other))
 }
 
 /// Checks that every present or former member keeps its name. A liar could otherwise drop its name from the evidence against it.

@@ -24,6 +24,7 @@ pub mod draft;
 mod draft_text;
 mod genesis_checks;
 pub mod home;
+mod inherited_routes;
 pub mod join;
 pub mod keyring;
 pub mod keys;
@@ -42,4 +43,5 @@ pub use card::{Card, CardError, MAX_NAME_BYTES, NameError, PublicKeys, Role, par
 pub use cluster_file::{Addresses, ClusterFile, ClusterFileError};
 pub use document::{FormatError, InvalidFile};
 pub use genesis_checks::ImpossibleAccounts;
+pub use inherited_routes::InheritedRoutes;
 pub use names::{Names, with_name};

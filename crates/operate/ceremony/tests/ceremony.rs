@@ -75,6 +75,36 @@ fn four_cards_become_complete_homes() {
 }
 
 #[test]
+fn a_new_replica_inherits_the_routes_of_its_earlier_home_or_else_of_its_operator() {
+    const TCP: &str = "[tcp]\nlisten = \"0.0.0.0:7443\"\n";
+    let route = |port: u16| format!("[[routes]]\nmember = \"*\"\nto = \"tcp://*:{port}\"\n");
+    let folder = tempfile::tempdir().unwrap();
+    let lost = found(folder.path());
+    // Alpha's replica has routes, beta's needs none, and gamma loses its home.
+    for (name, own_settings) in [("alpha", route(7443) + TCP), ("beta", String::new()), ("gamma", String::new())] {
+        for (role, added) in [("replica", own_settings), ("operator", route(443))] {
+            let home = folder.path().join(name).join(role);
+            adopt(&home, &lost).unwrap();
+            let path = home.join("config.toml");
+            fs::write(&path, fs::read_to_string(&path).unwrap() + &added).unwrap();
+        }
+    }
+    fs::remove_dir_all(folder.path().join("gamma/replica")).unwrap();
+    for name in NAMES {
+        Organisation { new_replica: true, ..organisation(folder.path(), name) }.make_card(&KeyFiles, |_| {}).unwrap();
+    }
+
+    let next = found(folder.path());
+    for (name, expected) in [("alpha", route(7443) + TCP), ("beta", String::new()), ("gamma", route(443))] {
+        let home = folder.path().join(name).join("replica");
+        adopt(&home, &next).unwrap();
+        let mut settings: toml::Table = fs::read_to_string(home.join("config.toml")).unwrap().parse().unwrap();
+        settings.retain(|name, _| matches!(name, "routes" | "tcp"));
+        assert_eq!(settings, expected.parse::<toml::Table>().unwrap(), "{name}");
+    }
+}
+
+#[test]
 fn each_step_names_the_cause_of_a_refusal() {
     let folder = tempfile::tempdir().unwrap();
     let nowhere = Organisation { address: None, ..organisation(folder.path(), "alpha") };

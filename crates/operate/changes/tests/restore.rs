@@ -48,7 +48,16 @@ fn r16_only_the_replicas_own_home_is_replaced_and_only_once() {
     let notices = RefCell::new(Vec::new());
     let notify = |notice| notices.borrow_mut().push(notice);
     let restore = |replica, old_cluster| {
-        let home = NewHome { path: &path, old_cluster, file: &file, replica, address: None, keyring: &KeyFiles, notify: &notify };
+        let home = NewHome {
+            path: &path,
+            operator_home: folder.path(),
+            old_cluster,
+            file: &file,
+            replica,
+            address: None,
+            keyring: &KeyFiles,
+            notify: &notify,
+        };
         home.prepare(NextSigningKey::File).map_err(Box::new)
     };
     assert!(matches!(*restore(ReplicaId(replica.0 ^ 1), None).unwrap_err(), RestoreError::NotItsHome(..)));
@@ -59,4 +68,32 @@ fn r16_only_the_replicas_own_home_is_replaced_and_only_once() {
     assert_eq!(keys.signing_key, key());
     assert_eq!(restore(replica, None).unwrap(), intent);
     assert!(matches!(notices.take().as_slice(), [Notice::HomeSetAside(old)] if *old == path.with_extension("old-1")));
+}
+
+#[test]
+fn r16_a_home_that_is_lost_with_its_settings_gets_the_routes_of_its_operator() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = found(folder.path());
+    let [path, operator_home] = ["alpha/replica", "alpha/operator"].map(|home| folder.path().join(home));
+    let replica = file.chain.head().replica_with(KeyFiles.key(&path).unwrap().public).unwrap();
+    let routes = "[[routes]]\nmember = \"*\"\nto = \"tcp://*:443\"\n";
+    std::fs::write(operator_home.join("config.toml"), format!("state_directory = \"state\"\n{routes}")).unwrap();
+    std::fs::remove_dir_all(&path).unwrap();
+
+    let notices = RefCell::new(Vec::new());
+    let notify = |notice| notices.borrow_mut().push(notice);
+    let home = NewHome {
+        path: &path,
+        operator_home: &operator_home,
+        old_cluster: None,
+        file: &file,
+        replica,
+        address: None,
+        keyring: &KeyFiles,
+        notify: &notify,
+    };
+    home.prepare(NextSigningKey::File).unwrap();
+    let config = std::fs::read_to_string(path.join("config.toml")).unwrap();
+    assert!(config.contains(routes) && !config.contains("state_directory"), "{config}");
+    assert!(matches!(notices.take().as_slice(), [Notice::RoutesInherited(routes)] if routes.source == operator_home));
 }

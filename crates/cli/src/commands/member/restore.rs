@@ -106,7 +106,9 @@ impl Restore {
         }
         let address = self.place.address(chain.head(), &file.addresses.for_replicas, Some(replica))?;
         let old_cluster = known_chain(None, Some(home)).ok().map(|its| its.cluster_id());
-        let new_home = NewHome { path: home, old_cluster, file, replica, address, keyring: &AnyKeys, notify: &print_notice };
+        let operator_home = &self.options.client.home;
+        let new_home =
+            NewHome { path: home, operator_home, old_cluster, file, replica, address, keyring: &AnyKeys, notify: &print_notice };
         Ok(new_home.prepare(self.signing_key.choice())?)
     }
 }
@@ -115,6 +117,7 @@ fn print_notice(notice: Notice) {
     match notice {
         Notice::SettingsLost(error) => print_warning(&format!("the new home cannot take over the old settings: {error}")),
         Notice::Settings(notice) => join::print_notice(notice),
+        Notice::RoutesInherited(routes) => print_warning(&routes.warning()),
         Notice::HomeSetAside(old) => print_set_aside(&old),
         Notice::ContentsSetAside { folder, old } => {
             print_stderr(&format!("The old contents of {} are now in {}.", escape_path(&folder), escape_path(&old)));

@@ -14,7 +14,7 @@ use pbft_ceremony::keys::{KeyError, create_journal_for, random_key, set_replica_
 use pbft_ceremony::rotation::NextSigningKey;
 use pbft_ceremony::settings::{listen_settings, settings};
 use pbft_ceremony::volume::is_unused_journal;
-use pbft_ceremony::{ClusterFile, InvalidFile};
+use pbft_ceremony::{ClusterFile, InheritedRoutes, InvalidFile};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_files::paths::{PathError, make_folder, rename, temporary_directory};
 use pbft_files::{Limit, parent_directory, read_toml};
@@ -44,6 +44,8 @@ const CONTENTS: [&str; 10] = [
 pub struct NewHome<'a> {
     /// Its directory, which may hold the remains of the old home.
     pub path: &'a Path,
+    /// The home from which the cluster is asked. Its routes are known to work, and replace those that are lost.
+    pub operator_home: &'a Path,
     /// The cluster that those remains belong to, or `None` if they do not tell. The home of another cluster is never replaced.
     pub old_cluster: Option<Digest>,
     /// The cluster file, with the newest hand-offs.
@@ -146,6 +148,10 @@ impl NewHome<'_> {
         let mut config = old_settings.unwrap_or_else(|| {
             let mut config = settings(file, Some(old.signing_key));
             config.extend(file.addresses_of(old.signing_key).map(listen_settings).unwrap_or_default());
+            if let Some(routes) = self.inherited_routes() {
+                config.extend(routes.settings.clone());
+                (self.notify)(Notice::RoutesInherited(routes));
+            }
             config
         });
         if let Some(Address::Announced { replicas, clients }) = &self.address {
@@ -158,6 +164,12 @@ impl NewHome<'_> {
             chain: file.chain.clone(),
             cluster_file: Some(file.text()?),
         })
+    }
+
+    /// An earlier home may date from before the site needed routes.
+    fn inherited_routes(&self) -> Option<InheritedRoutes> {
+        let earlier = InheritedRoutes::of_earlier_home(self.path).and_then(InheritedRoutes::unless_empty);
+        earlier.or_else(|| InheritedRoutes::of_client(self.operator_home))
     }
 
     /// Refuses to rename anything but the remains of this replica's home.

@@ -1,6 +1,6 @@
 //! The facts that the owner of a restored home should learn, also if a later step fails.
 
-use pbft_ceremony::{InvalidFile, join};
+use pbft_ceremony::{InheritedRoutes, InvalidFile, join};
 use pbft_files::ReadError;
 use std::path::PathBuf;
 
@@ -11,6 +11,8 @@ pub enum Notice {
     SettingsLost(InvalidFile<ReadError>),
     /// The new settings need their owner's attention.
     Settings(join::Notice),
+    /// The old settings are lost, so the new home has the routes of another.
+    RoutesInherited(InheritedRoutes),
     /// The old home has been renamed to this path.
     HomeSetAside(PathBuf),
     /// The old contents of a directory that stays in place have been moved.
