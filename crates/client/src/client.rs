@@ -18,6 +18,7 @@ use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, 
 use crate::handshake::ClientHandshake;
 use crate::members::Members;
 use crate::query_wait::QueryWait;
+use crate::reach::Reach;
 use crate::{Accepted, ClientConfig, ClientError, Executed, ExternalSigner};
 use fetcher::Fetcher;
 use pbft_message::{
@@ -63,7 +64,7 @@ pub struct Client {
     timeout: Duration,
     endpoint: Endpoint,
     commands: mpsc::Sender<Command>,
-    connected: watch::Receiver<BTreeSet<ReplicaId>>,
+    reach: watch::Receiver<Reach>,
     last_query: Arc<AtomicU64>,
     clock: Arc<Clock>,
     /// The end of the last query for the timestamp floor. Locked during a query, so that requests refused together share one.
@@ -111,10 +112,10 @@ impl Client {
         let mut members = Members::new(config, routes.clone(), directory, file);
         members.update(&chain, &endpoint)?;
         let (commands, commands_receiver) = mpsc::channel(COMMAND_CAPACITY);
-        let (connected_sender, connected) = watch::channel(BTreeSet::new());
+        let (reach_sender, reach) = watch::channel(Reach::default());
         let (chain_sender, chain) = watch::channel(chain);
         let (id, clock) = (session.client(), Arc::new(clock));
-        let driver = Driver::new(session, signer, clock.clone(), endpoint.clone(), members, connected_sender, chain_sender);
+        let driver = Driver::new(session, signer, clock.clone(), endpoint.clone(), members, reach_sender, chain_sender);
         tokio::spawn(driver.run(commands_receiver, inbound));
         let (last_query, floor_queried) = (Arc::default(), Arc::default());
         let fetcher = Arc::new(Fetcher::new(id, chain.borrow().head().amended()));
@@ -124,7 +125,7 @@ impl Client {
             timeout,
             endpoint,
             commands,
-            connected,
+            reach,
             last_query,
             clock,
             floor_queried,
@@ -154,7 +155,13 @@ impl Client {
 
     /// The replicas that are currently connected.
     pub fn connected(&self) -> BTreeSet<ReplicaId> {
-        self.connected.borrow().clone()
+        self.reach.borrow().connected.clone()
+    }
+
+    /// Whether a quorum of replicas is reached now, as [`wait_for_quorum`](Self::wait_for_quorum) requires.
+    pub fn has_quorum(&self) -> bool {
+        let reached = self.reach.borrow().count();
+        reached >= self.members().quorum()
     }
 
     /// The median round trip to the replicas, or zero if they are at the client's site.
@@ -216,9 +223,11 @@ impl Client {
 
     /// Waits until a quorum of replicas is connected. Fails with [`ClientError::NoQuorum`] after `time`, or earlier if a
     /// quorum refuses this client.
+    ///
+    /// Once f + 1 replicas are connected, those that answer only through them count too, such as a member that only dials out.
     pub async fn wait_for_quorum(&self, time: Duration) -> Result<(), ClientError> {
-        let mut connected = self.connected.clone();
-        let is_up = async { connected.wait_for(|connected| connected.len() >= self.members().quorum()).await.is_ok() };
+        let mut reach = self.reach.clone();
+        let is_up = async { reach.wait_for(|reach| reach.count() >= self.members().quorum()).await.is_ok() };
         match self.wait(time, is_up).await {
             Some(true) => Ok(()),
             Some(false) => Err(ClientError::Closed),
@@ -426,7 +435,7 @@ impl Client {
 
     /// Completes if a quorum refuses this client and no replica has ever accepted it. The rest are too few to give a result.
     async fn refused_by_quorum(&self) {
-        let was_accepted = || self.connected.borrow().has_changed();
+        let was_accepted = || self.reach.borrow().has_changed();
         while !was_accepted() {
             sleep(REFUSAL_GRACE).await;
             if self.is_locked_out() && !was_accepted() {
@@ -466,14 +475,14 @@ impl Client {
     ) -> BTreeMap<ReplicaId, T> {
         let began = Instant::now();
         let mut answers = self.query_all(make_query).await;
-        let (mut collected, mut arrivals, mut connected) = (BTreeMap::new(), Vec::new(), self.connected.clone());
+        let (mut collected, mut arrivals, mut reach) = (BTreeMap::new(), Vec::new(), self.reach.clone());
         loop {
-            let is_answer_pending = connected.borrow_and_update().iter().any(|replica| !collected.contains_key(replica));
+            let is_answer_pending = reach.borrow_and_update().replicas().any(|replica| !collected.contains_key(replica));
             let deadline = began.checked_add(wait.limit(&arrivals, is_answer_pending));
             let answer = tokio::select! {
                 biased;
                 answer = answers.next_repeating(deadline) => answer,
-                Ok(()) = connected.changed() => continue,
+                Ok(()) = reach.changed() => continue,
             };
             let Some((replica, message)) = answer else { return collected };
             arrivals.push(began.elapsed());
@@ -481,16 +490,12 @@ impl Client {
         }
     }
 
-    fn has_quorum(&self) -> bool {
-        self.connected.borrow().len() >= self.members().quorum()
-    }
-
     fn no_quorum(&self, timestamp: Option<Timestamp>) -> ClientError {
         let refused = self.dial_problems().into_values().filter(|problem| is_refusal(*problem)).count();
-        let connected = self.connected.borrow();
+        let reach = self.reach.borrow();
         // The value first changes when a connection comes up. Requests cancelled before that are never sent (`Driver::on_up`).
-        let timestamp = timestamp.filter(|_| connected.has_changed());
-        ClientError::NoQuorum { timestamp, connected: connected.len(), quorum: self.members().quorum(), refused }
+        let timestamp = timestamp.filter(|_| reach.has_changed());
+        ClientError::NoQuorum { timestamp, connected: reach.connected.len(), quorum: self.members().quorum(), refused }
     }
 }
 

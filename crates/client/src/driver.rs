@@ -5,6 +5,7 @@ mod epochs;
 mod pace;
 mod pacing;
 mod receipts;
+mod relays;
 mod reservations;
 
 pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Submission};
@@ -13,14 +14,16 @@ use crate::clock::Clock;
 use crate::coalesce::{Caller, ResultSender, send_results};
 use crate::distance::distance;
 use crate::members::Members;
+use crate::reach::Reach;
 use crate::reads::Reads;
 use crate::{Accepted, ClientError, ExternalSigner};
 use commands::Queued;
 use pace::Pace;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, ReplicaId, ReplicaMessage, Timestamp, codec};
+use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, RELAY_WIRE, ReplicaId, ReplicaMessage, Timestamp, codec};
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
+use relays::Relays;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
 use std::sync::Arc;
@@ -57,6 +60,8 @@ struct Connection {
     epoch: Epoch,
     /// The time that the replica claims to need for a sync.
     sync_time: Duration,
+    /// Whether its wire version has relayed queries. An older replica would close the connection.
+    can_relay: bool,
 }
 
 pub(crate) struct Driver {
@@ -70,7 +75,8 @@ pub(crate) struct Driver {
     chain: watch::Sender<Chain>,
     /// The connections that are up.
     connections: BTreeMap<PublicKey, Connection>,
-    connected: watch::Sender<BTreeSet<ReplicaId>>,
+    reach: watch::Sender<Reach>,
+    relays: Relays,
     /// Requests and reservations waiting for the session's in-flight limit. Each belongs to a caller's future.
     queued: VecDeque<Queued>,
     coalescer: Coalescer<Caller>,
@@ -94,7 +100,7 @@ impl Driver {
         clock: Arc<Clock>,
         endpoint: Endpoint,
         members: Members,
-        connected: watch::Sender<BTreeSet<ReplicaId>>,
+        reach: watch::Sender<Reach>,
         chain: watch::Sender<Chain>,
     ) -> Self {
         Self {
@@ -106,7 +112,8 @@ impl Driver {
             members,
             chain,
             connections: BTreeMap::new(),
-            connected,
+            reach,
+            relays: Relays::default(),
             queued: VecDeque::new(),
             coalescer: Coalescer::default(),
             pace: Pace::default(),
@@ -131,7 +138,9 @@ impl Driver {
             if self.report_completed() {
                 continue; // queued requests may fit now
             }
-            let due = self.session.poll_timeout().into_iter().chain(self.reads.poll_timeout()).chain(self.pace.deadline(now)).min();
+            let deadlines =
+                [self.session.poll_timeout(), self.reads.poll_timeout(), self.pace.deadline(now), self.probe_deadline()];
+            let due = deadlines.into_iter().flatten().min();
             let timer = due.and_then(|due| self.started.checked_add(due));
             tokio::select! {
                 count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
@@ -154,7 +163,7 @@ impl Driver {
                 break Some(closed);
             }
         };
-        self.connected.send_if_modified(|connected| !std::mem::take(connected).is_empty());
+        self.reach.send_if_modified(|reach| std::mem::take(reach).count() > 0);
         let endpoint = self.endpoint.clone();
         drop((self, commands, inbound)); // fail pending calls now, not after the shutdown
         endpoint.shutdown().await;
@@ -327,7 +336,7 @@ impl Driver {
     }
 
     /// Sends a message if the replica is connected; otherwise it is resent on connection or by the session's next retry.
-    /// Nothing is sent before `connected` has published the connection.
+    /// Nothing is sent before `reach` has published the connection.
     fn send(&self, replica: ReplicaId, message: &ClientMessage) {
         if let Some(peer) = self.members.key_of(replica) {
             self.send_to_key(peer, message);
@@ -373,6 +382,7 @@ impl Driver {
         self.session.handle_timeout(self.now());
         self.reads.handle_timeout(self.now());
         self.fetch_hand_offs();
+        self.probe_if_due();
     }
 
     /// A replica that was never reached causes no event. It is reported only at a timeout, so that first connections have time.
@@ -414,13 +424,17 @@ impl Driver {
         for peer in self.connections.keys().copied().collect::<Vec<_>>() {
             self.ask(&peer, query);
         }
+        if let Some(pending) = self.queries.get(&query) {
+            self.relay(query, &pending.message, &pending.answered);
+        }
     }
 
     fn on_inbound(&mut self, inbound: Inbound) {
         match inbound {
-            Inbound::Up { peer, connection, .. } => {
+            Inbound::Up { peer, connection, hello } => {
                 let Some(replica) = self.members.id_of(&peer) else { return };
-                let connection = Connection { id: connection, epoch: Epoch(0), sync_time: Duration::ZERO };
+                let can_relay = codec::decode::<Hello>(&hello).is_ok_and(|hello| hello.wire_max >= RELAY_WIRE);
+                let connection = Connection { id: connection, epoch: Epoch(0), sync_time: Duration::ZERO, can_relay };
                 self.on_up(replica, peer, connection);
             }
             Inbound::Down { peer, connection, reason } => {
@@ -429,7 +443,7 @@ impl Driver {
                 if self.connections.get(&peer).is_some_and(|up| up.id == connection) {
                     self.connections.remove(&peer);
                     self.session.handle_disconnected(replica);
-                    self.publish_connected();
+                    self.publish_reach();
                 }
             }
             Inbound::Frame { peer, connection, bytes, .. } => {
@@ -444,7 +458,7 @@ impl Driver {
 
     fn on_up(&mut self, replica: ReplicaId, peer: PublicKey, connection: Connection) {
         self.connections.insert(peer, connection);
-        self.publish_connected();
+        self.publish_reach();
         self.drop_cancelled(); // their callers may have been told that nothing was sent
         self.session.handle_connected(replica);
         for query in self.queries.keys().copied().collect::<Vec<_>>() {
@@ -452,8 +466,9 @@ impl Driver {
         }
     }
 
-    fn publish_connected(&self) {
-        self.connected.send_replace(self.connections.keys().filter_map(|peer| self.members.id_of(peer)).collect());
+    fn publish_reach(&self) {
+        let connected = self.connections.keys().filter_map(|peer| self.members.id_of(peer)).collect();
+        self.reach.send_replace(Reach { connected, relayed: self.relayed_replicas() });
     }
 
     fn on_message(&mut self, replica: ReplicaId, peer: PublicKey, message: ReplicaMessage) {
@@ -472,6 +487,7 @@ impl Driver {
                 self.on_hand_offs(hand_offs);
                 self.on_answer(*query, replica, message);
             }
+            ReplicaMessage::Relayed { query, from, answer } => self.on_relayed(*query, *from, answer),
             ReplicaMessage::RequestStatus { query, .. }
             | ReplicaMessage::Report { query, .. }
             | ReplicaMessage::Evidence { query, .. }

@@ -28,6 +28,7 @@ mod handshake;
 mod home;
 mod members;
 mod query_wait;
+mod reach;
 mod reads;
 mod reservation;
 mod signer;

@@ -72,6 +72,7 @@ impl Network {
         let requested_bodies = Arc::new(RequestedBodies::default());
         let sender = MessageSender::new(SenderParts {
             endpoint: endpoint.clone(),
+            transport_key: home.transport_key.clone(),
             clock,
             roster,
             access: access.clone(),

@@ -2,11 +2,12 @@
 
 use crate::clock::Clock;
 use crate::error::RunError;
-use crate::ingress::clients::{ClientIngress, QUERIES_PER_SECOND};
+use crate::ingress::clients::ClientIngress;
 use crate::ingress::context::Context;
 use crate::ingress::peer_limits::PeerLimits;
 use crate::ingress::queries::Queries;
-use crate::ingress::rate_limit::ClientRateLimiter;
+use crate::ingress::rate_limit::{ClientRateLimiter, QUERIES_PER_SECOND};
+use crate::ingress::relays::Relays;
 use crate::ingress::replicas::Ingress;
 use crate::ingress::runner::IngressRunner;
 use crate::ingress::verifier::Verifier;
@@ -183,6 +184,7 @@ impl Wiring<'_> {
             request_budget: readers.request_budget.clone(),
             request_limiter: ClientRateLimiter::new(home.config.limits.client_requests_per_second),
             query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
+            relays: Relays::default(),
         };
         let ingress = IngressRunner {
             ingress: self.ingress(clients, pool, core_runner.clone(), &queues),

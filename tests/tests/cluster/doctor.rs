@@ -183,7 +183,7 @@ async fn a_cut_link_and_a_replica_that_only_the_client_cannot_reach() {
     let mut addresses: Vec<_> = network.ids().into_iter().map(|id| network.address(id)).collect();
     addresses[2] = free_port();
     network.write_addresses(&home, &addresses);
-    wait_for_finding(&home, "Unreachable", Some(replica(2)), &["but replicas 0, 1 and 3 hear from it"]).await;
+    wait_for_finding(&home, "Relayed", Some(replica(2)), &["only through other replicas"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -25,7 +25,7 @@ impl Client {
         self.chain.borrow().head().amended().clone()
     }
 
-    /// Asks for newer hand-offs until a quorum, or every connected replica, has none. Returns the chain, after `time` at most.
+    /// Asks for newer hand-offs until a quorum, or every replica that this client reaches, has none. Returns the chain, after `time` at most.
     pub async fn refresh_chain(&self, time: Duration) -> Chain {
         self.confirm_chain(time).await;
         self.chain()
@@ -40,7 +40,7 @@ impl Client {
             let mut answers = self.query_all(|query| ClientMessage::HandOffs { query, known }).await;
             let mut answered = BTreeSet::new();
             while answered.len() < quorum
-                && !answered.is_superset(&self.connected())
+                && self.reaches_others_than(&answered)
                 && let Some((replica, _)) = answers.next_repeating(deadline).await
             {
                 answered.insert(replica);
@@ -49,6 +49,10 @@ impl Client {
                 return answered.len() >= quorum;
             }
         }
+    }
+
+    fn reaches_others_than(&self, answered: &BTreeSet<ReplicaId>) -> bool {
+        self.reach.borrow().replicas().any(|replica| !answered.contains(replica))
     }
 
     /// Waits until this client has verified the hand-off into `epoch`. Returns `None` after `time`.

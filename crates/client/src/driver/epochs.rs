@@ -41,7 +41,7 @@ impl Driver {
         disconnected.for_each(|(replica, _)| self.session.handle_disconnected(replica));
         self.members.save(&chain);
         self.chain.send_replace(chain);
-        self.publish_connected();
+        self.publish_reach();
         // The answers so far carry the ids of the old epoch. The callers ask again.
         self.queries.clear();
         self.reads.abandon();

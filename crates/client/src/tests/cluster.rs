@@ -1,11 +1,11 @@
 //! A cluster of mock replicas. The test receives every message from the client and sends every reply itself.
 
 use crate::{Client, ClientConfig};
-use pbft_crypto::SecretKey;
+use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{
     Amendment, Attestation, Blobs, ClientEntry, ClientId, ClientMessage, Configuration, Domain, Epoch, Genesis, Hello, Outcome,
-    Parameters, ReplicaEntry, ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber, ServiceParameters,
-    Signed, Signer, View, codec,
+    Parameters, RelayedQuery, ReplicaEntry, ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber,
+    ServiceParameters, Signed, Signer, View, codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
 use pbft_samples::hand_off;
@@ -60,7 +60,7 @@ fn signing(id: u8) -> SecretKey {
     secret(2 * id + 1)
 }
 
-fn transport(id: u8) -> SecretKey {
+pub fn transport(id: u8) -> SecretKey {
     secret(2 * id + 2)
 }
 
@@ -71,12 +71,15 @@ impl Handshake for MockHandshake {
         codec::encode(&self.0).into()
     }
 
-    fn accept_greeting(&self, _: &pbft_crypto::PublicKey, _: Class, hello: &[u8]) -> Result<(), String> {
+    fn accept_greeting(&self, _: &PublicKey, _: Class, hello: &[u8]) -> Result<(), String> {
         let hello: Hello = codec::decode(hello).map_err(|error| error.to_string())?;
         let expected = Hello::new(self.0.cluster, Role::Client);
         if hello == expected { Ok(()) } else { Err("not the client's hello".into()) }
     }
 }
+
+/// The relay, the query id, the transport key of the replica that is asked, and the query.
+type RelayRequest = (u32, u64, PublicKey, RelayedQuery);
 
 /// The running mock replicas and the events that they have received from the client.
 pub struct Cluster {
@@ -85,6 +88,9 @@ pub struct Cluster {
     replicas: BTreeMap<u32, Endpoint>,
     sender: mpsc::Sender<(u32, Inbound)>,
     events: mpsc::Receiver<(u32, Inbound)>,
+    /// The queries for other replicas are kept apart from the events, because most tests ignore them.
+    relay_sender: mpsc::UnboundedSender<RelayRequest>,
+    relay_requests: mpsc::UnboundedReceiver<RelayRequest>,
     /// Sockets that reserve the ports of the dead replicas.
     dead: BTreeMap<u32, UdpSocket>,
     /// The encoded queries that each replica has received.
@@ -95,8 +101,19 @@ impl Cluster {
     /// A cluster in which only the replicas in `alive` are running.
     pub fn new(genesis: Arc<Genesis>, alive: &[u32]) -> Self {
         let (sender, events) = mpsc::channel(10_000);
+        let (relay_sender, relay_requests) = mpsc::unbounded_channel();
         let (replicas, dead) = (BTreeMap::new(), BTreeMap::new());
-        let mut cluster = Self { genesis, addresses: vec![], replicas, sender, events, dead, queries: BTreeSet::new() };
+        let mut cluster = Self {
+            genesis,
+            addresses: vec![],
+            replicas,
+            sender,
+            events,
+            relay_sender,
+            relay_requests,
+            dead,
+            queries: BTreeSet::new(),
+        };
         for id in 0..N {
             if alive.contains(&id) {
                 let endpoint = cluster.replica(id, 0);
@@ -151,8 +168,15 @@ impl Cluster {
         let (inbound_sender, mut inbound) = mpsc::channel(1_000);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
         let sender = self.sender.clone();
+        let relay_sender = self.relay_sender.clone();
         tokio::spawn(async move {
             while let Some(inbound) = inbound.recv().await {
+                if let Inbound::Frame { bytes, .. } = &inbound
+                    && let Ok(ClientMessage::Relay { query, to, relayed }) = codec::decode(bytes)
+                {
+                    let _ = relay_sender.send((id, query, to, relayed));
+                    continue;
+                }
                 let _ = sender.send((id, inbound)).await;
             }
         });
@@ -177,6 +201,11 @@ impl Cluster {
             (at, Inbound::Frame { bytes, .. }) => (at, codec::decode(&bytes).unwrap()),
             (at, other) => panic!("replica {at} received {other:?}"),
         }
+    }
+
+    /// The next query that the client wants carried to another replica.
+    pub async fn relayed_query(&mut self) -> RelayRequest {
+        tokio::time::timeout(LONG, self.relay_requests.recv()).await.expect("a replica is asked to relay").unwrap()
     }
 
     /// The next query that is not a repetition.

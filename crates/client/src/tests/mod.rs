@@ -7,5 +7,6 @@ pub mod cluster;
 mod operations;
 mod queries;
 mod receipts;
+mod relays;
 mod requests;
 mod reservations;

@@ -365,6 +365,8 @@ impl Authenticator {
                 extended => extended.map_err(|_| Invalid::BadCertificate)?,
             }),
             Message::FetchHandOffs => VerifiedMessage::HandOffs(self.chain.clone()),
+            // Ingress handles this message before verification.
+            Message::Relay(_) => return Err(Invalid::WrongRole),
             // Ingress drops this message before verification.
             #[cfg(pbft_next_wire)]
             Message::Note => return Err(Invalid::WrongRole),

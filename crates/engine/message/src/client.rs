@@ -2,10 +2,10 @@
 
 use crate::{
     Attestation, Blob, Blobs, ChangeError, ClientId, ClusterAction, Epoch, Evidence, FastPathReport, Fetch, FetchAnswer, HandOff,
-    LinkReport, Posting, Read, ReadAnswer, ReplicaReport, Request, RequestRefusal, SequenceNumber, Signed, TimeoutReport,
-    Timestamp, View,
+    LinkReport, Posting, Read, ReadAnswer, RelayedAnswer, RelayedQuery, ReplicaReport, Request, RequestRefusal, SequenceNumber,
+    Signed, TimeoutReport, Timestamp, View,
 };
-use pbft_crypto::{Digest, Signature};
+use pbft_crypto::{Digest, PublicKey, Signature};
 use serde::{Deserialize, Serialize};
 
 /// The reserved id of a [`ClientMessage::Report`] query whose sender waits for a stable checkpoint (R9).
@@ -107,6 +107,15 @@ pub enum ClientMessage {
         query: u64,
         /// A posting to add. A later answer lists it, once it is saved.
         new: Option<Box<Posting>>,
+    },
+    /// Asks the replica to carry a query to another replica, which the client cannot reach (R19).
+    Relay {
+        /// A query id, echoed in the answer.
+        query: u64,
+        /// The other replica's transport key.
+        to: PublicKey,
+        /// The query for it.
+        relayed: RelayedQuery,
     },
 }
 
@@ -237,6 +246,15 @@ pub enum ReplicaMessage {
     },
     /// The view that the replica has entered. It is sent unasked, so that a client finds each new primary at once (R2).
     View(View),
+    /// Answer to [`ClientMessage::Relay`].
+    Relayed {
+        /// The query id.
+        query: u64,
+        /// The transport key of the replica that was asked.
+        from: PublicKey,
+        /// That replica's signed answer.
+        answer: RelayedAnswer,
+    },
 }
 
 /// The addresses in a replica's `config.toml`. They are only hints, because every connection checks its peer's key.

@@ -36,6 +36,7 @@ mod read;
 mod receipt;
 mod recovery;
 mod refusal;
+mod relay;
 mod report;
 mod request;
 mod signature_cache;
@@ -81,6 +82,7 @@ pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
 pub use refusal::RequestRefusal;
+pub use relay::{Relay, RelayedAnswer, RelayedQuery};
 pub use report::{Awaited, Condition, FastPathReport, LinkReport, PeerReport, ReplicaReport, TimeoutCause, TimeoutReport};
 pub use request::Request;
 pub use signed::{Body, Domain, Party, Signed, Signer, Verified, sign_request};
@@ -89,6 +91,7 @@ pub use statement::{Statement, StatementKey, StatementKind};
 pub use transcript::{BATCHES_QUESTION, BatchDigests, Transcript, TranscriptRequest};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
-    FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, PROTOCOL_VERSION, ROTATION_PROTOCOL, ROTATION_WIRE, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
+    FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, PROTOCOL_VERSION, RELAY_WIRE, ROTATION_PROTOCOL, ROTATION_WIRE, SAFEGUARDS_PROTOCOL,
+    WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};

@@ -2,8 +2,8 @@
 
 use crate::{
     Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, Evidence, FetchState, HandOff, InvalidBatch,
-    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, Pace, PrePrepare, Prepare, ROTATION_WIRE, RecoveryResponse, Request, Signed,
-    StableCertificate, StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
+    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, Pace, PrePrepare, Prepare, RELAY_WIRE, ROTATION_WIRE, RecoveryResponse, Relay,
+    Request, Signed, StableCertificate, StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -83,6 +83,8 @@ pub enum Message {
     FetchHandOffs,
     /// The sender's wishes about the next primary (R10).
     Pace(Pace),
+    /// A client's query or its answer, which one replica carries for another. It is valid in any epoch (R19).
+    Relay(Relay),
     /// An empty message from a future wire version, for the upgrade test (`--cfg pbft_next_wire`).
     #[cfg(pbft_next_wire)]
     Note,
@@ -95,6 +97,7 @@ impl Message {
             #[cfg(pbft_next_wire)]
             Self::Note => 10,
             Self::Pace(_) => ROTATION_WIRE,
+            Self::Relay(_) => RELAY_WIRE,
             _ => *WIRE_VERSIONS.start(),
         }
     }
@@ -124,6 +127,7 @@ impl Message {
             Self::Certified(_) => "certified",
             Self::HandOffs(_) | Self::FetchHandOffs => "hand-offs",
             Self::Pace(_) => "pace",
+            Self::Relay(_) => "relay",
             #[cfg(pbft_next_wire)]
             Self::Note => "note",
         }

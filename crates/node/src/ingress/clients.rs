@@ -2,10 +2,12 @@
 
 use crate::ingress::context::Context;
 use crate::ingress::queries::Queries;
-use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty};
+use crate::ingress::rate_limit::{ClientRateLimiter, bad_signature_penalty, transfer_cost};
+use crate::ingress::relays::{OpenQuery, Relays};
 use crate::pipeline::channels::{CoreMessage, ExecutorMessage, send_client_query};
 use crate::pipeline::fetches::Asker;
 use crate::pipeline::followers::Followers;
+use crate::pipeline::sender::ReturnPath;
 use crate::pipeline::service_queries::ArrivedQuery;
 use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Stage;
@@ -14,8 +16,8 @@ use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::Sender;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    CHECKPOINT_QUERY, ClientId, ClientMessage, Fetch, MAX_FETCH_BYTES, MAX_READ_BYTES, ReplicaMessage, Request, RequestRefusal,
-    Signed, Timestamp, Verified, codec,
+    CHECKPOINT_QUERY, ClientId, ClientMessage, Fetch, MAX_FETCH_BYTES, MAX_READ_BYTES, Relay, ReplicaMessage, Request,
+    RequestRefusal, Signed, Timestamp, Verified, codec,
 };
 use pbft_network::{ConnectionId, Inbound};
 use pbft_replica::{ArrivedRead, AttestationQuery, MAX_QUESTION_BYTES, ServiceQuery};
@@ -23,8 +25,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Per-client rate limit and burst for queries, which cost far more to answer than to send.
-pub const QUERIES_PER_SECOND: u32 = 100;
 /// Retry delay suggested to clients while the core's queue is full, in milliseconds.
 const RETRY_AFTER_MS: u64 = 100;
 
@@ -42,6 +42,7 @@ pub struct ClientIngress {
     pub request_limiter: ClientRateLimiter,
     /// Rate limit for client queries, in addition to the limit on all client messages.
     pub query_limiter: ClientRateLimiter,
+    pub relays: Relays,
 }
 
 impl ClientIngress {
@@ -60,6 +61,7 @@ impl ClientIngress {
                     self.followers.remove(connection);
                     self.request_limiter.disconnected(&peer, now);
                     self.query_limiter.disconnected(&peer, now);
+                    self.relays.disconnected(&peer, now);
                     continue;
                 }
                 Inbound::Up { connection, hello, .. } => {
@@ -107,39 +109,12 @@ impl ClientIngress {
                 Ok(ClientMessage::ServiceQuery { .. } | ClientMessage::Read(_) | ClientMessage::Fetch(_)) | Err(_) => {
                     context.drop_peer(connection, "malformed_message", Source::Key(peer))
                 }
+                Ok(ClientMessage::Relay { query, to, relayed }) if admitted.is_ok() => {
+                    self.relays.pass_query(context, OpenQuery { connection, client: peer, query, to }, relayed, now);
+                }
                 // Drop queries beyond the rate limit; the client retries.
                 Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {
                     context.refusals.count("throttled", Source::Key(peer))
-                }
-                Ok(ClientMessage::Report { query }) => {
-                    if query == CHECKPOINT_QUERY {
-                        // A full queue means that the cluster is not idle.
-                        let _ = self.core_clients.try_send(CoreMessage::CheckpointRequest);
-                        context.wake_core();
-                    }
-                    self.queries.report(connection, query);
-                }
-                Ok(ClientMessage::Links { query }) => self.queries.links(connection, query),
-                Ok(ClientMessage::FastPath { query }) => self.queries.fast_path(connection, query),
-                Ok(ClientMessage::Timeout { query }) => self.queries.timeout(connection, query),
-                Ok(ClientMessage::Addresses { query }) => self.charge_answer(peer, self.queries.addresses(connection, query), now),
-                Ok(ClientMessage::Evidence { query }) => self.charge_answer(peer, self.queries.evidence(connection, query), now),
-                Ok(ClientMessage::PastEvidence { query }) => {
-                    self.charge_answer(peer, self.queries.past_evidence(connection, query), now)
-                }
-                Ok(ClientMessage::HandOffs { query, known }) => {
-                    self.charge_answer(peer, self.queries.hand_offs(connection, query, known), now);
-                }
-                Ok(ClientMessage::Postings { query, new }) => {
-                    if let Some(posting) = new {
-                        self.charge_answer(peer, bytes.len(), now);
-                        self.queries.postings.add(*posting);
-                    }
-                    self.charge_answer(peer, self.queries.postings(connection, query), now);
-                }
-                Ok(ClientMessage::Ready { query, action }) => {
-                    self.charge_answer(peer, bytes.len(), now);
-                    let _ = send_client_query(&context.executor, ExecutorMessage::Ready { connection, query, action });
                 }
                 Ok(ClientMessage::RequestStatus { query, client, timestamp }) => {
                     let _ = send_client_query(
@@ -151,15 +126,66 @@ impl ClientIngress {
                     let _ =
                         send_client_query(&context.executor, ExecutorMessage::TimestampFloor { connection, peer, query, client });
                 }
+                Ok(message) => {
+                    let charged_bytes = self.answer(context, ReturnPath::Connection(connection), message, bytes.len());
+                    self.query_limiter.charge(peer, transfer_cost(charged_bytes), now);
+                }
             }
         }
         context.meters.add_cpu_time(Stage::Codec, cpu.lap());
         self.verify_requests(context, requests, &mut cpu)
     }
 
-    /// Charges at 16 MB/s: low enough that a second query a moment later, as `pbft doctor` sends, is answered.
-    fn charge_answer(&mut self, peer: PublicKey, bytes: usize, now: Duration) {
-        self.query_limiter.charge(peer, Duration::from_micros(bytes as u64 / 16), now);
+    /// Handles a query or an answer that is on its way between a client and a replica. `peer` is the replica that has sent it.
+    pub fn handle_relay(&mut self, context: &Context, peer: PublicKey, relay: Relay, now: Duration) {
+        match relay {
+            Relay::Answer { ticket, answer } => self.relays.pass_answer(context, peer, ticket, answer, now),
+            Relay::Query { ticket, query } => {
+                if self.relays.relay_limiter.admit(peer, now).is_err() {
+                    // This is no refusal, because the clients of a correct relay can cause it.
+                    context.meters.ignored.add("throttled", 1);
+                    return;
+                }
+                let size = query.size();
+                let charged_bytes = match query.open() {
+                    Some(message) => self.answer(context, ReturnPath::Relay { relay: peer, ticket, query }, message, size),
+                    None => size,
+                };
+                self.relays.relay_limiter.charge(peer, transfer_cost(charged_bytes), now);
+            }
+        }
+    }
+
+    /// Answers a query of `size` bytes whose answer is the same for every client. Returns the bytes to charge for it.
+    fn answer(&self, context: &Context, path: ReturnPath, message: ClientMessage, size: usize) -> usize {
+        match message {
+            ClientMessage::Report { query } => {
+                if query == CHECKPOINT_QUERY {
+                    // A full queue means that the cluster is not idle.
+                    let _ = self.core_clients.try_send(CoreMessage::CheckpointRequest);
+                    context.wake_core();
+                }
+                self.queries.report(&path, query);
+            }
+            ClientMessage::Links { query } => self.queries.links(&path, query),
+            ClientMessage::FastPath { query } => self.queries.fast_path(&path, query),
+            ClientMessage::Timeout { query } => self.queries.timeout(&path, query),
+            ClientMessage::Addresses { query } => return self.queries.addresses(&path, query),
+            ClientMessage::Evidence { query } => return self.queries.evidence(&path, query),
+            ClientMessage::PastEvidence { query } => return self.queries.past_evidence(&path, query),
+            ClientMessage::HandOffs { query, known } => return self.queries.hand_offs(&path, query, known),
+            ClientMessage::Postings { query, new: None } => return self.queries.postings(&path, query),
+            ClientMessage::Postings { query, new: Some(posting) } => {
+                self.queries.postings.add(*posting);
+                return size.saturating_add(self.queries.postings(&path, query));
+            }
+            ClientMessage::Ready { query, action } => {
+                let _ = send_client_query(&context.executor, ExecutorMessage::Ready { path, query, action });
+                return size;
+            }
+            _ => {}
+        }
+        0
     }
 
     fn verify_requests(

@@ -9,6 +9,7 @@ pub mod known_views;
 pub mod peer_limits;
 pub mod queries;
 pub mod rate_limit;
+pub mod relays;
 pub mod replicas;
 pub mod runner;
 pub mod verifier;

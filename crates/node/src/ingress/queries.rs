@@ -1,13 +1,12 @@
 //! Answers the client queries that need no ordering: status reports, evidence, hand-offs and postings.
 
-use crate::pipeline::sender::MessageSender;
+use crate::pipeline::sender::{MessageSender, ReturnPath};
 use crate::shared::epoch_state::EpochState;
 use crate::shared::held_evidence::HeldEvidence;
 use crate::shared::postings::Postings;
 use crate::shared::publisher::Publisher;
 use crate::telemetry::inspector::Inspector;
 use pbft_message::{Epoch, ReplicaMessage, codec};
-use pbft_network::ConnectionId;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -22,58 +21,58 @@ pub struct Queries {
 
 impl Queries {
     /// Sends this replica's status report.
-    pub fn report(&self, connection: ConnectionId, query: u64) {
+    pub fn report(&self, path: &ReturnPath, query: u64) {
         let report = Box::new(self.inspector.report());
-        self.sender.answer(connection, &ReplicaMessage::Report { query, report });
+        self.sender.answer_along(path, &ReplicaMessage::Report { query, report });
     }
 
     /// Sends this replica's link report.
-    pub fn links(&self, connection: ConnectionId, query: u64) {
-        self.sender.answer(connection, &ReplicaMessage::Links { query, report: self.inspector.link_report() });
+    pub fn links(&self, path: &ReturnPath, query: u64) {
+        self.sender.answer_along(path, &ReplicaMessage::Links { query, report: self.inspector.link_report() });
     }
 
     /// Sends the outcomes of the most recent batches.
-    pub fn fast_path(&self, connection: ConnectionId, query: u64) {
-        self.sender.answer(connection, &ReplicaMessage::FastPath { query, report: self.inspector.fast_path_report() });
+    pub fn fast_path(&self, path: &ReturnPath, query: u64) {
+        self.sender.answer_along(path, &ReplicaMessage::FastPath { query, report: self.inspector.fast_path_report() });
     }
 
     /// Sends this replica's timeout report.
-    pub fn timeout(&self, connection: ConnectionId, query: u64) {
-        self.sender.answer(connection, &ReplicaMessage::Timeout { query, report: self.inspector.timeout_report() });
+    pub fn timeout(&self, path: &ReturnPath, query: u64) {
+        self.sender.answer_along(path, &ReplicaMessage::Timeout { query, report: self.inspector.timeout_report() });
     }
 
     /// Sends the addresses at which this replica reaches the others. Returns their size in bytes.
-    pub fn addresses(&self, connection: ConnectionId, query: u64) -> usize {
-        self.send(connection, &ReplicaMessage::Addresses { query, addresses: self.inspector.addresses.clone() })
+    pub fn addresses(&self, path: &ReturnPath, query: u64) -> usize {
+        self.send(path, &ReplicaMessage::Addresses { query, addresses: self.inspector.addresses.clone() })
     }
 
     /// Sends as much of the held evidence as fits in one message. Returns its size in bytes.
-    pub fn evidence(&self, connection: ConnectionId, query: u64) -> usize {
+    pub fn evidence(&self, path: &ReturnPath, query: u64) -> usize {
         let evidence = self.fitting(&self.evidence.current());
-        self.send(connection, &ReplicaMessage::Evidence { query, evidence })
+        self.send(path, &ReplicaMessage::Evidence { query, evidence })
     }
 
     /// Does the same for the evidence from earlier epochs.
-    pub fn past_evidence(&self, connection: ConnectionId, query: u64) -> usize {
+    pub fn past_evidence(&self, path: &ReturnPath, query: u64) -> usize {
         let evidence = self.fitting(&self.evidence.past());
-        self.send(connection, &ReplicaMessage::PastEvidence { query, evidence })
+        self.send(path, &ReplicaMessage::PastEvidence { query, evidence })
     }
 
     /// Sends a page of the hand-offs that lead on from `known`. Returns its size in bytes.
-    pub fn hand_offs(&self, connection: ConnectionId, query: u64, known: Epoch) -> usize {
+    pub fn hand_offs(&self, path: &ReturnPath, query: u64, known: Epoch) -> usize {
         // A retired replica knows of an epoch that it is not in.
         let retired = self.epoch.retired_by();
         let hand_offs = retired.unwrap_or_else(|| self.epoch.roster().chain.clone()).page(known);
-        self.send(connection, &ReplicaMessage::HandOffs { query, hand_offs })
+        self.send(path, &ReplicaMessage::HandOffs { query, hand_offs })
     }
 
     /// Sends the saved postings. Returns their size in bytes.
-    pub fn postings(&self, connection: ConnectionId, query: u64) -> usize {
-        self.send(connection, &ReplicaMessage::Postings { query, postings: self.postings.saved() })
+    pub fn postings(&self, path: &ReturnPath, query: u64) -> usize {
+        self.send(path, &ReplicaMessage::Postings { query, postings: self.postings.saved() })
     }
 
-    fn send(&self, connection: ConnectionId, message: &ReplicaMessage) -> usize {
-        self.sender.answer(connection, message);
+    fn send(&self, path: &ReturnPath, message: &ReplicaMessage) -> usize {
+        self.sender.answer_along(path, message);
         codec::encoded_size(message)
     }
 

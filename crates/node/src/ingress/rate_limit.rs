@@ -5,6 +5,9 @@ use pbft_protocol::Bucket;
 use std::collections::HashMap;
 use std::time::Duration;
 
+/// Per-client rate limit and burst for queries, which cost far more to answer than to send.
+pub const QUERIES_PER_SECOND: u32 = 100;
+
 /// The burst allowance, measured as time at the client's rate.
 const BURST: Duration = Duration::from_secs(1);
 
@@ -44,6 +47,12 @@ impl ClientRateLimiter {
             self.buckets.retain(|_, bucket| !bucket.is_full(now));
         }
     }
+}
+
+/// The cost of a large query or answer. It is charged at 16 MB/s: low enough that a second query a moment later, as `pbft doctor`
+/// sends, is answered.
+pub const fn transfer_cost(bytes: usize) -> Duration {
+    Duration::from_micros(bytes as u64 / 16)
 }
 
 /// The penalty, as time at the sender's rate, for a bad signature in a group of `group_size` requests. One bad signature forces

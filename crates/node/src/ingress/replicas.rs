@@ -99,6 +99,11 @@ impl Ingress {
                         self.context.drop_peer(connection, "malformed_message", Source::Replica(from));
                         continue;
                     };
+                    if let Message::Relay(relay) = envelope.message {
+                        self.context.meters.messages_received.add("relay", 1);
+                        self.clients.handle_relay(&self.context, peer, relay, now);
+                        continue;
+                    }
                     let Some(message) = self.peer_limits.route(&self.context, from, envelope, now) else { continue };
                     if !self.peer_limits.admits(&self.context, from, &message, bytes.len(), sent.entry(from).or_default(), now) {
                         continue;

@@ -1,5 +1,6 @@
 //! The messages that the replica's threads send to each other.
 
+use crate::pipeline::sender::ReturnPath;
 use crate::shared::byte_budget::Permit;
 use crossbeam_channel::{Sender, TrySendError};
 use pbft_crypto::PublicKey;
@@ -36,7 +37,7 @@ pub enum ExecutorMessage {
     /// The core has entered the newest epoch of this chain.
     EnterEpoch(Chain),
     /// A client's query for a READY signature.
-    Ready { connection: ConnectionId, query: u64, action: ClusterAction },
+    Ready { path: ReturnPath, query: u64, action: ClusterAction },
     /// A client's query for the status of a request.
     RequestStatus { connection: ConnectionId, peer: PublicKey, query: u64, client: ClientId, timestamp: Timestamp },
     /// A client's query for its timestamp floor.

@@ -88,9 +88,9 @@ impl ExecutionThread {
                     let effects = self.execution.enter_epoch(&chain, self.sender.roster().own);
                     effects.into_iter().for_each(|effect| self.apply(effect));
                 }
-                Ok(ExecutorMessage::Ready { connection, query, action }) => {
+                Ok(ExecutorMessage::Ready { path, query, action }) => {
                     let answer = self.ready.answer(&action, &self.execution, self.sender.roster());
-                    self.sender.answer(connection, &ReplicaMessage::Ready { query, answer });
+                    self.sender.answer_along(&path, &ReplicaMessage::Ready { query, answer });
                 }
                 Ok(ExecutorMessage::RequestStatus { connection, peer, query, client, timestamp }) => {
                     let state = self.execution.may_inspect(peer, client).then(|| self.execution.request_state(client, timestamp));

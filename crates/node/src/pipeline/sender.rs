@@ -6,8 +6,11 @@ use crate::shared::meters::Meters;
 use crate::shared::requested_bodies::RequestedBodies;
 use crate::shared::roster::Roster;
 use bytes::Bytes;
-use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Chain, ClientId, Envelope, Message, ReplicaId, ReplicaMessage, Reply, VerifiedMessage, WIRE_VERSIONS, codec};
+use pbft_crypto::{Digest, PublicKey, SecretKey};
+use pbft_message::{
+    Chain, ClientId, Envelope, Message, Relay, RelayedQuery, ReplicaId, ReplicaMessage, Reply, VerifiedMessage, WIRE_VERSIONS,
+    codec,
+};
 use pbft_network::{ConnectionId, Endpoint, Lane};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 use pbft_storage::fail_point;
@@ -26,6 +29,8 @@ pub struct MessageSender {
 
 struct Inner {
     endpoint: Endpoint,
+    /// Signs the answers that leave through a relay.
+    transport_key: SecretKey,
     clock: Clock,
     /// The highest wire version of each peer, and the connection that told it. A peer without an entry is assumed to speak the lowest.
     versions: RwLock<BTreeMap<PublicKey, (ConnectionId, u16)>>,
@@ -40,6 +45,7 @@ struct Inner {
 /// The parts that a [`MessageSender`] is made from.
 pub struct SenderParts {
     pub endpoint: Endpoint,
+    pub transport_key: SecretKey,
     pub clock: Clock,
     pub roster: Arc<Roster>,
     /// Finds the transport keys of clients.
@@ -49,11 +55,20 @@ pub struct SenderParts {
     pub meters: Arc<Meters>,
 }
 
+/// The way back to the client that has sent a query.
+pub enum ReturnPath {
+    /// The client's own connection.
+    Connection(ConnectionId),
+    /// The replica with the transport key `relay` has brought the query.
+    Relay { relay: PublicKey, ticket: u64, query: RelayedQuery },
+}
+
 impl MessageSender {
     pub fn new(parts: SenderParts) -> Self {
-        let SenderParts { endpoint, clock, roster, access, outbound, requested_bodies, meters } = parts;
+        let SenderParts { endpoint, transport_key, clock, roster, access, outbound, requested_bodies, meters } = parts;
         let inner = Inner {
             endpoint,
+            transport_key,
             clock,
             versions: RwLock::default(),
             access,
@@ -224,10 +239,9 @@ impl MessageSender {
     /// through the `Outbound` hook, if there is one.
     pub fn answer(&self, connection: ConnectionId, message: &ReplicaMessage) {
         // Replies must not wait behind large pages.
-        let lane = if matches!(message, ReplicaMessage::Fetched { .. } | ReplicaMessage::Postings { .. }) {
-            Lane::Bulk
-        } else {
-            Lane::Votes
+        let lane = match message {
+            ReplicaMessage::Fetched { .. } | ReplicaMessage::Postings { .. } | ReplicaMessage::Relayed { .. } => Lane::Bulk,
+            _ => Lane::Votes,
         };
         let send = |message: &ReplicaMessage| _ = self.inner.endpoint.send_to(connection, lane, codec::encode(message).into());
         let traffic = || Traffic::Answering { message: Box::new(message.clone()) };
@@ -251,16 +265,34 @@ impl MessageSender {
         }
     }
 
+    /// Answers a query on the way that it came.
+    pub fn answer_along(&self, path: &ReturnPath, message: &ReplicaMessage) {
+        match path {
+            ReturnPath::Connection(connection) => self.answer(*connection, message),
+            ReturnPath::Relay { relay, ticket, query } => {
+                let answer = query.sign(message, &self.inner.transport_key);
+                self.relay(relay, Relay::Answer { ticket: *ticket, answer });
+            }
+        }
+    }
+
+    /// Sends a relayed query or answer to the replica with this transport key.
+    pub fn relay(&self, to: &PublicKey, relay: Relay) {
+        if let Some(replica) = self.roster.peer_with(to) {
+            self.send(replica, Message::Relay(relay));
+        }
+    }
+
     pub fn close(&self, connection: ConnectionId, reason: &str) {
         self.inner.endpoint.close(connection, reason);
     }
 }
 
-/// Chooses a message's lane. Votes come first, then batches and requests, then evidence and state, which can be as large.
+/// Chooses a message's lane. Votes come first, then batches and requests, then evidence, state and relayed queries.
 const fn lane(message: &Message) -> Lane {
     match message {
         Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. } | Message::Request(_) => Lane::Bodies,
-        Message::State(_) | Message::Evidence(_) => Lane::Bulk,
+        Message::State(_) | Message::Evidence(_) | Message::Relay(_) => Lane::Bulk,
         _ => Lane::Votes,
     }
 }

@@ -45,9 +45,8 @@ fn a_member_whose_address_a_change_announced_moves_without_an_edit_at_the_other_
     let remedy = format!("add [[routes]] with member = \"{old}\" and to = \"{new}\"");
     assert_contains(check_warnings(&network, 3), &remedy);
     network.restart(3);
-    let hidden = eventually("the others to hear from it", || finding(&network, "FaultTolerance"));
-    assert_contains(hidden["message"].to_string(), "no link from this client to replica 3");
-    assert_contains(finding(&network, "Unreachable").unwrap()["action"].to_string(), "so `replicas` has no effect on it");
+    let relayed = eventually("the others to relay its report", || finding(&network, "Relayed"));
+    assert_contains(relayed["action"].to_string(), "so `replicas` has no effect on it");
     network.kill(1);
     network.succeed("put a 1 --timeout 60s");
 
@@ -56,6 +55,24 @@ fn a_member_whose_address_a_change_announced_moves_without_an_edit_at_the_other_
     network.kill(2);
     assert_eq!(network.line("status --timeout 2s -o json").json()["replicas"][3]["reachable"], true);
     assert_contains(finding(&network, "UnusedRoute").unwrap()["message"].to_string(), "nobody:1");
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r19_a_replica_is_restored_while_the_quorum_needs_a_member_that_only_dials_out() {
+    let mut network = Network::start(None);
+    let (listed, hidden) = (address_of(&network, 3), free_ports(1).unwrap()[0]);
+    network.kill(3);
+    edit(&network, "replica-3", |config| config.replace(&format!("listen = \"{listed}\""), &format!("listen = \"{hidden}\"")));
+    network.restart(3);
+    eventually("a relayed report", || finding(&network, "Relayed"));
+    eventually("a clean diagnosis", || (network.line("doctor").code == 0).then_some(()));
+
+    network.kill(2);
+    std::fs::remove_dir_all(network.home(2).join("data")).unwrap();
+    network.succeed(&format!("member restore 2 --output net/replica-2 --timeout 60s {AS_OPERATOR}"));
+    network.restart(2);
+    wait_for_epoch(&network, 1, 4);
 }
 
 #[test]

@@ -16,7 +16,7 @@ fn the_messages_keep_their_tags() {
     assert_eq!(
         variants::<Message>(),
         "PrePrepare Prepare Commit Checkpoint ViewChange NewView Suspect Heartbeat Status Request FetchBody Body Committed \
-         Stable Evidence FetchState State Witness Notice Certified HandOffs FetchHandOffs Pace"
+         Stable Evidence FetchState State Witness Notice Certified HandOffs FetchHandOffs Pace Relay"
     );
     assert_eq!(variants::<Notice>(), "Offer Pull Proposing Sending Cancel");
     assert_eq!(variants::<FetchState>(), "Outline Chunks OutlinePage File");
@@ -24,11 +24,11 @@ fn the_messages_keep_their_tags() {
     assert_eq!(
         variants::<ClientMessage>(),
         "Request RequestStatus Report Evidence TimestampFloor Links HandOffs Ready PastEvidence ServiceQuery Attest Read \
-         Addresses FastPath Timeout Fetch Postings"
+         Addresses FastPath Timeout Fetch Postings Relay"
     );
     assert_eq!(
         variants::<ReplicaMessage>(),
         "Replies Refused RequestStatus Report Evidence TimestampFloor Links Epoch HandOffs Ready PastEvidence ServiceAnswer \
-         Attestation Read Addresses FastPath Timeout Fetched Postings View"
+         Attestation Read Addresses FastPath Timeout Fetched Postings View Relayed"
     );
 }

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::clock::Clock;
-use crate::ingress::clients::QUERIES_PER_SECOND;
 use crate::ingress::handshake::ReplicaHandshake;
 use crate::ingress::queries::Queries;
-use crate::ingress::rate_limit::ClientRateLimiter;
+use crate::ingress::rate_limit::{ClientRateLimiter, QUERIES_PER_SECOND};
+use crate::ingress::relays::Relays;
 use crate::ingress::verifier::Verifier;
 use crate::pipeline::access_list::AccessList;
 use crate::pipeline::core_runner::CoreRunner;
@@ -83,7 +83,7 @@ struct Fixture {
     executor: Receiver<ExecutorMessage>,
     /// An open connection, used for all frames.
     connection: ConnectionId,
-    _clients: Receiver<CoreMessage>,
+    from_clients: Receiver<CoreMessage>,
     _peer: Endpoint,
 }
 
@@ -114,6 +114,7 @@ impl Fixture {
         let sender = MessageSender::new(SenderParts {
             access: Arc::new(AccessList::new(endpoint.clone(), Directory::default(), readers.epoch.clone())),
             endpoint,
+            transport_key: secret(8),
             clock,
             roster,
             outbound: None,
@@ -122,7 +123,8 @@ impl Fixture {
         });
         let authenticator = Authenticator::new(genesis.clone());
         let domain = *authenticator.domain();
-        let ((core_replicas, core), (core_clients, _clients), (executor, questions)) = (bounded(4096), bounded(4096), bounded(64));
+        let ((core_replicas, core), (core_clients, from_clients), (executor, questions)) =
+            (bounded(4096), bounded(4096), bounded(64));
         let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
         let verifier =
             Verifier::new(authenticator, || Authenticator::with_memory(genesis.clone(), 1000), pool, readers.meters.clone());
@@ -153,6 +155,7 @@ impl Fixture {
                 request_budget: readers.request_budget,
                 request_limiter: ClientRateLimiter::new(50_000),
                 query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
+                relays: Relays::default(),
             },
             peer_limits: PeerLimits::new(4 * MIB, 5, readers.journal, requested_bodies),
             core_replicas,
@@ -160,7 +163,7 @@ impl Fixture {
             last_heard: readers.last_heard,
             watchdog: readers.watchdog,
         };
-        Self { ingress, status, evidence, domain, core, executor: questions, connection, _clients, _peer: peer }
+        Self { ingress, status, evidence, domain, core, executor: questions, connection, from_clients, _peer: peer }
     }
 
     fn signer(&self, id: u8) -> Signer {
@@ -419,5 +422,22 @@ async fn a_replica_without_a_common_wire_version_is_refused() {
         let (peer, role) = (secret(2).public(), Role::Replica { replica: ReplicaId(0), status: None });
         let hello = codec::encode(&Hello { wire_min: 1, wire_max, ..Hello::new(fixture.domain.cluster, role) });
         assert_eq!(handshake.accept_greeting(&peer, Class::Replica, &hello).is_ok(), is_accepted);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_relayed_queries_are_limited_for_each_client_and_for_each_relay() {
+    let mut fixture = Fixture::new().await;
+    // Each of these queries that is answered reaches the core's queue for clients.
+    let relayed = RelayedQuery::new(7, &ClientMessage::Report { query: CHECKPOINT_QUERY }).unwrap();
+    let brought = Message::Relay(Relay::Query { ticket: 0, query: relayed.clone() });
+    for relay in [0, 1] {
+        assert_eq!(fixture.replica_sends(relay, &brought, 1000), 0);
+        assert_eq!(fixture.from_clients.try_iter().count(), 400);
+    }
+    for (replica, throttled) in [(0, 50), (1, 100)] {
+        let to = secret(2 * replica + 2).public();
+        fixture.client_sends(101, &ClientMessage::Relay { query: 1, to, relayed: relayed.clone() }, 150);
+        assert_eq!(fixture.refused("throttled"), throttled);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::batches::{SPLIT_ADVICE, has_split};
 use super::epochs::EXPORT_ADVICE;
-use super::finding::Finding;
+use super::finding::{Finding, Severity};
 use super::observation::{FORK_ADVICE, Observation, is_cut_off, is_fetching_state, name_replicas};
 use super::paths::Path;
 use super::voting::has_hanging_program;
@@ -16,6 +16,7 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
     }
     let of_replicas = observed.missing().map(|id| missing(observed, id));
     of_replicas
+        .chain(observed.relayed().into_iter().map(|id| relayed(observed, id)))
         .chain(quorum(observed))
         .chain(faults(observed))
         .chain(observed.unused_routes.iter().map(|text| unused_route(text)))
@@ -41,8 +42,24 @@ fn cut_off(observed: &Observation, id: ReplicaId) -> Finding {
 }
 
 fn missing(observed: &Observation, id: ReplicaId) -> Finding {
+    dial_mistake(observed, id).unwrap_or_else(|| unreachable(observed, id))
+}
+
+/// A replica that accepts no connections is a full member, so this is only a note. Its signed report shows that it runs.
+fn relayed(observed: &Observation, id: ReplicaId) -> Finding {
+    if let Some(mistake) = dial_mistake(observed, id) {
+        return mistake;
+    }
+    let message = format!("replica {id} answers this client only through other replicas, and not at {}", observed.address(id));
+    let advice = observed.paths.get(&id).map(Path::advice).unwrap_or_default();
+    let action = format!("Nothing is needed if it only dials out. Otherwise: {advice}");
+    Finding { severity: Severity::Ok, ..Finding::warning("Relayed", Some(id.0), message, action) }
+}
+
+/// The mistake that a failed connection from this client shows, if it shows more than that the replica is out of reach.
+fn dial_mistake(observed: &Observation, id: ReplicaId) -> Option<Finding> {
     let address = observed.address(id);
-    let warning = |code, message: String, action: &str| Finding::warning(code, Some(id.0), message, action);
+    let warning = |code, message: String, action: &str| Some(Finding::warning(code, Some(id.0), message, action));
     match observed.problems.get(&id) {
         Some(DialProblem::WrongKey) => warning(
             "WrongKey",
@@ -72,12 +89,13 @@ fn missing(observed: &Observation, id: ReplicaId) -> Finding {
             format!("replica {id} at {address} refuses this client because a connection limit is reached"),
             "Stop other processes that use this client's keys, or raise limits.client_connections on that replica",
         ),
-        Some(DialProblem::Unresolved) if !observed.is_down(id) => warning(
+        // A member that only dials out may have a name that only its own site knows.
+        Some(DialProblem::Unresolved) if !observed.is_down(id) && !observed.reports.contains_key(&id) => warning(
             "UnresolvedName",
             format!("this client cannot resolve {address}, its address for replica {id}"),
             "Correct the `replicas` list in this client's config.toml, or fix DNS",
         ),
-        Some(DialProblem::Unresolved | DialProblem::Unreachable | DialProblem::Failed) | None => unreachable(observed, id),
+        Some(DialProblem::Unresolved | DialProblem::Unreachable | DialProblem::Failed) | None => None,
     }
 }
 
@@ -129,7 +147,7 @@ fn quorum(observed: &Observation) -> Option<Finding> {
     let (voters, quorum, undetermined) = (observed.voters(), observed.genesis.quorum(), observed.undetermined());
     let present: BTreeSet<ReplicaId> = voters.union(&observed.recovering()).copied().collect();
     if present.len() >= quorum {
-        return stateless_quorum(observed).or_else(|| partition(observed, &present));
+        return stateless_quorum(observed).or_else(|| partition(observed, &present)).or_else(|| too_few_connections(observed));
     }
     if !observed.has_lost_quorum() && undetermined.iter().any(|id| observed.may_be_blocked(*id)) {
         return Some(cannot_reach(observed));
@@ -188,6 +206,15 @@ fn cannot_reach(observed: &Observation) -> Finding {
     Finding::critical("CannotReach", None, message, action)
 }
 
+/// Relays carry no results of requests, so a client needs f + 1 connections of its own.
+fn too_few_connections(observed: &Observation) -> Option<Finding> {
+    let (connected, needed) = (observed.direct_reports(), observed.genesis.weak_quorum());
+    let message =
+        format!("a quorum votes, but this client is connected to only {connected} of the {needed} replicas that it needs");
+    let action = "Follow the advice for each replica, and see docs/operate/firewalls.md";
+    (connected < needed).then(|| Finding::critical("CannotReach", None, message, action))
+}
+
 /// The evidence is only that ports are closed, which is too little to advise a recovery.
 fn too_few_answers(observed: &Observation) -> Finding {
     let stopped = observed.missing().filter(|id| !observed.undetermined().contains(id));
@@ -242,7 +269,7 @@ fn faults(observed: &Observation) -> Option<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::{codes, healthy, without};
+    use super::super::fixture::{codes, healthy, relaying, without};
     use super::*;
 
     #[test]
@@ -321,6 +348,19 @@ mod tests {
         let peers = observed.reports.values_mut().flat_map(|report| &mut report.condition.peers);
         peers.for_each(|peer| (peer.up, peer.silent) = (true, Some(100)));
         assert_eq!(codes(&find(&observed)), [("UnresolvedName", Some(3))]);
+    }
+
+    #[test]
+    fn a_replica_that_answers_through_relays_is_only_a_note_unless_the_client_has_a_mistake() {
+        let mut observed = relaying(&[3]);
+        for problem in [DialProblem::Unreachable, DialProblem::Unresolved] {
+            observed.problems.insert(ReplicaId(3), problem);
+            let found = find(&observed);
+            assert_eq!((codes(&found), found[0].severity), (vec![("Relayed", Some(3))], Severity::Ok));
+        }
+        observed.problems.insert(ReplicaId(3), DialProblem::WrongKey);
+        assert_eq!(codes(&find(&observed)), [("WrongKey", Some(3))]);
+        assert_eq!(codes(&find(&relaying(&[1, 2, 3]))).last(), Some(&("CannotReach", None)));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 
 use super::finding::Finding;
 use super::observation::Observation;
+use super::paths::Path;
 use crate::observer::RaisedTimeout;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
@@ -95,6 +96,17 @@ pub fn without(missing: &[u32]) -> Observation {
         report.condition.peers.iter_mut().filter(|peer| is_missing(&peer.replica)).for_each(|peer| {
             (peer.up, peer.silent) = (false, Some(10_000));
         });
+    }
+    observed
+}
+
+/// A healthy cluster in which the given replicas answer this client only through the others.
+pub fn relaying(relayed: &[u32]) -> Observation {
+    let mut observed = healthy();
+    for id in relayed {
+        let route = pbft_network::Route::udp(&observed.addresses[*id as usize]);
+        let link = pbft_client::MissingLink { route, problem: None, detail: None };
+        observed.paths.insert(ReplicaId(*id), Path { link, is_port_closed: false, is_announced: false });
     }
     observed
 }

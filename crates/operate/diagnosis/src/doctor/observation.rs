@@ -99,6 +99,16 @@ impl Observation {
         self.genesis.replica_ids().filter(|id| !self.reports.contains_key(id))
     }
 
+    /// The replicas whose reports came through other replicas, because this client has no connection to them.
+    pub(super) fn relayed(&self) -> BTreeSet<ReplicaId> {
+        self.paths.keys().copied().filter(|id| self.reports.contains_key(id)).collect()
+    }
+
+    /// The number of replicas that gave a report over a connection of this client.
+    pub(super) fn direct_reports(&self) -> usize {
+        self.reports.len().saturating_sub(self.relayed().len())
+    }
+
     /// The replicas that report that they vote.
     pub(crate) fn voters(&self) -> BTreeSet<ReplicaId> {
         let current = self.reports.iter().filter(|(id, _)| !self.outdated.contains(id));

@@ -28,7 +28,10 @@ pub async fn probe(client: &Client) -> BTreeMap<ReplicaId, Path> {
             (id, Path { link, is_port_closed, is_announced })
         });
     }
-    probes.join_all().await.into_iter().collect()
+    let paths = probes.join_all().await;
+    // A slow connection may have come up meanwhile.
+    let connected = client.connected();
+    paths.into_iter().filter(|(id, _)| !connected.contains(id)).collect()
 }
 
 impl Path {

@@ -9,33 +9,36 @@ use std::collections::BTreeSet;
 type Pair = [ReplicaId; 2];
 
 pub fn find(observed: &Observation) -> Vec<Finding> {
-    if observed.seen_by.is_some() || observed.reports.len() <= observed.genesis.max_faulty() || observed.has_lost_quorum() {
+    if observed.seen_by.is_some() || observed.direct_reports() <= observed.genesis.max_faulty() || observed.has_lost_quorum() {
         return Vec::new();
     }
     let hidden: BTreeSet<ReplicaId> = observed.missing().filter(|id| !observed.heard_by(*id).is_empty()).collect();
     let liars = observed.proven_faulty();
     let working: BTreeSet<ReplicaId> = observed.voters().union(&hidden).filter(|id| !liars.contains(id)).copied().collect();
     let gaps = missing_links(observed, &working);
-    if gaps.is_empty() && hidden.is_empty() {
-        return Vec::new();
-    }
+    let unconnected: BTreeSet<ReplicaId> = hidden.union(&observed.relayed()).copied().collect();
 
     let f = observed.genesis.max_faulty();
     let faulty = observed.genesis.replica_count().saturating_sub(working.len());
     let for_ordering = f.saturating_sub(faulty).saturating_sub(cover_size(gaps.clone()));
-    let reachable = working.difference(&hidden).count();
-    let for_client = reachable.saturating_sub(observed.genesis.quorum()).min(for_ordering);
+    let for_queries = working.difference(&hidden).count().saturating_sub(observed.genesis.quorum());
+    // Relays carry queries, but no results of requests.
+    let for_results = working.difference(&unconnected).count().saturating_sub(observed.genesis.weak_quorum());
+    let for_client = for_ordering.min(for_queries).min(for_results);
+    if gaps.is_empty() && hidden.is_empty() && for_client == for_ordering {
+        return Vec::new();
+    }
 
     let mut causes: Vec<String> = gaps.iter().map(|pair| format!("no known link between {}", name_replicas(*pair))).collect();
-    if !hidden.is_empty() {
-        causes.push(format!("no link from this client to {}", name_replicas(hidden)));
+    if !unconnected.is_empty() {
+        causes.push(format!("no link from this client to {}", name_replicas(unconnected)));
     }
     let message = format!(
         "further faults tolerated, of {f} at best: {for_ordering} by the cluster, and {for_client} by this client; there is {}",
         causes.join(", and ")
     );
     let action = "Each pair of replicas needs a connection in one direction, and a client needs 2f + 1 replicas: see docs/operate/firewalls.md";
-    let severity = if for_ordering < f { Severity::Warning } else { Severity::Ok };
+    let severity = if for_ordering < f || for_results < f { Severity::Warning } else { Severity::Ok };
     vec![Finding { severity, ..Finding::warning("FaultTolerance", None, message, action) }]
 }
 
@@ -74,7 +77,7 @@ fn replica_with_most_gaps(gaps: &[Pair]) -> Option<ReplicaId> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::healthy;
+    use super::super::fixture::{healthy, relaying};
     use super::*;
 
     fn summary(observed: &Observation) -> Vec<(Severity, String)> {
@@ -82,7 +85,15 @@ mod tests {
     }
 
     #[test]
-    fn one_replica_that_only_dials_out_costs_the_cluster_nothing_and_a_second_gap_costs_the_fault() {
+    fn one_relayed_replica_costs_the_client_nothing_and_a_second_costs_the_fault() {
+        assert_eq!(summary(&relaying(&[3])), []);
+        let words = "further faults tolerated, of 1 at best: 1 by the cluster, and 0 by this client; there is no link from this client to \
+                     replicas 2 and 3";
+        assert_eq!(summary(&relaying(&[2, 3])), [(Severity::Warning, words.to_owned())]);
+    }
+
+    #[test]
+    fn one_replica_that_only_the_others_hear_costs_the_cluster_nothing_and_a_second_gap_costs_the_fault() {
         let mut observed = healthy();
         assert_eq!(summary(&observed), []);
         observed.reports.remove(&ReplicaId(3));

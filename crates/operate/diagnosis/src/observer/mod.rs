@@ -305,7 +305,7 @@ impl Observer {
         matches!(&self.source, Source::Client(client) if !client.chain().head().is_operator(client.id()))
     }
 
-    /// The answers to a query, until a quorum has given one. Builds that do not know the query give none.
+    /// The answers to a query, until a quorum or every connected replica has given one. Builds that do not know the query give none.
     async fn ask_service<T: Serialize + DeserializeOwned>(
         &self,
         client: &Client,
@@ -321,6 +321,10 @@ impl Observer {
                 match codec::decode(&answer) {
                     Ok(claim) => _ = claims.insert(replica, claim),
                     Err(_) => unable = unable.saturating_add(1),
+                }
+                // No relay carries these queries, so a replica without a connection would only use up the time.
+                if claims.len() >= self.members().weak_quorum() && client.connected().iter().all(|id| claims.contains_key(id)) {
+                    return;
                 }
             }
         };

@@ -155,10 +155,9 @@ impl Api {
         self.common.latest_revision.load(Ordering::Relaxed)
     }
 
-    /// Whether a quorum of replicas is connected.
+    /// Whether the client reaches a quorum of replicas.
     pub fn has_quorum(&self) -> bool {
-        let client = self.store.client();
-        client.connected().len() >= client.chain().head().amended().quorum()
+        self.store.client().has_quorum()
     }
 
     /// Whether the cluster's service is the key-value store.
