@@ -1,8 +1,9 @@
-//! Copies the keys of a running etcd, or of its snapshot, into the store.
+//! Copies the keys of a running etcd, or of its snapshot, into the store. [`load`] copies those of a lost cluster.
 
 mod changes;
 mod check;
 mod leases;
+pub mod load;
 mod outcome;
 mod remedies;
 mod server;
@@ -11,14 +12,15 @@ mod source;
 mod users;
 mod writer;
 
-pub use crate::protection::Protection;
-pub use check::{CopyCheck, CopyError, login_for_copy};
+pub use check::CopyError;
 pub use outcome::{ImportError, Summary};
 pub use server::SourceConfig;
 pub(crate) use server::root_cause;
 
+use crate::protection::Protection;
 use crate::proto::KeyValue;
 use changes::KeysByLease;
+use check::{CopyCheck, login_for_copy};
 use leases::Leases;
 use pbft_kv::Store;
 use pbft_services::kv::{Denial, Interval, KeyRange};
