@@ -1,9 +1,10 @@
 //! `pbft service test`, with correct programs and with each kind of mistake.
 
-use super::{ledger, python};
-use crate::harness::{Outcome, assert_error, path, pbft, pbft_json};
+use super::{checkout, ledger, python};
+use crate::harness::{Network, Outcome, assert_error, is_installed, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
+use std::process::Command;
 
 /// Speaks the protocol without the library. A test adds the function `answer`, which gives the body of a `done`.
 const BY_HAND: &str = r#"
@@ -59,6 +60,28 @@ fn the_ledger_passes_as_the_manual_shows() {
     let manual = include_str!("../../../../../docs/use/test-a-program.md");
     let shown: Vec<&str> = manual.lines().filter(|line| line.starts_with("ok  ")).collect();
     assert_eq!((outcome.code, outcome.text().lines().collect::<Vec<_>>()), (0, shown));
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn the_ledger_in_go_passes_and_runs_beside_a_liar() {
+    if !is_installed("go") {
+        return;
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let program = folder.path().join("ledger");
+    let mut build = Command::new("go");
+    build.args(["build", "-buildvcs=false", "-o", path(&program)]).current_dir(checkout().join("examples/ledger"));
+    assert!(build.status().unwrap().success());
+    let checked = test(path(&program), "@alice open\n@alice pay @bob 5\n@bob pay @alice 6\ntotal\n", &[]);
+    assert_eq!(checked.code, 0, "{}", checked.text());
+
+    let network = Network::start_with(Some("wrong-replier"), &["--service", path(&program)]);
+    assert_eq!(network.succeed("call open")["result"], "1000");
+    assert_eq!(network.json(&["call", "pay bob 5"]).1["result"], "paid");
+    assert_eq!(network.json(&["call", "pay bob 5000"]).1["refused"], "insufficient funds");
+    assert_eq!(network.succeed("call --read balance")["result"], "995");
+    assert_eq!(network.succeed("call total")["result"], "1000");
 }
 
 #[test]
