@@ -99,6 +99,16 @@ fn the_tests_reuse_the_build_of_the_demo() {
     assert_eq!(manifest["profile"]["dev"].get("lto"), None, "this also causes a second build: see .cargo/config.toml");
 }
 
+#[test]
+fn the_service_trait_has_at_most_eight_methods() {
+    let source = std::fs::read_to_string(root().join("crates/engine/protocol/src/service/state_machine.rs")).unwrap();
+    let service = syn::parse_file(&source).unwrap().items.into_iter().find_map(|item| match item {
+        syn::Item::Trait(found) if found.ident == "Service" => Some(found),
+        _ => None,
+    });
+    assert!(service.unwrap().items.len() <= 8, "add a capability instead");
+}
+
 const CORE: &str = "crates/engine/protocol/src/agreement";
 
 /// The modules of the core that a file imports, as paths such as `rules::log::Log`.

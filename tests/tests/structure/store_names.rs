@@ -37,6 +37,25 @@ fn the_engine_does_not_name_the_store() {
     assert_eq!(mentions(&root()), [STORED_NAME]);
 }
 
+/// This question compares the service's name, so it is allowed only for the reasons that ARCHITECTURE.md gives.
+#[test]
+fn only_three_files_of_the_engine_ask_for_the_default_service() {
+    let mut askers = Vec::new();
+    for target in targets(&root()).iter().filter(|target| target.layer == Layer::Engine) {
+        for module in Crate::read(&target.root).modules() {
+            if module.words.iter().any(|word| word == "has_default_service") {
+                askers.push(file_name(&root(), &module.file));
+            }
+        }
+    }
+    let expected = [
+        "engine/message/src/genesis_name.rs",
+        "engine/node/src/pipeline/snapshot/mod.rs",
+        "engine/protocol/src/execution/service_setup.rs",
+    ];
+    assert_eq!(askers, expected);
+}
+
 #[test]
 fn each_way_to_name_the_store_is_found() {
     for word in
