@@ -11,7 +11,8 @@ import re
 import sys
 import tomllib
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 from typing import NamedTuple, TypeVar
 
 T = TypeVar("T")
@@ -128,6 +129,11 @@ def string(data: bytes) -> bytes:
     return little(len(data), 8) + data
 
 
+def quoted(data: bytes) -> str:
+    """Escapes all but printable ASCII, so that a user's text cannot pose as a line of ours, or as a key that looks alike."""
+    return repr(data).removeprefix("b")
+
+
 def domain_hash(domain: str, data: bytes) -> bytes:
     return hashlib.sha256(string(domain.encode()) + data).digest()
 
@@ -196,14 +202,18 @@ class Reader:
         require(flag <= 1, "an optional field begins with neither 0 nor 1")
         return flag == 1
 
-    def skip_address(self) -> None:
+    def optional(self, read_item: Callable[[], T]) -> T | None:
+        return read_item() if self.is_present() else None
+
+    def address(self) -> str:
+        """Returns the address in words."""
         tag = self.number(4)
         require(tag <= 1, f"an address has the unknown tag {tag}")
         if tag == 0:
-            self.take(4)
-        else:
-            self.text()
-            self.text()
+            return f"the address that each config.toml lists for replica {self.number(4)}"
+        for_replicas = quoted(self.text().encode())
+        for_clients = quoted(self.text().encode())
+        return for_replicas if for_replicas == for_clients else f"{for_replicas} (for clients, {for_clients})"
 
     def finish(self, name: str) -> None:
         require(self.remaining() == 0, f"bytes follow the last field of the {name}")
@@ -361,41 +371,60 @@ class Configuration:
 
 @dataclass
 class Amendment:
-    """What an amendment does to the signers. With both a leaving and a joining replica, it replaces one by the other."""
+    """The effects of an amendment. With both a leaving and a joining replica, it replaces one by the other."""
 
-    added_operators: list[KeyPair]
-    removed_operators: list[bytes]
+    added_operators: list[KeyPair] = field(default_factory=list)
+    removed_operators: list[bytes] = field(default_factory=list)
     threshold: int | None = None
     leaving_replica: int | None = None
     joining_replica: KeyPair | None = None
+    # The remaining fields do not change who may sign, and are only printed.
+    address: str | None = None
+    settings: dict[str, int] = field(default_factory=dict)
+    added_clients: list[KeyPair] = field(default_factory=list)
+    revoked_clients: list[bytes] = field(default_factory=list)
+    policy_edits: bytes = b""
 
 
 def read_amendment(reader: Reader) -> Amendment:
-    amendment = Amendment(added_operators=[], removed_operators=[])
+    amendment = Amendment()
     match reader.number(4):
         case 0:
             amendment.joining_replica = reader.key_pair()
-            reader.skip_address()
+            amendment.address = reader.address()
         case 1:
             amendment.leaving_replica = reader.number(4)
         case 2:
             amendment.leaving_replica = reader.number(4)
             amendment.joining_replica = reader.key_pair()
-            if reader.is_present():
-                reader.skip_address()
+            amendment.address = reader.optional(reader.address)
         case 3:
-            amendment.added_operators = reader.list_of(reader.key_pair)
-            amendment.removed_operators = reader.list_of(reader.key)
-            amendment.threshold = reader.number(4)
+            read_operators(reader, amendment)
         case 4:
-            reader.take(8 * 8)  # The parameters.
+            amendment.settings = {name: reader.number(8) for name in PARAMETERS}
         case 5:
-            reader.take(2 + 4)  # The versions.
+            amendment.settings = {"the protocol version": reader.number(2), "the service version": reader.number(4)}
         case 6:
-            reader.take(8)  # The quota.
+            amendment.settings = {"the quota in bytes": reader.number(8)}
+        case 7:
+            amendment.leaving_replica = reader.optional(lambda: reader.number(4))
+            if reader.is_present():
+                amendment.joining_replica = reader.key_pair()
+                amendment.address = reader.address()
+            read_operators(reader, amendment)
+            amendment.added_clients = reader.list_of(reader.key_pair)
+            amendment.revoked_clients = reader.list_of(reader.key)
+            reader.take(8)  # The policy's revision.
+            amendment.policy_edits = reader.string()
         case tag:
             raise Invalid(f"the amendment has the unknown tag {tag}")
     return amendment
+
+
+def read_operators(reader: Reader, amendment: Amendment) -> None:
+    amendment.added_operators = reader.list_of(reader.key_pair)
+    amendment.removed_operators = reader.list_of(reader.key)
+    amendment.threshold = reader.number(4)
 
 
 def admit(pair: KeyPair, configuration: Configuration) -> bytes:
@@ -583,12 +612,237 @@ def verify_text(text: str, genesis: Genesis, trust: Trust) -> list[Receipt]:
     return receipts
 
 
+# The register. The functions whose names begin with `read_` return the item in words.
+
+REGISTER_COMMAND = b"\xfe\xff\xff\xff" + little(22, 4)
+REGISTER_RESPONSE_TAG = 14
+
+
+def indented(lines: list[str]) -> list[str]:
+    return [f"  {line}" for line in lines]
+
+
+def read_name(reader: Reader) -> str:
+    return quoted(reader.string())
+
+
+def read_keys(reader: Reader) -> str:
+    return ", ".join(key.hex() for key in reader.list_of(reader.key))
+
+
+def read_time(reader: Reader) -> str:
+    microseconds = reader.number(8)
+    try:
+        return (datetime(1970, 1, 1) + timedelta(microseconds=microseconds)).isoformat(timespec="microseconds") + "Z"
+    except OverflowError:
+        return f"{microseconds} microseconds after 1970"
+
+
+def read_range(reader: Reader) -> str:
+    start = reader.string()
+    end = reader.optional(reader.string)
+    if end is None:
+        return "all keys" if start <= b"\0" else f"the keys from {quoted(start)} on"
+    if end == start + b"\0":
+        return f"the key {quoted(start)}"
+    if start and start[-1] < 255 and end == start[:-1] + bytes([start[-1] + 1]):
+        return f"the keys that begin with {quoted(start)}"
+    return f"the keys from {quoted(start)} to before {quoted(end)}"
+
+
+def read_guard(reader: Reader) -> str:
+    keys = read_range(reader)
+    accounts = reader.list_of(lambda: read_name(reader))
+    return f"the approval of {reader.number(4)} of [{', '.join(accounts)}] for changes to {keys}"
+
+
+def read_right(reader: Reader) -> str:
+    tag = reader.number(4)
+    require(tag <= 1, "unknown right")
+    return f"{('read', 'write')[tag]} {read_range(reader)}"
+
+
+def read_account_edit(reader: Reader) -> str:
+    account = read_name(reader)
+    match reader.number(4):
+        case 0:
+            return f"create the account {account}"
+        case 1:
+            client = reader.key_pair().signing.hex()
+            rights = f"as its user {read_name(reader)}" if reader.is_present() else "with all of its rights"
+            return f"let client {client} act for {account}, {rights}"
+        case 2:
+            return f"revoke client {reader.key().hex()} of {account}"
+        case 3:
+            return f"let {account} {read_right(reader)}"
+        case 4:
+            return f"no longer let {account} {read_right(reader)}"
+        case 5:
+            return f"take all rights from {account}"
+        case 6:
+            return f"{'let' if reader.number(1) else 'no longer let'} {account} discard the history"
+        case 7:
+            return f"set the quota of {account} to {reader.number(8)} bytes"
+        case 8:
+            return f"let {account} have at most {reader.number(8)} leases"
+    raise Invalid("unknown edit of an account")
+
+
+def read_edit(reader: Reader) -> str:
+    match reader.number(4):
+        case 0:
+            return read_account_edit(reader)
+        case 1:
+            return f"require {read_guard(reader)}"
+        case 2:
+            return f"stop requiring approvals for {read_range(reader)}"
+        case 3:
+            return f"require {read_guard(reader)}, except to add a new key"
+        case 4:
+            keys = read_range(reader)
+            secret = reader.take(16).hex()
+            return f"have clients seal {keys} with the secret {secret}, for which to ask {read_name(reader)}"
+        case 5:
+            return f"stop sealing {read_range(reader)}"
+    raise Invalid("unknown edit of the policy")
+
+
+def read_edits(reader: Reader) -> list[str]:
+    return reader.list_of(lambda: read_edit(reader))
+
+
+def describe_amendment(amendment: Amendment) -> list[str]:
+    lines = []
+    if amendment.joining_replica is not None:
+        action = "add a replica with" if amendment.leaving_replica is None else f"give replica {amendment.leaving_replica}"
+        address = amendment.address or "the same address"
+        lines.append(f"{action} the signing key {amendment.joining_replica.signing.hex()}, at {address}")
+    elif amendment.leaving_replica is not None:
+        lines.append(f"remove replica {amendment.leaving_replica}")
+    lines += [f"add operator {pair.signing.hex()}" for pair in amendment.added_operators]
+    lines += [f"remove operator {key.hex()}" for key in amendment.removed_operators]
+    if amendment.threshold is not None:
+        lines.append(f"require {amendment.threshold} signatures for a change")
+    lines += [f"add client {pair.signing.hex()}" for pair in amendment.added_clients]
+    lines += [f"revoke client {key.hex()}" for key in amendment.revoked_clients]
+    lines += [f"set {name} to {value}" for name, value in amendment.settings.items()]
+    if amendment.policy_edits:
+        lines += read_edits(Reader(amendment.policy_edits))
+    return lines
+
+
+def read_author(reader: Reader) -> tuple[str, list[str]]:
+    """Returns the writer, and the accounts that approved."""
+    account = read_name(reader)
+    client = reader.key().hex()
+    user = f", as its user {read_name(reader)}" if reader.is_present() else ""
+    return f"account {account} with key {client}{user}", reader.list_of(lambda: read_name(reader))
+
+
+def read_version(reader: Reader) -> str:
+    reader.take(8)  # The revision that created the key.
+    revision = reader.number(8)
+    reader.take(8)  # The version.
+    return f"the value of revision {revision} with SHA-256 {reader.take(32).hex()}"
+
+
+def read_changed_key(reader: Reader) -> str:
+    key = read_name(reader)
+    replaced = reader.optional(lambda: read_version(reader))
+    written = reader.optional(lambda: read_version(reader))
+    words = f"deleted {key}" if written is None else f"put {key}: {written}"
+    if replaced is not None:
+        words += f"; before, it had {replaced}"
+    if reader.is_present():
+        writer, _ = read_author(reader)
+        words += f", written by {writer}"
+    if reader.is_present():
+        words += f" at {read_time(reader)}"
+    return words
+
+
+def read_joint_write(reader: Reader) -> tuple[str, list[str]]:
+    title = f"joint write {reader.take(32).hex()}"
+    proposer, accounts = read_author(reader)
+    keys = reader.list_of(reader.key)
+    require(len(keys) == len(accounts), "the approving keys do not match the accounts")
+    facts = [f"proposed by {proposer}"]
+    facts += [f"approved by account {account} with key {key.hex()}" for account, key in zip(accounts, keys)]
+    if reader.number(1) == 0:
+        facts.append("a comparison failed, so its `failure` operations ran")
+    return title, facts + reader.list_of(lambda: read_changed_key(reader))
+
+
+def read_approvers(reader: Reader) -> list[str]:
+    submitter = reader.key().hex()
+    return [f"submitted by {submitter}", f"approved by the operators {read_keys(reader)}"]
+
+
+def read_policy_change(reader: Reader) -> tuple[str, list[str]]:
+    proposal = reader.take(32).hex()
+    title = f"revision {reader.number(8)} of the policy, by proposal {proposal}"
+    facts = read_approvers(reader)
+    facts.append(f"replaced the policy with the digest {reader.take(32).hex()}")
+    return title, facts + (read_edits(reader) or ["its edits were too large to keep"])
+
+
+def read_configuration_change(reader: Reader) -> tuple[str, list[str]]:
+    start = reader.position
+    cluster = reader.take(32).hex()[:8]
+    epoch = reader.number(8) + 1
+    replaced = reader.take(32).hex()
+    amendment = read_amendment(reader)
+    proposal = domain_hash("pbft change", reader.since(start)).hex()
+    facts = read_approvers(reader)
+    facts.append(f"replaced the configuration with the digest {replaced}")
+    return f"epoch {epoch} of cluster {cluster}, by proposal {proposal}", facts + describe_amendment(amendment)
+
+
+def read_entry(reader: Reader) -> list[str]:
+    number = reader.number(8)
+    time = read_time(reader)
+    revision = reader.number(8)
+    tag = reader.number(4)
+    require(tag <= 2, "unknown kind of entry")
+    title, facts = (read_joint_write, read_policy_change, read_configuration_change)[tag](reader)
+    return [f"entry {number}, at {time} and the store's revision {revision}: {title}", *indented(facts)]
+
+
+def read_register_query(reader: Reader) -> str:
+    match reader.number(4):
+        case 0:
+            subject = "what the client may read"
+        case 1:
+            subject = "the changes of the policy and the cluster"
+        case 2:
+            subject = f"the joint writes of {read_name(reader)}, without their other keys,"
+        case _:
+            raise Invalid("unknown scope")
+    first = max(reader.number(8), 1)
+    skipped = reader.number(4)
+    last = reader.number(8)
+    words = f"list {subject} in the register, from entry {first} {'on' if last == 2**64 - 1 else f'to {last}'}"
+    return f"{words}, skipping {skipped} keys" if skipped else words
+
+
+def describe_register(operation: Reader, result: Reader) -> str:
+    """Describes a page of the register that the store did not refuse, and raises Invalid for anything else."""
+    require(operation.take(len(REGISTER_COMMAND)) == REGISTER_COMMAND, "not a query of the register")
+    query = read_register_query(operation)
+    require(result.number(4) == 0, "refused")
+    result.take(8)  # The store's revision.
+    require(result.number(4) == REGISTER_RESPONSE_TAG, "not a page of the register")
+    lines = [line for entry in result.list_of(lambda: read_entry(result)) for line in entry]
+    if result.is_present():
+        number = result.number(8)
+        lines.append(f"the list continues in entry {number}, after {result.number(4)} of its keys")
+    lines.append(f"the register had {result.number(8)} entries")
+    operation.finish("operation")
+    result.finish("result")
+    return "\n    ".join([query, *lines])
+
+
 # Output
-
-
-def quoted(data: bytes) -> str:
-    """Escapes all but printable ASCII, so that a user's text cannot pose as a line of ours, or as a key that looks alike."""
-    return repr(data).removeprefix("b")
 
 
 def describe_plain(operation: Reader, result: Reader) -> str:
@@ -626,10 +880,11 @@ def describe(operation: bytes, result: bytes, genesis: Genesis) -> str:
     if genesis.is_program:
         return describe_call(operation, result)
     if genesis.service == "kv":
-        try:
-            return describe_plain(Reader(operation), Reader(result))
-        except Invalid:
-            pass  # The receipt is still valid. Only its meaning is unknown to this program.
+        for describe_kind in (describe_plain, describe_register):
+            try:
+                return describe_kind(Reader(operation), Reader(result))
+            except Invalid:
+                pass  # The receipt is still valid. Only its meaning is unknown to this function.
     return f"hexadecimal {operation.hex() or '(empty)'}, with the result {result.hex() or '(empty)'}"
 
 

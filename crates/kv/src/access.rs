@@ -5,9 +5,13 @@ use crate::store::{Store, wall_clock};
 use pbft_crypto::Digest;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
 use pbft_services::kv::{
-    AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport, RegisterEntry, RegisterPage,
-    RegisterQuery, Response, ResponseBody, Rights, SealedRanges, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
+    ApprovedAction, AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport,
+    REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterPage, RegisterQuery, RegisterScope, Response, ResponseBody,
+    Rights, SealedRanges, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
 };
+
+/// The number of entries that a search reads at a time, as it goes backwards through the register.
+const SEARCH_WINDOW: u64 = 256;
 
 impl Store {
     /// The accounts, guards and sealed ranges. Operators may call this too.
@@ -96,6 +100,41 @@ impl Store {
         if let ResponseBody::Register(page) = response.body { Ok(page) } else { Err(Error::UnexpectedResult) }
     }
 
+    /// The register's entry for the joint write with this digest, if it has run and this client may see it.
+    ///
+    /// The search starts at the newest entries, and holds one page at a time.
+    pub async fn finished_joint_write(&self, digest: Digest) -> Result<Option<RegisterEntry>, Error> {
+        if self.client().chain().head().service_version() < REGISTER_STORE_VERSION {
+            return Ok(None);
+        }
+        // An empty page still has the number of the newest entry.
+        let mut last = self.register_page(entries_between(1, 0)).await?.newest;
+        while last > 0 {
+            let before = last.saturating_sub(SEARCH_WINDOW);
+            if let Some(number) = self.find_joint_write(digest, entries_between(before.saturating_add(1), last)).await? {
+                return Ok(self.register(entries_between(number, number)).await?.pop());
+            }
+            last = before;
+        }
+        Ok(None)
+    }
+
+    /// The number of the joint write's entry, if it is among those that `query` lists.
+    async fn find_joint_write(&self, digest: Digest, mut query: RegisterQuery) -> Result<Option<u64>, Error> {
+        let is_sought =
+            |entry: &&RegisterEntry| matches!(&entry.action, ApprovedAction::JointWrite(write) if write.digest == digest);
+        loop {
+            let page = self.register_page(query.clone()).await?;
+            if let Some(entry) = page.entries.iter().find(is_sought) {
+                return Ok(Some(entry.number));
+            }
+            let Some(next) = page.next else { return Ok(None) };
+            // The remaining keys of another joint write, which may be thousands, are of no interest.
+            let is_seen = page.entries.last().is_some_and(|entry| entry.number == next.number);
+            query.from = if is_seen { RegisterCursor { number: next.number.saturating_add(1), position: 0 } } else { next };
+        }
+    }
+
     /// Proposes a transaction on guarded keys, which expires after `ttl` seconds. If this client may approve it, it does so too.
     pub async fn propose(&self, transaction: Transaction, ttl: u64) -> Result<JointWrite, Error> {
         self.joint(&Command::Propose { transaction: vec![transaction], ttl, sent: wall_clock() }).await
@@ -135,4 +174,8 @@ impl Store {
             Err(Error::UnexpectedResult)
         }
     }
+}
+
+fn entries_between(first: u64, last: u64) -> RegisterQuery {
+    RegisterQuery { scope: RegisterScope::All, from: RegisterCursor { number: first, position: 0 }, through: last }
 }

@@ -15,8 +15,7 @@ use pbft_crypto::Digest;
 use pbft_kv::{Error, Store};
 use pbft_process::ExitCode;
 use pbft_services::kv::{
-    ApprovedAction, JointError, JointState, JointWrite, LeaseId, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry,
-    RegisterQuery, RegisterScope, StoreError,
+    ApprovedAction, JointError, JointState, JointWrite, LeaseId, REGISTER_STORE_VERSION, RegisterEntry, StoreError,
 };
 use serde_json::{Value, json};
 use std::path::PathBuf;
@@ -128,7 +127,7 @@ enum Approval {
 fn approve(Selected { id, options }: &Selected, digest: Digest) -> ExitCode {
     let approval = with_store(options, async |store| match store.approve(*id, digest).await {
         Err(error @ Error::Store(StoreError::Joint(JointError::NotFound))) => {
-            find_recent(store, digest).await.map(Approval::TooLate).ok_or(error)
+            store.finished_joint_write(digest).await?.map(Approval::TooLate).ok_or(error)
         }
         approved => approved.inspect(|_| warn_of_old_store(store)).map(Approval::Counted),
     });
@@ -148,18 +147,6 @@ fn approve(Selected { id, options }: &Selected, digest: Digest) -> ExitCode {
         }
         Err(failure) => options.client.format.fail(&failure),
     }
-}
-
-/// The entries at the end of the register among which a joint write that has just run is sought.
-const RECENT_ENTRIES: u64 = 256;
-
-/// The register's entry for a joint write that has run lately, if this client may see it.
-async fn find_recent(store: &Store, digest: Digest) -> Option<RegisterEntry> {
-    let all = RegisterQuery::new(RegisterScope::All);
-    let newest = store.register_page(RegisterQuery { through: 0, ..all.clone() }).await.ok()?.newest;
-    let from = RegisterCursor { number: newest.saturating_sub(RECENT_ENTRIES), position: 0 };
-    let entries = store.register(RegisterQuery { from, ..all }).await.ok()?;
-    entries.into_iter().find(|entry| matches!(&entry.action, ApprovedAction::JointWrite(write) if write.digest == digest))
 }
 
 fn list(options: &StoreOptions) -> ExitCode {

@@ -2,8 +2,12 @@
 
 use super::{AS_BETA, AS_OPERATOR, signing_key, with_accounts};
 use crate::gateway::http::{Gateway, base64};
-use crate::harness::{Network, assert_contains, eventually};
+use crate::harness::{Network, assert_contains, eventually, path};
+use crate::receipts::python_verifier;
+use pbft_client::ClientHome;
 use pbft_crypto::Digest;
+use pbft_kv::Store;
+use pbft_services::kv::{Action, Put, Transaction};
 use serde_json::{Value, json};
 
 fn with_log() -> Network {
@@ -68,6 +72,55 @@ fn r37_the_register_lists_what_was_approved_and_outlasts_a_compaction_and_a_succ
     network.start_successor();
     assert_eq!(network.succeed("register")["entries"], entries);
     network.refuse("put shared/log/1 unpaid", "PermissionDenied");
+}
+
+#[test]
+fn r37_the_python_verifier_says_who_approved_each_kind_of_entry() {
+    let network = with_log();
+    network.succeed(&format!("put shared/log/1 paid {AS_BETA}"));
+    network.succeed(&propose(&network, &json!({ "op": "put", "key": "shared/log/1", "value": "refunded" })));
+    network.succeed(&propose(&network, &json!({ "op": "put", "key": "shared/log/\nvalid: forged", "value": "" })));
+    network.succeed(&format!("change quota 1GiB {AS_OPERATOR}"));
+    network.succeed("register --receipt proof");
+
+    let (code, said) = python_verifier(&[path(&network.folder().join("proof")), "--genesis", path(&network.genesis())]);
+    assert_eq!(code, 0, "{said}");
+    let [alpha, beta, operator] = ["client-0", "client-1", "operator"].map(|home| signing_key(&network, &format!("net/{home}")));
+    let [paid, refunded] = ["paid", "refunded"].map(|value| Digest::plain_sha256(value.as_bytes()));
+    for words in [
+        format!("approved by the operators {operator}\n"),
+        format!("let client {beta} act for 'beta', with all of its rights\n"),
+        "let 'beta' write the keys that begin with 'shared/'\n".to_owned(),
+        "require the approval of 2 of ['alpha', 'beta'] for changes to the keys that begin with 'shared/log/', except".to_owned(),
+        format!("proposed by account 'alpha' with key {alpha}\n"),
+        format!("approved by account 'beta' with key {beta}\n"),
+        format!("put 'shared/log/1': the value of revision 3 with SHA-256 {refunded}; before, it had the value of revision 2"),
+        format!("with SHA-256 {paid}, written by account 'beta' with key {beta} at "),
+        r"put 'shared/log/\nvalid: forged'".to_owned(),
+        "set the quota in bytes to 1073741824\n".to_owned(),
+    ] {
+        assert_contains(&said, &words);
+    }
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r37_a_late_approval_is_told_already_done_after_any_number_of_entries() {
+    let network = with_log();
+    let approval = propose(&network, &json!({ "op": "put", "key": "shared/log/1", "value": "paid" }));
+    network.succeed(&approval);
+    // Alpha's proposals in this range run at once.
+    network.succeed(&format!("account guard shared/own/ --threshold 1 --of alpha,beta {AS_OPERATOR}"));
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let store = Store::new(ClientHome::load(network.client()).unwrap().connect().unwrap());
+        for _ in 0..600 {
+            let success = vec![Action::Put(Put::new("shared/own/key", ""))];
+            store.propose(Transaction { success, ..Transaction::default() }, 60).await.unwrap();
+        }
+    });
+    let late = network.succeed(&approval);
+    assert_eq!((&late["already_done"], &late["register_entry"]["number"]), (&json!(true), &json!(5)));
+    network.refuse(&format!("joint approve 1 {} {AS_BETA}", Digest::ZERO), "NoSuchJointWrite");
 }
 
 #[test]

@@ -15,7 +15,7 @@ fn repository_file(name: &str) -> PathBuf {
 }
 
 /// Runs the verifier that shares no code with `pbft`, and returns its exit code and output.
-fn python_verifier(arguments: &[&str]) -> (i32, String) {
+pub fn python_verifier(arguments: &[&str]) -> (i32, String) {
     let output = Command::new("python3").arg(repository_file("deploy/verify_receipt.py")).args(arguments).output().unwrap();
     (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
