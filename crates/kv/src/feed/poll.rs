@@ -99,8 +99,8 @@ async fn ask(
             }
             Err(_) if question.wait != Wait::ForEvent => {
                 *repeat = repeat.saturating_mul(2).min(LONGEST_REPEAT);
-                if answered >= members.quorum() {
-                    // The others may be down, and a replica answers each query only once.
+                if answered >= client.connected().len().clamp(members.weak_quorum(), members.quorum()) {
+                    // The others may be down or out of reach, and a replica answers each query only once.
                     break;
                 }
                 open.answers.repeat().await;
