@@ -27,7 +27,7 @@ pub(crate) struct Counters {
     pub alpn_mismatch: Counter,
     /// A handshake failed in any other way.
     pub handshake_failed: Counter,
-    /// A peer that we dialled did not answer.
+    /// A peer is dialled again because it has not answered.
     pub unreachable: Counter,
     pub hello_timeout: Counter,
     pub hello_refused: Counter,
@@ -72,7 +72,7 @@ impl Counters {
             Fault::OversizeFrame(_) => self.oversize_frame.add(),
             Fault::MalformedStream(_) => self.malformed_stream.add(),
             Fault::KeyUsedTwice => self.key_used_twice.add(),
-            Fault::Replaced => self.connection_replaced.add(),
+            Fault::Replaced | Fault::Silent => self.connection_replaced.add(),
             Fault::Lost(error) if !hello_accepted => self.add_refusal(error),
             Fault::Lost(_) | Fault::Stopped | Fault::Closed(_) | Fault::Crossed => {}
         }

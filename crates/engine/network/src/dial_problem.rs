@@ -12,7 +12,7 @@ use std::sync::{Mutex, PoisonError};
 pub enum DialProblem {
     /// The host name could not be resolved.
     Unresolved,
-    /// There was no response from the address.
+    /// There was no response from the address, or none so far.
     Unreachable,
     /// The peer at the address has a different key.
     WrongKey,
@@ -79,9 +79,46 @@ pub(crate) struct DialFailure {
     pub detail: Option<String>,
 }
 
+impl DialFailure {
+    pub const fn new(problem: DialProblem, detail: String) -> Self {
+        Self { problem, detail: Some(detail) }
+    }
+}
+
 impl From<DialProblem> for DialFailure {
     fn from(problem: DialProblem) -> Self {
         Self { problem, detail: None }
+    }
+}
+
+/// The answer for which a lookup or a connection attempt is waiting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Step {
+    Lookup,
+    /// The handshake over UDP, or the TCP connection to the peer.
+    Contact,
+    /// The TCP connection to a proxy.
+    ContactProxy,
+    /// The proxy's answer to CONNECT.
+    Proxy,
+    /// The outer handshake of a tunnel.
+    Tls,
+    /// The inner handshake of a tunnel.
+    Quic,
+}
+
+impl Step {
+    /// The failure to report while this step takes long.
+    pub fn slowness(self) -> DialFailure {
+        let detail = match self {
+            Self::Contact => return DialProblem::Unreachable.into(),
+            Self::Lookup => "the lookup of the host name is slow: check this machine's name servers",
+            Self::ContactProxy => "the proxy's port does not answer: check its address and the firewall",
+            Self::Proxy => "the proxy is slow to answer CONNECT: check its name servers, and that it can reach that host and port",
+            Self::Tls => "TCP is connected, but the TLS handshake is slow: check the replica, and any load balancer before it",
+            Self::Quic => "the tunnel is open, but the handshake inside it is slow: check the replica's load, and the link",
+        };
+        DialFailure::new(DialProblem::Unreachable, detail.to_owned())
     }
 }
 

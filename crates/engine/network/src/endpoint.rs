@@ -31,9 +31,6 @@ use tokio_util::task::TaskTracker;
 /// Time that a shutdown waits for the consumer to receive the `Down` events.
 const SHUTDOWN_WAIT: Duration = Duration::from_secs(2);
 
-/// Time that a shutdown waits for peers to acknowledge the close. It is short so that the port is soon free again.
-const CLOSE_WAIT: Duration = Duration::from_millis(50);
-
 /// The number of TCP connections that may wait to be accepted.
 const TCP_BACKLOG: u16 = 1024;
 
@@ -168,7 +165,7 @@ impl Endpoint {
 
     /// Keeps a connection to `peer` up, reconnecting with backoff, until the returned [`Dial`] is dropped.
     ///
-    /// The peer must be in the directory. `address` is a `host:port` for UDP, and is resolved on every attempt. If two replicas
+    /// The peer must be in the directory. `address` is a `host:port` for UDP, and is resolved at each redial. If two replicas
     /// dial each other, one must use [`dial_route`](Self::dial_route) with [`Turn::Second`].
     pub fn dial(&self, peer: PublicKey, address: impl ToString) -> Result<Dial, BindError> {
         self.dial_route(peer, Route::udp(address), Turn::First)
@@ -316,7 +313,7 @@ impl Endpoint {
         let _ = timeout(SHUTDOWN_WAIT, self.shared.tasks.wait()).await;
         for quinn in std::iter::once(&self.shared.quinn).chain(&self.shared.for_clients) {
             quinn.close(Fault::Stopped.code(), Fault::Stopped.to_string().as_bytes());
-            let _ = timeout(CLOSE_WAIT, quinn.wait_idle()).await;
+            let _ = timeout(socket::CLOSE_WAIT, quinn.wait_idle()).await;
         }
     }
 }

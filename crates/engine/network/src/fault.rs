@@ -17,6 +17,8 @@ pub(crate) enum Fault {
     KeyUsedTwice,
     #[error("both sides have dialled, and the other connection stays")]
     Crossed,
+    #[error("the peer fell silent on this connection, but has answered on a new one")]
+    Silent,
     #[error("the transport key is not in the directory")]
     UnknownKey,
     #[error("too many connections with this key or class")]
@@ -47,7 +49,7 @@ impl Fault {
             Self::HelloRefused(_) => return Self::HELLO_REFUSED,
             Self::Stopped | Self::Lost(_) => 0,
             Self::Closed(_) => 1,
-            Self::Replaced => 2,
+            Self::Replaced | Self::Silent => 2,
             Self::UnknownKey => 3,
             Self::TooManyConnections => 4,
             Self::HelloTimeout => 5,

@@ -25,6 +25,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
 const CONTESTED_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest round trip that extends a probe.
 const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
+/// The time after a connection's start in which one in the other direction may have been under way already.
+pub(crate) const CROSSING_TIME: Duration = Duration::from_secs(3);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -35,7 +37,7 @@ pub(crate) async fn check_challenger(shared: &Shared, incumbent: &Link, challeng
     let is_own_dial = challenger.side().is_client();
     let is_crossing = incumbent.connection.side() != challenger.side();
     let dials_first = expected.as_ref().is_some_and(|expected| expected.own_turn == Turn::First);
-    let may_be_same_process = is_own_dial || incumbent.opened.elapsed() < shared.settings.hello_timeout;
+    let may_be_same_process = is_own_dial || incumbent.opened.elapsed() < CROSSING_TIME;
     if is_crossing && is_own_dial == dials_first && may_be_same_process {
         return Ok(());
     }

@@ -30,7 +30,8 @@ pub struct Settings {
     pub max_connections_per_client: usize,
     /// Maximum connections of all clients together (default 4,096).
     pub max_client_connections: usize,
-    /// Timeout for the TLS handshake, and again for the peer's hello (default 3 s).
+    /// Timeout for each handshake of an incoming connection, and for the hello of any connection (default 30 s). It is long
+    /// because this side cannot know how slow the peer's link or proxy is. Other limits bound the handshakes in progress.
     pub hello_timeout: Duration,
 }
 
@@ -73,7 +74,7 @@ impl Settings {
             clients: ClassSettings { max_frame: 4 << 20, window: 256 << 10, queue_bytes: 4 << 20, queue_frames: 4_096 },
             max_connections_per_client: 16,
             max_client_connections: 4_096,
-            hello_timeout: Duration::from_secs(3),
+            hello_timeout: Duration::from_secs(30),
         }
     }
 

@@ -8,7 +8,7 @@ use crate::tls;
 use pbft_crypto::{Digest, PublicKey};
 use quinn::crypto::{CryptoError, HmacKey};
 use quinn::{AckFrequencyConfig, ConnectionIdGenerator, EndpointConfig, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt};
-use socket2::Type;
+use socket2::{Socket, Type};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,9 +20,13 @@ const SOCKET_BUFFER: usize = 4 << 20;
 const BUFFER_SYSCTLS: &str = if cfg!(target_os = "linux") { "net.core.rmem_max and wmem_max" } else { "kern.ipc.maxsockbuf" };
 /// A connection is lost after this many milliseconds without a packet from the peer.
 const IDLE_TIMEOUT: VarInt = VarInt::from_u32(10_000);
+/// The keep-alive interval of the side that accepts.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
-/// The keep-alive interval of clients. After its NAT has changed its port, a client receives nothing until it sends a packet.
-const CLIENT_KEEP_ALIVE: Duration = Duration::from_millis(500);
+/// The same for the side that dials, which watches for silence. Also, after its NAT has changed its port, it receives nothing until
+/// it sends a packet.
+const DIALLER_KEEP_ALIVE: Duration = Duration::from_millis(500);
+/// The time for which a socket stays open to tell the peer why a connection was closed. It is short, so that the port is soon free.
+pub(crate) const CLOSE_WAIT: Duration = Duration::from_millis(50);
 /// Upper bound for path MTU discovery. quinn passes ten packets to the kernel in one call, and all are lost if they exceed 64 KiB
 /// together.
 pub(crate) const MAX_PACKET_BYTES: u16 = 6_500;
@@ -37,14 +41,25 @@ const INCOMING_BUFFER_TOTAL: u64 = 4 << 20;
 
 /// Binds `listen`. Without it, binds a port that the system chooses.
 pub(crate) fn bind(listen: Option<SocketAddr>) -> io::Result<UdpSocket> {
-    let socket = bind_socket(listen.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, 0).into()), Type::DGRAM)?;
-    let _ = socket.set_recv_buffer_size(SOCKET_BUFFER);
-    let _ = socket.set_send_buffer_size(SOCKET_BUFFER);
+    let socket = bind_with_buffers(listen.unwrap_or_else(|| (Ipv4Addr::UNSPECIFIED, 0).into()))?;
     let granted = socket.recv_buffer_size().unwrap_or(0);
     if granted < SOCKET_BUFFER {
         tracing::info!(event = "small_buffers", granted, wanted = SOCKET_BUFFER, "small UDP buffers: raise {BUFFER_SYSCTLS}");
     }
     Ok(socket.into())
+}
+
+/// Opens a further socket, which only dials.
+pub(crate) fn dialling_endpoint(address: SocketAddr) -> io::Result<quinn::Endpoint> {
+    let socket = bind_with_buffers(address)?;
+    quinn::Endpoint::new(single_use_config()?, None, socket.into(), Arc::new(quinn::TokioRuntime))
+}
+
+fn bind_with_buffers(address: SocketAddr) -> io::Result<Socket> {
+    let socket = bind_socket(address, Type::DGRAM)?;
+    let _ = socket.set_recv_buffer_size(SOCKET_BUFFER);
+    let _ = socket.set_send_buffer_size(SOCKET_BUFFER);
+    Ok(socket)
 }
 
 /// The QUIC configuration for accepting connections.
@@ -55,7 +70,7 @@ pub(crate) fn server_config(
 ) -> Result<quinn::ServerConfig, rustls::Error> {
     let mut server = quinn::ServerConfig::with_crypto(Arc::new(tls::server_config(settings, directory, only)?));
     server
-        .transport_config(transport(settings))
+        .transport_config(transport(settings, KEEP_ALIVE))
         .migration(true) // a NAT may change the port of the side that dials
         .max_incoming(MAX_HANDSHAKES)
         .incoming_buffer_size(INCOMING_BUFFER)
@@ -70,12 +85,12 @@ pub(crate) fn client_config(
     expected: PublicKey,
 ) -> Result<quinn::ClientConfig, rustls::Error> {
     let mut client = quinn::ClientConfig::new(Arc::new(tls::client_config(settings, directory, expected)?));
-    client.transport_config(transport(settings));
+    client.transport_config(transport(settings, DIALLER_KEEP_ALIVE));
     Ok(client)
 }
 
 /// Transport parameters. A connection uses the smaller window until the peer's class is known.
-fn transport(settings: &Settings) -> Arc<TransportConfig> {
+fn transport(settings: &Settings, keep_alive: Duration) -> Arc<TransportConfig> {
     let (replica, client) = (settings.replicas.window, settings.clients.window);
     let mut ack_frequency = AckFrequencyConfig::default();
     ack_frequency.ack_eliciting_threshold(ACK_THRESHOLD);
@@ -94,7 +109,7 @@ fn transport(settings: &Settings) -> Arc<TransportConfig> {
         .receive_window(VarInt::from_u32(replica.min(client)))
         .send_window(u64::from(replica.min(client)))
         .max_idle_timeout(Some(IdleTimeout::from(IDLE_TIMEOUT)))
-        .keep_alive_interval(Some(if settings.listen.is_some() { KEEP_ALIVE } else { CLIENT_KEEP_ALIVE }))
+        .keep_alive_interval(Some(keep_alive))
         .ack_frequency_config(Some(ack_frequency))
         .initial_rtt(Duration::from_millis(100)); // the default of 333 ms delays the first retransmission
     Arc::new(transport)
@@ -111,7 +126,7 @@ pub(crate) fn reset_key(settings: &Settings, listener: Option<(u16, Option<Class
     Ok(Digest::of("pbft-network stateless reset", &[settings.identity.seed().as_slice(), &port.to_le_bytes(), &for_clients]))
 }
 
-pub(crate) fn random_key() -> Result<Digest, getrandom::Error> {
+fn random_key() -> Result<Digest, getrandom::Error> {
     let mut random = [0; 32];
     getrandom::fill(&mut random)?;
     Ok(Digest::from_bytes(random))
@@ -126,6 +141,11 @@ pub(crate) fn endpoint_config(reset_key: Digest) -> Result<EndpointConfig, getra
         .min_reset_interval(Duration::from_millis(1)) // every peer needs a reset right after a restart
         .cid_generator(move || Box::new(AnyConnectionId { key: KeyedHash(id_key), count: 0 }));
     Ok(config)
+}
+
+/// The QUIC configuration of a socket that serves one connection, and so needs no lasting reset key.
+pub(crate) fn single_use_config() -> io::Result<EndpointConfig> {
+    random_key().and_then(endpoint_config).map_err(|error| io::Error::other(error.to_string()))
 }
 
 /// SHA-256 with a secret prefix. It is safe as a MAC here because only a truncated output is ever revealed.

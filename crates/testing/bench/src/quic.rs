@@ -8,7 +8,7 @@ use pbft_localnet::{Link, Links};
 use pbft_network::{Channels, Class, Dial, Directory, Endpoint, Handshake, Inbound, Lane, SendError, Settings};
 use pbft_testnet::cluster::free_ports;
 use pbft_testnet::link_options::start_links;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -58,8 +58,8 @@ impl Pair {
         let [sender_key, receiver_key] = keys.each_ref().map(SecretKey::public);
         let [sender, receiver] = keys;
         let directory = Directory::new([sender_key, receiver_key].map(|key| (key, Class::Replica)));
-        let (receiver, mut inbound) = open(receiver, &directory)?;
-        let (sender, mut events) = open(sender, &directory)?;
+        let (receiver, mut inbound) = open(receiver, Some((Ipv4Addr::LOCALHOST, 0).into()), &directory)?;
+        let (sender, mut events) = open(sender, None, &directory)?;
         let address = receiver.local_address().map_err(Failure::io)?;
         // The sender takes the place of a client.
         let links = link.map(|link| start_links(&[address], &free_ports(1)?, link)).transpose()?;
@@ -78,9 +78,9 @@ fn connection_lost() -> Failure {
     Failure::io("the QUIC connection on loopback was lost")
 }
 
-fn open(key: SecretKey, directory: &Directory) -> Result<(Endpoint, mpsc::Receiver<Inbound>), Failure> {
+fn open(key: SecretKey, listen: Option<SocketAddr>, directory: &Directory) -> Result<(Endpoint, mpsc::Receiver<Inbound>), Failure> {
     let mut settings = Settings::new(key, pbft_message::alpn());
-    settings.listen = Some((Ipv4Addr::LOCALHOST, 0).into());
+    settings.listen = listen;
     let (channel, inbound) = mpsc::channel(QUEUE_CAPACITY);
     let channels = Channels { replicas: channel.clone(), clients: channel };
     let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(AcceptAll), channels).map_err(Failure::io)?;

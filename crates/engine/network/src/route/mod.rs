@@ -1,10 +1,12 @@
 //! The way to a peer: its address, and whether QUIC travels over UDP, or inside TCP.
 
+mod holds;
 mod probe;
 mod proxy;
 mod table;
 mod way;
 
+pub(crate) use holds::Holds;
 pub use proxy::{Proxy, ProxyError};
 pub use table::{RouteConfig, Routes};
 pub(crate) use way::Carrier;

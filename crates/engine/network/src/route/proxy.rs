@@ -8,12 +8,12 @@ use std::str::FromStr;
 use std::{fmt, io};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The limits on the head of a proxy's response.
+/// The limits on the head of a proxy's response. The bytes include any interim responses.
 const MAX_RESPONSE_BYTES: usize = 16 << 10;
 const MAX_HEADERS: usize = 128;
 
 /// The address of an HTTP proxy, and any credentials for it.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Proxy {
     address: String,
     /// The user name and password in the form of RFC 7617.
@@ -38,6 +38,7 @@ pub enum ProxyError {
 const fn status_advice(status: u16) -> &'static str {
     match status {
         401 | 407 => "give the right password in the route, as http://USER:PASSWORD@HOST:PORT",
+        429 => "it limits the rate of requests from this machine or user",
         400..=499 => "it must allow CONNECT from this machine to that host and port",
         _ => "it cannot reach that host and port",
     }
@@ -88,19 +89,30 @@ impl Proxy {
     }
 }
 
+/// Reads up to the end of the final response's head, and returns its status.
 async fn read_status(stream: &mut (impl AsyncRead + Unpin)) -> Result<u16, ProxyError> {
     let mut head = Vec::new();
-    while head.len() < MAX_RESPONSE_BYTES {
+    for _ in 0..MAX_RESPONSE_BYTES {
         head.push(stream.read_u8().await?);
-        if head.ends_with(b"\n") {
-            let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
-            let mut response = httparse::Response::new(&mut headers);
-            if response.parse(&head).or(Err(ProxyError::Malformed))?.is_complete() {
-                return response.code.ok_or(ProxyError::Malformed);
-            }
+        if !head.ends_with(b"\n") {
+            continue;
+        }
+        match parse_status(&head)? {
+            // Interim responses may come first (RFC 9110, section 15.2). After 101, the rest would not be HTTP.
+            Some(100 | 102..=199) => head.clear(),
+            Some(status) => return Ok(status),
+            None => {}
         }
     }
     Err(ProxyError::Malformed)
+}
+
+/// The status of a response, or `None` if its head is incomplete.
+fn parse_status(head: &[u8]) -> Result<Option<u16>, ProxyError> {
+    let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
+    let mut response = httparse::Response::new(&mut headers);
+    let parsed = response.parse(head).or(Err(ProxyError::Malformed))?;
+    Ok(response.code.filter(|_| parsed.is_complete()))
 }
 
 #[cfg(test)]
@@ -121,6 +133,15 @@ mod tests {
         let response = b"HTTP/1.0 200 Connection established\r\nProxy-agent: x\r\n\r\nTLS";
         assert_eq!(exchange("HTTP://u:p%40:@@a:3128/", "b:443", response).await, (Ok(()), request, 3));
         assert_eq!(exchange("http://a:1", "b%\r\nX: y:443", response).await.1.lines().count(), 3);
+    }
+
+    #[tokio::test]
+    async fn interim_responses_are_skipped_but_not_for_ever() {
+        let interim = b"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 103 Early Hints\r\nLink: x\r\n\r\n";
+        let (outcome, _, unread) = exchange("http://a:1", "b:443", &[&interim[..], b"HTTP/1.1 200 OK\r\n\r\nTLS"].concat()).await;
+        assert_eq!((outcome, unread), (Ok(()), 3));
+        let error = exchange("http://a:1", "b:443", &interim.repeat(1000)).await.0.unwrap_err();
+        assert!(error.contains("does not answer in HTTP"), "{error}");
     }
 
     #[tokio::test]

@@ -56,6 +56,26 @@ async fn a_waiting_client_keeps_its_connection_when_its_nat_changes_its_port() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_replica_dials_from_a_new_port_if_a_stale_nat_entry_swallows_its_packets() {
+    let (mut a, b) = (Peer::new(1), Peer::new(2));
+    let nat = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let _dial = a.endpoint.dial(b.key(), nat.local_addr().unwrap()).unwrap();
+    let (stale, server) = (a.address(), b.address());
+    let _nat = AbortOnDropHandle::new(tokio::spawn(async move {
+        let (mut buffer, mut dialler) = (vec![0; 1 << 16], stale);
+        while let Ok((length, from)) = nat.recv_from(&mut buffer).await {
+            if from == server {
+                let _ = nat.send_to(&buffer[..length], dialler).await;
+            } else if from != stale {
+                dialler = from;
+                let _ = nat.send_to(&buffer[..length], server).await;
+            }
+        }
+    }));
+    a.up().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_replica_that_restarts_at_another_address_replaces_its_dead_connection() {
     let (before, after, mut b) = (Peer::new(1), Peer::new(1), Peer::new(2));
     let nat = Nat::start(b.address()).await;

@@ -68,10 +68,10 @@ async fn a_connection_in_the_other_direction_is_a_clones_from_its_second_attempt
 
 #[tokio::test]
 async fn a_clone_of_the_first_replica_does_not_displace_one_that_was_dialled() {
-    let (first, mut second) = (Peer::new(1), Peer::with(short_timeout(2)));
+    let (first, mut second) = (Peer::new(1), Peer::new(2));
     let _dial = second.dial_second(&first);
     second.up().await;
-    tokio::time::sleep(short_timeout(2).hello_timeout).await;
+    tokio::time::sleep(crate::incumbent::CROSSING_TIME).await;
     let clone = Peer::new(1);
     let _clones_dial = clone.dial(&second);
     eventually(|| second.endpoint.is_key_used_twice(&first.key()).then_some(())).await;

@@ -1,11 +1,7 @@
 //! Tests of connecting, sending, reconnecting and shutting down.
 
 use super::*;
-use crate::dial::Dialler;
 use crate::{BindError, DialProblem, SendError};
-use std::net::{Ipv4Addr, UdpSocket};
-use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 const LANES: [Lane; 3] = [Lane::Votes, Lane::Bodies, Lane::Bulk];
 
@@ -44,33 +40,13 @@ async fn two_replicas_exchange_frames_on_all_lanes_in_order_within_a_lane() {
     }
 }
 
-/// Dials a peer whose name no longer resolves and whose last known addresses are `known`.
-fn dial_unresolvable(from: &Peer, to: &Peer, known: Vec<SocketAddr>, stop: CancellationToken) -> JoinHandle<()> {
-    let mut dialler = Dialler::new(from.endpoint.shared.clone(), to.key(), Route::udp("nobody.invalid:7100"), stop).unwrap();
-    dialler.known = known;
-    tokio::spawn(dialler.maintain(Turn::First))
-}
-
 #[tokio::test(flavor = "multi_thread")]
-async fn dial_tries_all_last_known_addresses_if_the_name_does_not_resolve() {
-    let (mut a, b) = (Peer::with(short_timeout(1)), Peer::new(2));
-    let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let stop = CancellationToken::new();
-    let task = dial_unresolvable(&a, &b, vec![silent.local_addr().unwrap(), b.address()], stop.clone());
-    a.up().await;
-    stop.cancel();
-    task.await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn unresolved_name_is_reported_if_the_last_known_address_is_unreachable() {
-    let (a, b) = (Peer::with(short_timeout(1)), Peer::new(2));
-    let silent = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
-    let stop = CancellationToken::new();
-    let task = dial_unresolvable(&a, &b, vec![silent.local_addr().unwrap()], stop.clone());
-    assert_eq!(eventually(|| a.endpoint.dial_problem(&b.key())).await, DialProblem::Unresolved);
-    stop.cancel();
-    task.await.unwrap();
+async fn a_name_that_does_not_resolve_is_reported() {
+    let (a, peer) = (Peer::new(1), key(2).public());
+    // The name has no port, so no name server is asked.
+    let _dial = a.endpoint.dial(peer, "nobody.invalid").unwrap();
+    eventually(|| a.endpoint.dial_problem(&peer).filter(|problem| *problem == DialProblem::Unresolved)).await;
+    assert!(a.endpoint.dial_detail(&peer).unwrap().starts_with("nobody.invalid does not resolve: "));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -19,10 +19,6 @@ impl Peer {
     fn dial_tcp(&self, peer: &Self, port: SocketAddr) -> Dial {
         self.endpoint.dial_route(peer.key(), tcp_route(port, None), Turn::First).unwrap()
     }
-
-    async fn problem_with(&self, peer: &Self) -> DialProblem {
-        eventually(|| self.endpoint.dial_problem(&peer.key())).await
-    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -66,6 +62,41 @@ async fn a_proxy_gets_the_name_unresolved_and_its_loss_ends_the_connection_at_on
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_tunnel_that_a_firewall_has_forgotten_is_replaced_before_the_idle_timeout() {
+    let (mut a, b) = (Peer::new(1), Peer::new(2));
+    let (port, firewall) = (b.listen_tcp(None), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    let _dial = a.dial_tcp(&b, firewall.local_addr().unwrap());
+    let pass = async || (firewall.accept().await.unwrap().0, TcpStream::connect(port).await.unwrap());
+    let (mut near, mut far) = pass().await;
+    tokio::select! {
+        _ = a.up() => {}
+        ended = copy_bidirectional(&mut near, &mut far) => panic!("{ended:?}"),
+    }
+    // The first streams stay open, but carry nothing more.
+    let (mut new_near, mut new_far) = pass().await;
+    let _carrier = tokio::spawn(async move { copy_bidirectional(&mut new_near, &mut new_far).await });
+    let (_, reason) = a.down().await;
+    assert!(reason.contains("fell silent"), "{reason}");
+    a.up().await;
+}
+
+#[tokio::test]
+async fn a_password_that_was_refused_on_one_link_is_not_sent_on_another() {
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://user:outdated@{}", proxy.local_addr().unwrap());
+    let routes = Routes::try_from(vec![RouteConfig { proxy: Some(url), ..RouteConfig::new("*", "tcp://*:443") }]).unwrap();
+    let (a, b, peer) = (Peer::new(1), Peer::new(2), key(3).public());
+    let _first = a.endpoint.dial_route(peer, routes.to("one.invalid:1"), Turn::First).unwrap();
+    let (mut stream, _) = proxy.accept().await.unwrap();
+    stream.write_all(b"HTTP/1.1 407 Who\r\n\r\n").await.unwrap();
+    eventually(|| a.endpoint.dial_detail(&peer).filter(|detail| detail.contains("407"))).await;
+
+    let _second = b.endpoint.dial_route(peer, routes.to("other.invalid:1"), Turn::First).unwrap();
+    eventually(|| b.endpoint.dial_detail(&peer).filter(|detail| detail.contains("407"))).await;
+    assert!(proxy.into_std().unwrap().accept().is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_tunnel_admits_the_same_keys_as_udp() {
     let (replica, other) = (Peer::new(1), Peer::new(2));
     let port = replica.listen_tcp(Some(Class::Replica));
@@ -76,7 +107,7 @@ async fn a_tunnel_admits_the_same_keys_as_udp() {
     }
     let misled = Peer::new(3);
     let _dial = misled.dial_tcp(&other, port);
-    assert_eq!(misled.problem_with(&other).await, DialProblem::WrongKey);
+    eventually(|| misled.endpoint.dial_problem(&other.key()).filter(|problem| *problem == DialProblem::WrongKey)).await;
     assert_eq!([Class::Replica, Class::Client].map(|class| replica.endpoint.connected(class).len()), [0, 0]);
 }
 

@@ -1,12 +1,13 @@
 //! Opens a tunnel to a peer, directly or through a proxy.
 
 use super::endpoint::{Tunnel, tune};
-use crate::dial_problem::DialProblem;
-use crate::route::{Carrier, ProxyError, Route};
+use crate::dial_problem::{DialFailure, DialProblem, Step};
+use crate::route::{Carrier, Holds, Proxy, ProxyError, Route};
 use rustls::CertificateError::ApplicationVerificationFailure;
 use rustls::pki_types::ServerName;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::time::Instant;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
@@ -31,7 +32,7 @@ pub(crate) enum TunnelError {
 }
 
 impl TunnelError {
-    pub const fn problem(&self) -> DialProblem {
+    const fn problem(&self) -> DialProblem {
         match self {
             Self::Connect(_) | Self::PortClosed | Self::ProxyPortClosed | Self::Proxy(_) => DialProblem::Unreachable,
             Self::WrongKey => DialProblem::WrongKey,
@@ -55,15 +56,45 @@ impl TunnelError {
     }
 }
 
-/// `first_hop` is the resolved address of the peer, or of the route's proxy.
-pub(crate) async fn dial(route: &Route, first_hop: SocketAddr, tls: &TlsConnector) -> Result<Tunnel, TunnelError> {
+impl From<TunnelError> for DialFailure {
+    fn from(error: TunnelError) -> Self {
+        Self::new(error.problem(), error.to_string())
+    }
+}
+
+/// `first_hop` is the resolved address of the peer, or of the route's proxy. `begin` is told of each step.
+pub(crate) async fn dial(
+    route: &Route,
+    first_hop: SocketAddr,
+    tls: &TlsConnector,
+    begin: &impl Fn(Step),
+) -> Result<Tunnel, TunnelError> {
+    if let Carrier::Proxied(proxy) = &route.carrier {
+        Holds::of_process().check(proxy, &route.address, Instant::now()).map_err(ProxyError::Refused)?;
+        begin(Step::ContactProxy);
+    }
     let mut stream = TcpStream::connect(first_hop).await.map_err(|error| TunnelError::of_connect(error, route))?;
     tune(&stream);
     if let Carrier::Proxied(proxy) = &route.carrier {
-        proxy.connect(&mut stream, &route.address).await?;
+        begin(Step::Proxy);
+        ask(proxy, &mut stream, &route.address).await?;
     }
+    begin(Step::Tls);
     // TLS sends no name for an IP address, so any such address will do.
     let name = ServerName::try_from(route.host().to_owned()).unwrap_or_else(|_| first_hop.ip().into());
     let stream = tls.connect(name, stream).await.map_err(TunnelError::of_handshake)?;
     Tunnel::new(stream.into(), None).map_err(TunnelError::Connect)
+}
+
+/// Asks a proxy to connect to `target`, unless it has refused that recently.
+async fn ask(proxy: &Proxy, stream: &mut TcpStream, target: &str) -> Result<(), ProxyError> {
+    Holds::of_process().claim(proxy, target, Instant::now()).map_err(ProxyError::Refused)?;
+    let outcome = proxy.connect(stream, target).await;
+    let status = match &outcome {
+        Ok(()) => 200,
+        Err(ProxyError::Refused(status)) => *status,
+        Err(_) => return outcome,
+    };
+    Holds::of_process().record(proxy, target, status, Instant::now());
+    outcome
 }

@@ -3,12 +3,11 @@
 use super::datagrams;
 use super::socket::TunnelSocket;
 use crate::fault::Fault;
-use crate::socket::{endpoint_config, random_key};
+use crate::socket::{CLOSE_WAIT, single_use_config};
 use quinn::TokioRuntime;
 use socket2::SockRef;
 use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsStream;
@@ -17,9 +16,6 @@ use tokio_util::task::AbortOnDropHandle;
 /// The kernel takes no more while this many bytes are unsent. A longer queue would make votes wait behind bodies.
 #[cfg(target_os = "linux")]
 const MAX_UNSENT_BYTES: u32 = 16 << 10;
-
-/// The time for which a tunnel stays open to carry the reason why its connection was closed.
-const CLOSE_WAIT: Duration = Duration::from_millis(50);
 
 /// A QUIC endpoint whose only peer is at the other end of a TCP connection. Dropping it closes that connection.
 pub(crate) struct Tunnel {
@@ -32,7 +28,7 @@ impl Tunnel {
     pub(super) fn new(stream: TlsStream<TcpStream>, server: Option<quinn::ServerConfig>) -> io::Result<Self> {
         let (tcp, _) = stream.get_ref();
         let (socket, queues) = TunnelSocket::new(tcp.local_addr()?, tcp.peer_addr()?);
-        let config = random_key().and_then(endpoint_config).map_err(|error| io::Error::other(error.to_string()))?;
+        let config = single_use_config()?;
         let quinn = quinn::Endpoint::new_with_abstract_socket(config, server, Arc::new(socket), Arc::new(TokioRuntime))?;
         let endpoint = quinn.clone();
         let carrier = tokio::spawn(async move {

@@ -12,5 +12,5 @@ mod socket;
 
 pub use accept::MAX_TCP_HANDSHAKES;
 pub use datagrams::read_datagram;
-pub(crate) use dial::{TunnelError, dial};
+pub(crate) use dial::dial;
 pub(crate) use endpoint::Tunnel;

@@ -8,7 +8,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use socket2::SockRef;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::os::unix::net::UnixStream;
 use std::time::{Duration, Instant};
 
@@ -98,7 +98,7 @@ impl Forwarder {
             let Some(proxy) = self.proxies.get(&destination) else { return };
             let (to, Ok((length, source))) = (proxy.site, proxy.socket.recv_from(&mut buffer)) else { return };
             let now = Instant::now();
-            if to != Site::Clients && !self.proxies.contains_key(&source) {
+            if to != Site::Clients && !self.proxies.contains_key(&source) && is_client(source) {
                 self.admit_client(source);
             }
             let Some(sender) = self.proxies.get_mut(&source) else { continue };
@@ -124,5 +124,18 @@ impl Forwarder {
         }
         // Without a proxy the client's datagram is lost, and its next one tries again.
         let _ = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|socket| self.open(Site::Clients, client, socket));
+    }
+}
+
+/// Whether an unknown sender is a client. Otherwise it is a replica that dials from a new port, which must not bypass its links.
+///
+/// A client binds its port on all addresses, and a replica only on 127.0.0.1, which leaves the port free on the others.
+fn is_client(sender: SocketAddr) -> bool {
+    match UdpSocket::bind((Ipv4Addr::new(127, 0, 0, 2), sender.port())) {
+        // macOS has only one loopback address of IPv4.
+        Err(error) if error.kind() == io::ErrorKind::AddrNotAvailable => {
+            UdpSocket::bind((Ipv6Addr::LOCALHOST, sender.port())).is_err()
+        }
+        outcome => outcome.is_err(),
     }
 }

@@ -1,7 +1,8 @@
 //! Emulates the network links of a local cluster, with UDP proxies on loopback.
 //!
 //! Every replica and client has a proxy that stands in for it. A datagram that A sends to B's proxy crosses the emulated link from
-//! A to B, and then reaches B from A's proxy. A client gets its proxy when it first sends.
+//! A to B, and then reaches B from A's proxy. A client gets its proxy when it first sends. A replica gets through only
+//! from the port on which it listens.
 
 mod directions;
 mod forwarder;
@@ -115,7 +116,15 @@ mod tests {
     use std::time::{Duration, Instant};
 
     fn socket() -> UdpSocket {
-        let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+        bind("127.0.0.1:0")
+    }
+
+    fn client() -> UdpSocket {
+        bind("0.0.0.0:0")
+    }
+
+    fn bind(address: &str) -> UdpSocket {
+        let socket = UdpSocket::bind(address).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         socket
     }
@@ -142,7 +151,17 @@ mod tests {
         });
         let replica = socket();
         let _links = Links::start(&[replica.local_addr().unwrap()], &proxies, 1).unwrap();
-        socket().send_to(b"request", proxies[0]).unwrap();
+        let client = client();
+        client.send_to(b"request", proxies[0]).unwrap();
+        assert_eq!(receive(&replica).0, b"request");
+    }
+
+    #[test]
+    fn a_replica_does_not_pass_for_a_client_by_sending_from_a_new_port() {
+        let (links, [replica, _]) = two_replicas();
+        let (new_port, client) = (socket(), client());
+        new_port.send_to(b"bypass", links.proxies()[0]).unwrap();
+        client.send_to(b"request", links.proxies()[0]).unwrap();
         assert_eq!(receive(&replica).0, b"request");
     }
 
@@ -174,7 +193,7 @@ mod tests {
     #[test]
     fn each_client_gets_its_own_answers_and_is_not_counted() {
         let (links, [replica, _]) = two_replicas();
-        let clients = [socket(), socket()];
+        let clients = [client(), client()];
         for (number, client) in (0..).zip(&clients) {
             client.send_to(&[number], links.proxies()[0]).unwrap();
         }
