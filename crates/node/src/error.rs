@@ -63,6 +63,9 @@ pub enum RunError {
         /// The end of that epoch.
         sequence: SequenceNumber,
     },
+    /// A check has reached too few replicas to learn whether they have admitted a newcomer. A start waits for them instead.
+    #[error("too few replicas answer to tell whether a change has admitted this one: {0}")]
+    Unanswered(String),
     /// A UDP port could not be opened.
     #[error(transparent)]
     Bind(#[from] BindError),

@@ -43,6 +43,7 @@ pub async fn admit(home: &Home, search: Option<Search>) -> Result<Admitted, RunE
     match admission {
         Admission::Admitted(chain) => Ok(Admitted { next_keys: None, identity: home.identity_in(&chain, owner), chain }),
         Admission::Unknown(cause) => Err(home.not_a_member(cause).into()),
+        Admission::Unanswered(cause) => Err(RunError::Unanswered(cause)),
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The others then refuse its old transport key, so neither the hand-off nor their confirmations of it can reach it in the usual way.
 
-use super::join::{Admission, Search, find_admission};
+use super::join::{Admission, PATIENCE, Search, find_admission_within};
 use crate::setup::home::Home;
 use crate::setup::membership::was_admitted;
 use crate::shared::epoch_state::EpochState;
@@ -13,10 +13,13 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// Each unanswered search gets twice the time of the last, up to this, because a proxy or a name server may be slow.
+const MAX_PATIENCE: Duration = Duration::from_secs(300);
 
 /// Completes with a chain that admits the home's next keys. It asks with those keys only while the replica lacks a quorum of
 /// connections, because each attempt before the change counts as a refusal at its peers.
 pub async fn missed_rotation(home: &Home, epoch: &EpochState, endpoint: &Endpoint) -> Chain {
+    let mut patience = PATIENCE;
     loop {
         sleep(CHECK_INTERVAL).await;
         let roster = epoch.roster();
@@ -24,9 +27,13 @@ pub async fn missed_rotation(home: &Home, epoch: &EpochState, endpoint: &Endpoin
         if is_cut_off
             && let Ok(Some([signing, transport])) = home.next_keys()
             && let Some(search) = search_for(epoch, signing.public())
-            && let Ok(Admission::Admitted(chain)) = find_admission(home, roster.chain.clone(), [&signing, &transport], search).await
         {
-            return chain;
+            match find_admission_within(home, roster.chain.clone(), [&signing, &transport], search, patience).await {
+                // If the replica has retired meanwhile, it needs the stricter search.
+                Ok(Admission::Admitted(chain)) if search_for(epoch, signing.public()) == Some(search) => return chain,
+                Ok(Admission::Unanswered(_)) => patience = patience.saturating_mul(2).min(MAX_PATIENCE),
+                _ => {}
+            }
         }
     }
 }
