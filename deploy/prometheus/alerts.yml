@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lost its journal and runs as a non-voting learner"
           action: "The cluster tolerates one fault fewer. Stop the replica, and give it new keys with pbft member restore."
+      - alert: PbftSignerSlow
+        expr: pbft_signer_slow == 1
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is held up by its signer"
+          action: "Check its ssh-agent, the token or HSM behind that, and the link to the HSM."
       - alert: PbftReplicaRestarts
         expr: changes(process_start_time_seconds{job=~"pbft.*"}[15m]) > 2
         labels: { severity: warning }

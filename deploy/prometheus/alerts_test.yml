@@ -323,3 +323,12 @@ tests:
         eval_time: 19m
         exp_samples:
           - { labels: '{alertname="PbftReplicaNotReady"}', value: 1 }
+  - name: a slow signer is named
+    interval: 1m
+    input_series:
+      - { series: 'pbft_signer_slow{job="pbft",instance="r0"}', values: '1x20' }
+    promql_expr_test:
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 19m
+        exp_samples:
+          - { labels: '{alertname="PbftSignerSlow"}', value: 1 }

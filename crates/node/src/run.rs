@@ -17,6 +17,7 @@ use crate::startup::{RecoveryInputs, recover_replica, verification_pool};
 use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::http;
 use crate::telemetry::inspector::{Inspector, Running};
+use crate::telemetry::log::signer::log_signer_speed;
 use crate::telemetry::log::stalls::log_stalls;
 use crate::telemetry::metered_service::Metered;
 use crate::wiring::{Owned, Wiring};
@@ -127,6 +128,9 @@ fn start_telemetry(home: &Home, readers: &Readers, clock: Clock, tasks: &mut Joi
     tasks.spawn(http::serve(listener, inspector.clone()));
     tasks.spawn(report_dropped_periodically());
     tasks.spawn(log_stalls(inspector.clone()));
+    if home.signing_key.is_external() {
+        tasks.spawn(log_signer_speed(inspector.clone()));
+    }
     Ok(inspector)
 }
 

@@ -3,6 +3,7 @@
 use crate::{finish_and_audit, replica, start_under_load};
 use pbft_crypto::agent::public_key_line;
 use pbft_crypto::{Digest, SecretKey};
+use pbft_message::TimeoutCause;
 use pbft_tests::{Network, Plan, eventually, pbftd};
 use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -118,4 +119,31 @@ async fn the_check_refuses_a_signer_that_is_absent_or_too_slow_for_a_view_change
         let (found, message) = run(command, socket);
         assert!(found == code && message.contains(cause), "{command} exited with {found}: {message}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
+async fn a_signer_that_becomes_slow_is_named_in_the_log_the_metrics_and_the_timeout_report() {
+    let (mut network, observer, mut load) = start_under_load(&Plan::of(4), 72, 10).await;
+    let id = replica(0);
+    network.kill(id);
+    let agent = MockAgent::start(&network);
+    network.start_with(id, &[("SSH_AUTH_SOCK", &agent.socket)]);
+    network.wait_for_connections().await;
+    load.wait_for_answers(10).await;
+
+    agent.set(Behaviour::Slow);
+    eventually("the log names the signer", async || network.log(id).contains("event=\"signer_slow\"").then_some(())).await;
+    let is_flagged = async || network.page(id, "/metrics").await.unwrap().body.contains("\npbft_signer_slow 1");
+    eventually("the metrics name the signer", async || is_flagged().await.then_some(())).await;
+    let causes = eventually("the report names the signer", async || {
+        let causes = observer.timeout_reports(Duration::from_secs(5)).await.remove(&id)?.causes;
+        matches!(causes.first(), Some(TimeoutCause::SlowSigner(114..))).then_some(causes)
+    })
+    .await;
+    assert!(!causes.iter().any(|cause| matches!(cause, TimeoutCause::SlowDisk(_) | TimeoutCause::BusyCpu(_))), "{causes:?}");
+
+    agent.set(Behaviour::Correct);
+    eventually("the signer recovers", async || network.log(id).contains("event=\"signer_recovered\"").then_some(())).await;
+    finish_and_audit(&mut network, &observer, load).await;
 }

@@ -14,10 +14,18 @@ use std::time::{Duration, Instant};
 
 const KEY_TYPE: &str = "ssh-ed25519";
 const REQUEST_IDENTITIES: u8 = 11;
+const IDENTITIES_ANSWER: u8 = 12;
 const SIGN_REQUEST: u8 = 13;
 const SIGN_RESPONSE: u8 = 14;
 /// OpenSSH's own limit.
 const MAX_ANSWER_BYTES: u32 = 256 << 10;
+
+const KEY_MISSING: &str =
+    "ssh-agent does not hold this key: add it with ssh-add, or with ssh-add -s MODULE if a token or HSM has it";
+const TOKEN_GONE: &str = "ssh-agent refused to sign, although it lists the key. If a token or HSM has the key, reconnect that, and load it \
+                          again with ssh-add -e MODULE and ssh-add -s MODULE. If the key was added with ssh-add -c, confirm its use";
+const WRONG_SIGNATURE: &str =
+    "ssh-agent returned a wrong signature: check the device that holds the key, and that no other key there has the same ID";
 
 /// The way to an agent.
 #[derive(Clone, Debug)]
@@ -35,9 +43,12 @@ impl Agent {
     /// Fails unless the agent lists the key.
     pub fn check_has_key(&self, key: PublicKey) -> Result<(), String> {
         let list = self.call(&[REQUEST_IDENTITIES])?;
+        if list == [IDENTITIES_ANSWER, 0, 0, 0, 0] {
+            return Err(format!("{KEY_MISSING}. It lists no keys at all, as it also does after ssh-add -x, until ssh-add -X"));
+        }
         let entry = with_length(&key_blob(key));
         let is_listed = list.windows(entry.len()).any(|bytes| bytes == entry);
-        if is_listed { Ok(()) } else { Err("ssh-agent does not hold this key: add it with ssh-add".to_owned()) }
+        if is_listed { Ok(()) } else { Err(KEY_MISSING.to_owned()) }
     }
 
     /// Returns a signature that has been verified.
@@ -47,13 +58,13 @@ impl Agent {
             self.call(&[vec![SIGN_REQUEST], with_length(&key_blob(key)), with_length(digest.as_bytes()), no_flags].concat())?;
         // A positive answer ends with the signature. Verifying that makes it unnecessary to parse the rest.
         let (Some(&SIGN_RESPONSE), Some(&bytes)) = (answer.first(), answer.last_chunk()) else {
-            return Err("ssh-agent refused to sign: unlock it, or confirm the use of the key".to_owned());
+            // A refusal carries no reason, but the list of keys shows whether the agent or its token has lost the key.
+            self.check_has_key(key)?;
+            return Err(TOKEN_GONE.to_owned());
         };
         let signature = Signature::from_bytes(bytes);
         let verdict = verify(&SignedDigest { key, digest: *digest, signature });
-        verdict
-            .map(|_| signature)
-            .map_err(|_| "ssh-agent returned a wrong signature: check the device that holds the key".to_owned())
+        verdict.map(|_| signature).map_err(|_| WRONG_SIGNATURE.to_owned())
     }
 
     fn call(&self, request: &[u8]) -> Result<Vec<u8>, String> {
@@ -74,7 +85,10 @@ impl Agent {
         };
         exchange().map_err(|error| {
             let cause = match error.kind() {
-                ErrorKind::WouldBlock | ErrorKind::TimedOut => format!("it took more than {} s", self.timeout.as_secs()),
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => {
+                    format!("it took more than {} s; check the agent, and its token or HSM", self.timeout.as_secs_f32())
+                }
+                ErrorKind::NotFound | ErrorKind::ConnectionRefused => format!("{error}; start it, and load the key with ssh-add"),
                 ErrorKind::UnexpectedEof => "it closed the connection".to_owned(),
                 _ => error.to_string(),
             };
@@ -149,14 +163,44 @@ mod tests {
         assert_eq!(sign_with_answer(answer(1), false), Ok(signature(1)));
         for (answer, hangs, problem) in [
             (answer(2), false, "wrong signature"),
-            (with_length(&[5]), false, "refused to sign"),
-            (with_length(&[]), false, "refused to sign"),
             (vec![0xff; 4], false, "closed the connection"),
             (answer(1)[..20].to_vec(), true, "took more than 1 s"),
         ] {
             let message = sign_with_answer(answer, hangs).unwrap_err();
             assert!(message.contains(problem), "{message}");
         }
+    }
+
+    /// The error of signing through an agent that gives the `refusal`, and then lists these keys.
+    fn refused_by_agent_with(refusal: &[u8], keys: &[PublicKey]) -> String {
+        let mut list = vec![IDENTITIES_ANSWER, 0, 0, 0, keys.len() as u8];
+        for key in keys {
+            list.extend(with_length(&key_blob(*key)));
+            list.extend(with_length(b"comment"));
+        }
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("agent");
+        let listener = UnixListener::bind(&path).unwrap();
+        let answers = [with_length(refusal), with_length(&list)];
+        std::thread::spawn(move || {
+            for answer in answers {
+                let (mut stream, _) = listener.accept().unwrap();
+                assert!(stream.read(&mut [0; 256]).unwrap() > 0);
+                stream.write_all(&answer).unwrap();
+            }
+        });
+        let agent = Agent { socket: Some(path), timeout: Duration::from_secs(60) };
+        agent.sign(SecretKey::from_seed(&[1; 32]).public(), &Digest::ZERO).unwrap_err()
+    }
+
+    #[test]
+    fn a_refusal_is_blamed_on_the_token_only_if_the_agent_still_lists_the_key() {
+        let [own, other] = [1, 2].map(|seed| SecretKey::from_seed(&[seed; 32]).public());
+        assert_eq!(refused_by_agent_with(&[5], &[other, own]), TOKEN_GONE);
+        assert_eq!(refused_by_agent_with(&[], &[own]), TOKEN_GONE);
+        assert_eq!(refused_by_agent_with(&[5], &[other]), KEY_MISSING);
+        let message = refused_by_agent_with(&[5], &[]);
+        assert!(message.starts_with(KEY_MISSING) && message.ends_with("ssh-add -X"), "{message}");
     }
 
     #[test]

@@ -157,7 +157,7 @@ pub struct TimeoutReport {
     pub base_timeout: u64,
     /// The limit up to which measured delays raise the timeout. View changes can double it further.
     pub max_timeout: u64,
-    /// Empty if the timeout is not raised.
+    /// Empty if the timeout is not raised, except that a slow signer is always listed.
     pub causes: Vec<TimeoutCause>,
     /// The usual time until a vote is durable, or 0 if the disk is quick. Clients pace their requests by it.
     pub sync_time: u64,
@@ -187,6 +187,8 @@ pub enum TimeoutCause {
     BusyCpu(u64),
     /// A recent round trip to a quorum took this long.
     SlowLinks(u64),
+    /// A signature by the replica's external signer takes this long. Wire version 9 adds it.
+    SlowSigner(u64),
 }
 
 impl TimeoutCause {
@@ -197,6 +199,7 @@ impl TimeoutCause {
             Self::SlowDisk(_) => "slow_disk",
             Self::BusyCpu(_) => "busy_cpu",
             Self::SlowLinks(_) => "slow_links",
+            Self::SlowSigner(_) => "slow_signer",
         }
     }
 }
@@ -209,6 +212,7 @@ impl fmt::Display for TimeoutCause {
             Self::SlowDisk(time) => write!(formatter, "slow disk (a sync took {time} ms)"),
             Self::BusyCpu(time) => write!(formatter, "busy CPU (the replica ran {time} ms late)"),
             Self::SlowLinks(time) => write!(formatter, "slow links (a round trip to a quorum took {time} ms)"),
+            Self::SlowSigner(time) => write!(formatter, "slow signer (a signature takes {time} ms)"),
         }
     }
 }

@@ -169,7 +169,14 @@ impl ClientIngress {
             }
             ClientMessage::Links { query } => self.queries.links(&path, query),
             ClientMessage::FastPath { query } => self.queries.fast_path(&path, query),
-            ClientMessage::Timeout { query } => self.queries.timeout(&path, query),
+            ClientMessage::Timeout { query } => {
+                let knows_all_causes = match &path {
+                    ReturnPath::Connection(connection) => self.followers.has_rotation_wire(*connection),
+                    // An older client cannot have a query relayed.
+                    ReturnPath::Relay { .. } => true,
+                };
+                self.queries.timeout(&path, query, knows_all_causes);
+            }
             ClientMessage::Addresses { query } => return self.queries.addresses(&path, query),
             ClientMessage::Evidence { query } => return self.queries.evidence(&path, query),
             ClientMessage::PastEvidence { query } => return self.queries.past_evidence(&path, query),

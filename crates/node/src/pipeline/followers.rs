@@ -41,6 +41,11 @@ impl Followers {
         self.connections().remove(&connection);
     }
 
+    /// Whether the client of a connection speaks wire version 9 or later.
+    pub fn has_rotation_wire(&self, connection: ConnectionId) -> bool {
+        self.connections().get(&connection) == Some(&true)
+    }
+
     /// Tells all connections of the current epoch.
     pub fn announce_epoch(&self) {
         let message = ReplicaMessage::Epoch(self.epoch.roster().epoch());

@@ -15,6 +15,7 @@ pub mod routes;
 pub mod runtime;
 pub mod safe_range;
 pub mod signer;
+pub mod signer_times;
 pub mod tcp;
 pub mod transport;
 pub mod warnings;

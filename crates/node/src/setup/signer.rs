@@ -1,5 +1,6 @@
 //! A signing key that an SSH agent holds, usually in an HSM. The key file then has only the public half.
 
+use crate::setup::signer_times::signer_times;
 use pbft_crypto::agent::{Agent, parse_public_key};
 use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
 use pbft_files::{Limit, decode_text, read_bytes};
@@ -25,7 +26,12 @@ pub fn read_signing_key(path: &Path) -> Result<SecretKey, KeyFileError> {
     let malformed = "expected one line with an Ed25519 public key, as ssh-add -L prints it";
     let public = parse_public_key(&text).ok_or_else(|| unusable(path, malformed))?;
     let agent = Agent::from_environment(TIMEOUT);
-    let sign = move |digest: &Digest| agent.sign(public, digest).unwrap_or_else(|problem| stop(public, &problem));
+    let sign = move |digest: &Digest| {
+        let began = Instant::now();
+        let signature = agent.sign(public, digest).unwrap_or_else(|problem| stop(public, &problem));
+        signer_times().record(began, Instant::now());
+        signature
+    };
     SecretKey::external(public, sign).map_err(|error| unusable(path, &error.to_string()))
 }
 

@@ -53,7 +53,12 @@ impl Inspector {
 
     /// The timeout for the primary, and the reasons why it is raised.
     pub fn timeout_report(&self) -> TimeoutReport {
-        self.readers.status.details().as_ref().map(|details| details.timeout.clone()).unwrap_or_default()
+        let report = self.readers.status.details().as_ref().map(|details| details.timeout.clone());
+        let Some(mut report) = report else { return TimeoutReport::default() };
+        if let Some(signer) = self.slow_signer() {
+            signer.explain(&mut report);
+        }
+        report
     }
 
     /// Collects the replica's health, progress, timers and view of its peers.

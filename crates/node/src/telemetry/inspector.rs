@@ -2,10 +2,12 @@
 
 use crate::clock::Clock;
 use crate::setup::home::Home;
+use crate::setup::signer_times::signer_times;
 use crate::shared::handles::Readers;
 use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
+use crate::telemetry::slow_signer::SlowSigner;
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, Genesis, Lie, PeerAddresses, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
@@ -24,7 +26,9 @@ pub struct Inspector {
     pub(super) started_at: SystemTime,
     pub(super) client_connections: usize,
     pub(super) base_timeout: Duration,
+    max_timeout: Duration,
     pub(super) clock_drift: Duration,
+    has_external_key: bool,
     /// Memory bound in bytes that follows from the limits, excluding the service's state.
     pub(super) memory_bound: u64,
     /// Set once recovery has finished and the threads are running.
@@ -51,7 +55,9 @@ impl Inspector {
             started_at: SystemTime::now(),
             client_connections: home.config.limits.client_connections,
             base_timeout: home.config.timing.base_timeout,
+            max_timeout: home.config.timing.max_timeout,
             clock_drift: home.config.timing.clock_drift,
+            has_external_key: home.signing_key.is_external(),
             memory_bound,
             running: OnceLock::new(),
         }
@@ -125,6 +131,15 @@ impl Inspector {
         self.readers.status.current().non_voting == Some(NonVotingReason::Learner)
     }
 
+    /// The signer, if it is external and slow.
+    pub(super) fn slow_signer(&self) -> Option<SlowSigner> {
+        if !self.has_external_key {
+            return None;
+        }
+        let typical = signer_times().typical(Instant::now())?;
+        SlowSigner::judge(typical, self.members().parameters.log_window, self.max_timeout)
+    }
+
     /// Returns the reason why the replica is not ready, or `None` if it is ready.
     pub(super) fn unready(&self) -> Option<Unready> {
         let status = self.readers.status.current().clone();
@@ -145,6 +160,7 @@ impl Inspector {
             disk_full: self.readers.journal.is_full(),
             is_damaged: self.readers.snapshots.is_damaged(),
             stall: self.readers.watchdog.stall(Instant::now()),
+            slow_signer: self.slow_signer(),
             checkpoint_interval: self.members().parameters.checkpoint_interval,
         };
         inputs.unready()

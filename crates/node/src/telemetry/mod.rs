@@ -13,4 +13,5 @@ pub mod metered_service;
 mod metrics;
 pub mod queue_gauge;
 mod readiness;
+mod slow_signer;
 pub mod status_page;

@@ -2,6 +2,7 @@
 
 use crate::shared::core_status::{ReplicaStatus, StatusDetails};
 use crate::shared::watchdog::{STALL_TIMEOUT, Stall, Worker};
+use crate::telemetry::slow_signer::SlowSigner;
 use pbft_protocol::agreement::{Alarm, NonVotingReason};
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub struct ReadinessInputs<'a> {
     pub is_damaged: bool,
     /// A stall that the watchdog has found.
     pub stall: Option<Stall>,
+    pub slow_signer: Option<SlowSigner>,
     /// The largest lag, in sequence numbers, that is tolerated while execution progresses.
     pub checkpoint_interval: u64,
 }
@@ -55,6 +57,8 @@ pub enum Unready {
     Damaged(u64),
     #[error("behind: executed up to sequence number {executed}, while other replicas are at {elsewhere}")]
     Behind { executed: u64, elsewhere: u64 },
+    #[error("{0}")]
+    SlowSigner(SlowSigner),
 }
 
 impl Unready {
@@ -74,12 +78,13 @@ impl Unready {
             Self::Transferring(_) => "transferring",
             Self::Damaged(_) => "damaged",
             Self::Behind { .. } => "behind",
+            Self::SlowSigner(_) => "slow_signer",
         }
     }
 }
 
 /// The names of all reasons.
-pub const REASONS: [&str; 12] = [
+pub const REASONS: [&str; 13] = [
     "starting",
     "still",
     "snapshot_stalled",
@@ -92,12 +97,23 @@ pub const REASONS: [&str; 12] = [
     "transferring",
     "damaged",
     "behind",
+    "slow_signer",
 ];
 
 impl ReadinessInputs<'_> {
     /// Returns the most serious reason why the replica is not ready, or `None`. A learner is ready when it is up to date, since
     /// it will never vote.
     pub fn unready(&self) -> Option<Unready> {
+        let symptom = self.symptom()?;
+        // These threads sign, or wait for one that does.
+        let may_be_signing = matches!(
+            symptom,
+            Unready::Behind { .. } | Unready::Stalled(Stall { worker: Worker::Core | Worker::Ingress | Worker::Executor, .. })
+        );
+        Some(self.slow_signer.filter(|_| may_be_signing).map_or(symptom, Unready::SlowSigner))
+    }
+
+    fn symptom(&self) -> Option<Unready> {
         let Some(StatusDetails { at, executed_at, progress, .. }) = self.details else { return Some(Unready::Starting) };
         // The core's loop runs at least once a second, unless another thread or a full disk blocks it.
         let core = Stall { worker: Worker::Core, duration: self.now.saturating_sub(*at) };
@@ -199,6 +215,7 @@ mod tests {
             disk_full: false,
             is_damaged: false,
             stall: None,
+            slow_signer: None,
             checkpoint_interval: 128,
         };
         change(&mut status, &mut details, &mut inputs);
@@ -236,6 +253,22 @@ mod tests {
         assert_eq!(reported(Worker::Ingress, STALLED), Some(stalled(Worker::Core)));
         assert_eq!(reported(Worker::Snapshot, Duration::ZERO), Some(stalled(Worker::Snapshot)));
         assert_eq!(with(|_, details, inputs| (details.at, inputs.disk_full) = (NOW - STALLED, true)), Some(Unready::DiskFull));
+    }
+
+    #[test]
+    fn a_slow_signer_is_named_instead_of_the_stall_or_lag_that_it_causes() {
+        let slow = SlowSigner(Duration::from_millis(400));
+        let reported = |worker: Option<Worker>, elsewhere| {
+            with(move |_, details, inputs| {
+                details.progress.executed_elsewhere = SequenceNumber(elsewhere);
+                inputs.stall = worker.map(|worker| Stall { worker, duration: STALLED });
+                inputs.slow_signer = Some(slow);
+            })
+        };
+        assert_eq!(reported(None, 40), None, "a replica that keeps up is ready");
+        assert_eq!(reported(None, 200), Some(Unready::SlowSigner(slow)));
+        assert_eq!(reported(Some(Worker::Core), 40), Some(Unready::SlowSigner(slow)));
+        assert_eq!(reported(Some(Worker::Journal), 40), Some(stalled(Worker::Journal)));
     }
 
     #[test]
@@ -288,6 +321,7 @@ mod tests {
             Unready::Transferring(4),
             Unready::Damaged(0),
             Unready::Behind { executed: 1, elsewhere: 2 },
+            Unready::SlowSigner(SlowSigner(STALLED)),
         ];
         assert_eq!(all.map(Unready::name), REASONS);
         assert!(all.iter().all(|reason| reason.to_string().contains(' ')));

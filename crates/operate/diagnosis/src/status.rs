@@ -1,7 +1,7 @@
 //! Finds out whether a quorum of the replicas votes, and whether their state is stable.
 
 use crate::doctor::observation::is_voting;
-use crate::observer::{Observer, ObserverError, QUERY_TIMEOUT, RaisedTimeouts, Reports, accused};
+use crate::observer::{Observer, ObserverError, QUERY_TIMEOUT, RaisedTimeout, RaisedTimeouts, Reports, accused};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport, SequenceNumber};
 use pbft_process::{CodedError, ExitCode};
 use std::collections::BTreeSet;
@@ -87,12 +87,12 @@ pub async fn collect(observer: &Observer, wait_stable: bool) -> Result<Status, O
     }
     let query_timeout = observer.timeout.max(QUERY_TIMEOUT);
     let find_problem = |reports: &Reports| problem(reports, &observer.members(), wait_stable);
-    let (reports, raised_timeouts) = loop {
-        let (reports, raised_timeouts) = tokio::join!(observer.reports(), observer.raised_timeouts(query_timeout));
+    let (reports, timeouts) = loop {
+        let (reports, timeouts) = tokio::join!(observer.reports(), observer.timeout_reports(query_timeout));
         let is_in_order = reports.as_ref().is_ok_and(|reports| find_problem(reports).is_none());
         let timed_out = deadline.is_none_or(|deadline| Instant::now() >= deadline);
         if is_in_order || !wait_stable || timed_out {
-            break (reports?, raised_timeouts);
+            break (reports?, timeouts);
         }
         observer.request_checkpoint().await;
         sleep(POLL_INTERVAL).await;
@@ -100,6 +100,7 @@ pub async fn collect(observer: &Observer, wait_stable: bool) -> Result<Status, O
     let problem = find_problem(&reports);
     let cause = if problem.is_some() { observer.connection_problem().await } else { None };
     let proven_faulty = accused(&observer.lies(&reports).await);
+    let raised_timeouts = timeouts.iter().filter_map(|(id, report)| Some((*id, RaisedTimeout::of(report)?))).collect();
     Ok(Status { reports, raised_timeouts, proven_faulty, problem, cause })
 }
 

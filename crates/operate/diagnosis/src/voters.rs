@@ -15,7 +15,8 @@ pub fn able_voters(reports: &Reports, chain: &Chain) -> BTreeSet<ReplicaId> {
     // A correct replica has come this far.
     let reached = positions.into_iter().rev().nth(members.max_faulty()).unwrap_or_default();
     let is_able = |report: &ReplicaReport| {
-        let is_behind = unready_reason(report) == "behind" || reached.above(report.executed) > members.parameters.log_window;
+        let is_behind = matches!(unready_reason(report), "behind" | "slow_signer")
+            || reached.above(report.executed) > members.parameters.log_window;
         let has_state = !is_fetching_state(report) && report.executed >= chain.start();
         is_voting(report) && !is_cut_off(report) && has_state && !is_behind
     };
@@ -34,7 +35,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_is_catching_up_or_cut_off_cannot_vote() {
-        for reason in ["starting", "still", "disk_full", "no_quorum", "transferring", "damaged", "behind"] {
+        for reason in ["starting", "still", "disk_full", "no_quorum", "transferring", "damaged", "behind", "slow_signer"] {
             assert_eq!(voters(&unready(2, reason)), [0, 1, 3], "{reason}");
         }
         for reason in ["view_change", "snapshot_stalled"] {

@@ -1,5 +1,6 @@
-//! Metrics for the process, CPU time by stage, queues, the store, the disk and the log.
+//! Metrics for the process, CPU time by stage, queues, the store, the disk, the signer and the log.
 
+use crate::setup::signer_times::signer_times;
 use crate::shared::journal_state::MAX_JOURNAL_BACKLOG_BYTES;
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::metrics::writer::Writer;
@@ -18,6 +19,7 @@ pub fn write(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
     accounts(inspector, writer)?;
     chunk_files(inspector, writer)?;
     disk(inspector, writer)?;
+    signer(inspector, writer)?;
     log_lines(writer)
 }
 
@@ -113,6 +115,20 @@ fn disk(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
         writer.gauge("pbft_disk_size_bytes", "Size of the journal's disk.", space.size_bytes)?;
     }
     Ok(())
+}
+
+fn signer(inspector: &Inspector, writer: &mut Writer<'_>) -> Result {
+    let (count, total) = {
+        let times = signer_times();
+        (times.count, times.total)
+    };
+    writer.counter("pbft_signer_signatures", "Signatures made through ssh-agent.", count)?;
+    writer.counter("pbft_signer_wait_seconds", "Time spent waiting for those signatures.", total.as_secs_f64())?;
+    writer.flag(
+        "pbft_signer_slow",
+        "Whether the signer is so slow that it holds up the replica.",
+        inspector.slow_signer().is_some(),
+    )
 }
 
 fn log_lines(writer: &mut Writer<'_>) -> Result {

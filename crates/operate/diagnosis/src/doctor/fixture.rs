@@ -5,7 +5,6 @@
 use super::finding::Finding;
 use super::observation::Observation;
 use super::paths::Path;
-use crate::observer::RaisedTimeout;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +31,7 @@ pub fn healthy() -> Observation {
         addresses,
         reports,
         links: BTreeMap::new(),
-        raised_timeouts: BTreeMap::new(),
+        timeouts: BTreeMap::new(),
         quota: None,
         used_bytes: BTreeMap::new(),
         unrestricted_accounts: BTreeMap::new(),
@@ -121,9 +120,9 @@ pub fn unready(replica: u32, name: &str) -> Observation {
     observed
 }
 
-/// The raised timeout, if any, of a replica with the default settings.
-pub fn raised_timeout(timeout: u64, causes: &[TimeoutCause]) -> Option<RaisedTimeout> {
-    RaisedTimeout::of(&TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, sync_time: 0, causes: causes.to_vec() })
+/// The timeout report of a replica with the default settings.
+pub fn timeout_report(timeout: u64, causes: &[TimeoutCause]) -> TimeoutReport {
+    TimeoutReport { timeout, base_timeout: 500, max_timeout: 4_000, sync_time: 0, causes: causes.to_vec() }
 }
 
 pub fn codes(findings: &[Finding]) -> Vec<(&'static str, Option<u32>)> {

@@ -76,10 +76,10 @@ pub async fn examine(observer: &Observer, names: &Names) -> Examination {
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     // The replicas read their clocks after this, so a slow answer cannot make this one seem ahead.
     let own_clock = wall_clock();
-    let (reports, links, raised_timeouts, pending_proposals, batches) = tokio::join!(
+    let (reports, links, timeouts, pending_proposals, batches) = tokio::join!(
         observer.reports(),
         observer.link_reports(link_timeout),
-        observer.raised_timeouts(link_timeout),
+        observer.timeout_reports(link_timeout),
         observer.pending_proposals(link_timeout),
         observer.batch_digests(link_timeout)
     );
@@ -120,7 +120,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         seen_by: observer.seen_by(),
         reports,
         links,
-        raised_timeouts,
+        timeouts,
         quota,
         used_bytes,
         agreed_times,

@@ -1,10 +1,10 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
 use super::paths::Path;
-use crate::observer::{EarlierLiar, MAX_SILENCE_MS, RaisedTimeouts, accused};
+use crate::observer::{EarlierLiar, MAX_SILENCE_MS, accused};
 use pbft_crypto::Digest;
 use pbft_message::{
-    BatchDigests, Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber,
+    BatchDigests, Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport,
 };
 use pbft_network::DialProblem;
 use pbft_services::kv::AccountStatus;
@@ -26,7 +26,7 @@ pub struct Observation {
     pub reports: BTreeMap<ReplicaId, ReplicaReport>,
     /// Link reports of the replicas that gave one.
     pub(crate) links: BTreeMap<ReplicaId, LinkReport>,
-    pub(crate) raised_timeouts: RaisedTimeouts,
+    pub(crate) timeouts: BTreeMap<ReplicaId, TimeoutReport>,
     /// The quota of the current epoch, if the service has one.
     pub(crate) quota: Option<u64>,
     /// The bytes that count towards it, according to each replica that answered.
@@ -221,6 +221,7 @@ impl Observation {
             Some(report) if non_voting_reason(report) == "halted" => " (stopped voting)",
             Some(report) if unready_reason(report) == "disk_full" => " (its disk is full)",
             Some(report) if unready_reason(report) == "still" => " (stalled)",
+            Some(report) if unready_reason(report) == "slow_signer" => " (its signer is slow)",
             Some(report) if !is_voting(report) => " (not voting)",
             Some(_) if self.proven_faulty().contains(&replica) => " (proven faulty)",
             Some(_) => "",

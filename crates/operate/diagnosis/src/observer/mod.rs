@@ -16,7 +16,7 @@ use pbft_crypto::{Digest, PublicKey};
 use pbft_message::call::USED_BYTES_QUESTION;
 use pbft_message::{
     Address, BATCHES_QUESTION, BatchDigests, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId,
-    ReplicaReport, codec,
+    ReplicaReport, TimeoutReport, codec,
 };
 use pbft_network::DialProblem;
 use pbft_protocol::service::Usage;
@@ -217,17 +217,16 @@ impl Observer {
         }
     }
 
-    /// Collects the timeouts that are raised. Run it beside [`reports`](Self::reports), because both wait for missing replicas.
-    pub(crate) async fn raised_timeouts(&self, time: Duration) -> RaisedTimeouts {
-        let reports = match &self.source {
+    /// Collects the replicas' timeouts. Run it beside [`reports`](Self::reports), because both wait for missing replicas.
+    pub(crate) async fn timeout_reports(&self, time: Duration) -> BTreeMap<ReplicaId, TimeoutReport> {
+        match &self.source {
             Source::Client(client) => client.timeout_reports(time).await,
             Source::Replica(replica) => {
                 // The replica's id may have changed with the epoch.
-                let Ok(local) = replica.fetch().await else { return RaisedTimeouts::new() };
+                let Ok(local) = replica.fetch().await else { return BTreeMap::new() };
                 BTreeMap::from([(local.report.replica, local.timeout)])
             }
-        };
-        reports.into_iter().filter_map(|(id, report)| Some((id, RaisedTimeout::of(&report)?))).collect()
+        }
     }
 
     /// Collects the ids of the posted proposals.

@@ -62,7 +62,10 @@ fn cause_json(cause: &TimeoutCause) -> Value {
     let name = cause.name();
     match cause {
         TimeoutCause::ViewChanges(doublings) => json!({ "cause": name, "doublings": doublings }),
-        TimeoutCause::SlowDisk(delay) | TimeoutCause::BusyCpu(delay) | TimeoutCause::SlowLinks(delay) => {
+        TimeoutCause::SlowDisk(delay)
+        | TimeoutCause::BusyCpu(delay)
+        | TimeoutCause::SlowLinks(delay)
+        | TimeoutCause::SlowSigner(delay) => {
             json!({ "cause": name, "delay_ms": delay })
         }
         _ => json!({ "cause": name }),
@@ -72,9 +75,13 @@ fn cause_json(cause: &TimeoutCause) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::raised_timeout;
+    use crate::doctor::fixture::timeout_report;
 
     const CAUSES: [TimeoutCause; 2] = [TimeoutCause::SlowDisk(700), TimeoutCause::ViewChanges(1)];
+
+    fn raised_timeout(timeout: u64, causes: &[TimeoutCause]) -> Option<RaisedTimeout> {
+        RaisedTimeout::of(&timeout_report(timeout, causes))
+    }
 
     #[test]
     fn the_base_timeout_and_an_empty_report_are_not_shown() {
