@@ -5,7 +5,7 @@
 //! | settings | `startup::prepare` | |
 //! | keys | `epoch::admission::admit` | the key files are not switched |
 //! | signer | `setup::signer::require_signer` | it is also timed |
-//! | data | `startup::recover_replica` | changes stay in memory; skipped while the replica runs |
+//! | data | `startup::recover_replica` | changes stay in memory; skipped while the replica runs, or waits for its admission |
 //! | ports | `epoch::peers::listening_settings`, `setup::tcp::ports` | each is closed at once |
 
 use crate::clock::Clock;
@@ -71,7 +71,12 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
     let mut home = home.clone();
     let doubtful_settings = prepare(&mut home)?;
     let process = process_of(&home);
-    let Admitted { next_keys, chain, identity } = admit_on_own_thread(&home, process)?;
+    let search = (process == Process::Stopped).then_some(Search::Probe);
+    let (admitted, outage) = match admit_on_own_thread(&home, search) {
+        Err(outage @ RunError::Unanswered(_)) => (admit_on_own_thread(&home, None)?, Some(outage)),
+        admitted => (admitted?, None),
+    };
+    let Admitted { next_keys, chain, identity } = admitted;
     let switches_keys = next_keys.is_some() || home.is_half_promoted();
     if switches_keys {
         home.check_promotion()?;
@@ -84,9 +89,15 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
     let (newest, _) = home.read_membership(chain.clone());
     require_signer(&home.signing_key).map_err(RunError::Signer)?;
     check_lock(&home)?;
-    let of_data = match process {
-        Process::Stopped => try_recovery(&home, chain, &identity, service)?,
-        Process::Running(_) => check_without_data(&home, &newest, &identity, service)?,
+    let obstacle = match process {
+        Process::Running(_) => Some("the replica is running: stop it and check again".to_owned()),
+        Process::Stopped => outage.map(|outage| format!("{outage}. A start would wait for them")),
+    };
+    let of_data = if let Some(obstacle) = obstacle {
+        check_without_data(&home, &newest, &identity, service)?;
+        vec![format!("{} was not examined, because {obstacle}", home.data().display())]
+    } else {
+        try_recovery(&home, chain, &identity, service)?
     };
     let roster = Roster::new(newest.clone(), home.signing_key.public(), home.config.replica);
     let of_ports = try_ports(&home, &listening_settings(&home, &roster), process)?;
@@ -117,8 +128,7 @@ fn process_of(home: &Home) -> Process {
 }
 
 /// The caller may be inside a runtime, in which no other can run.
-fn admit_on_own_thread(home: &Home, process: Process) -> Result<Admitted, RunError> {
-    let search = (process == Process::Stopped).then_some(Search::Probe);
+fn admit_on_own_thread(home: &Home, search: Option<Search>) -> Result<Admitted, RunError> {
     let run = || block_on(admit(home, search));
     let ended = std::thread::scope(|scope| scope.spawn(run).join()).map_err(|_| RunError::Panicked("check"))?;
     ended.map_err(RunError::Thread)?
@@ -154,24 +164,18 @@ fn try_recovery(home: &Home, chain: Chain, identity: &Identity, service: Box<dyn
     Ok(damaged.into_iter().chain(silent).map(|warning| format!("{}: {warning}", path.display())).collect())
 }
 
-/// Takes the steps of a recovery that need neither the journal nor a snapshot, which a running replica keeps changing.
-fn check_without_data(
-    home: &Home,
-    chain: &Chain,
-    identity: &Identity,
-    mut service: Box<dyn Service>,
-) -> Result<Vec<String>, RunError> {
+/// Takes the steps of a recovery that need neither the journal nor a snapshot. A running replica keeps changing those, and
+/// a newcomer can be recovered only with the change that admits it.
+fn check_without_data(home: &Home, chain: &Chain, identity: &Identity, mut service: Box<dyn Service>) -> Result<(), RunError> {
     home.check_admitted_keys(chain)?;
     let unsupported = |reason| HomeError::Config { path: home.path.clone(), reason };
     check_versions(chain.head(), &service).map_err(|error| unsupported(error.to_string()))?;
-    let data = home.data();
-    let mut disk = FileDisk::open_unlocked_to_read(&data).map_err(HomeError::Lock)?;
+    let mut disk = FileDisk::open_unlocked_to_read(&home.data()).map_err(HomeError::Lock)?;
     // A replica that has chunk files unpacked its initial state, and that state may not fit in memory.
     if !ChunkFiles::open_to_read(&mut disk).is_ok_and(|files| files.is_some_and(|files| files.counts().files > 0)) {
         home.load_initial_state(identity, &mut service, None)?;
     }
-    check_limits(home, chain)?;
-    Ok(vec![format!("{} was not examined, because the replica is running: stop it and check again", data.display())])
+    Ok(check_limits(home, chain)?)
 }
 
 /// Times the external signing keys: the one to run with, and one that still waits for a rotation.

@@ -84,7 +84,7 @@ fn check(arguments: &HomeArguments) -> Outcome {
             format!("replica {replica} of {} (f = {}), cluster {cluster}", members.replica_count(), members.max_faulty())
         }
         None if predicted.is_admitted => format!("a former replica of cluster {cluster}: a change has removed its keys"),
-        None => format!("a new replica of cluster {cluster}: its first start fetches the change that admitted it"),
+        None => format!("a new replica of cluster {cluster}: its first start waits for the change that admits it"),
     })?;
     if predicted.switches_keys {
         print("a rotation of its keys has taken effect: a start switches to the new keys")?;

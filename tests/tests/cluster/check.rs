@@ -200,6 +200,14 @@ fn check_predicts_that_a_start_completes_an_interrupted_rotation() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
+fn check_predicts_that_a_newcomer_waits_while_no_replica_answers() {
+    let stored = Stored::unpack("89946c9", "later");
+    stored.pbft(&format!("keygen --replica --output new --join net/client-0 --listen {}", pbft_tests::free_port()));
+    stored.assert_exit("pbftd check --home new", 0, "A start would wait for them");
+}
+
+#[test]
 fn check_only_warns_of_a_repeated_address_because_a_start_accepts_it() {
     let stored = Stored::unpack("89946c9", "later");
     let home = stored.copy(ROTATED, "home");

@@ -20,8 +20,8 @@ pub struct Admitted {
 
 /// Finds the keys to run with, without changing the home.
 ///
-/// If the home's files do not show that its keys are admitted, it makes the `search` among the other replicas. A check of a running
-/// replica passes `None`, because a second connection with that replica's keys would disturb it.
+/// If the home's files do not show that its keys are admitted, it makes the `search` among the other replicas. With `None`, it asks
+/// nobody and presumes that they are. A check needs that for a running replica, which a second connection with its keys would disturb.
 pub async fn admit(home: &Home, search: Option<Search>) -> Result<Admitted, RunError> {
     let chain = home.chain_in_file()?;
     let next_keys = home.next_keys()?;
@@ -37,7 +37,6 @@ pub async fn admit(home: &Home, search: Option<Search>) -> Result<Admitted, RunE
     }
     let admission = match search {
         Some(search) => find_admission(home, chain, [&home.signing_key, &home.transport_key], search).await?,
-        // A replica runs only after its admission.
         None => Admission::Admitted(chain),
     };
     match admission {
