@@ -36,6 +36,7 @@ Serve etcd's clients:
 
 Found and change a cluster:
   ceremony     Found or join a cluster with other organisations
+  organisation Expel, admit or replace a whole organisation in one change
   account      Give each organisation its clients, ranges and quota
   member       List, add, remove and replace replicas, or restore a lost one
   operator     Add and remove operators

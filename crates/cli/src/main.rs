@@ -63,6 +63,8 @@ enum Command {
     Client(commands::client::ClientCommand),
     Account(commands::account::AccountCommand),
     Key(commands::key::KeyCommand),
+    #[command(alias = "organization")]
+    Organisation(commands::organisation::OrganisationCommand),
     Member(commands::member::MemberCommand),
     Operator(commands::operator::OperatorCommand),
     Change(commands::change::ChangeCommand),
@@ -131,6 +133,7 @@ fn main() -> std::process::ExitCode {
         Command::Client(command) => command.run(),
         Command::Account(command) => command.run(),
         Command::Key(command) => command.run(),
+        Command::Organisation(command) => command.run(),
         Command::Member(command) => command.run(),
         Command::Operator(command) => command.run(),
         Command::Change(command) => command.run(),

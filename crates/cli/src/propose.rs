@@ -49,13 +49,18 @@ impl ProposeOptions {
 
     /// Like [`Self::run`], for a command that needs the earlier changes or the home's names to tell what it is asked for.
     pub fn run_with_chain(&self, decide: impl FnOnce(&Chain, &Session) -> Result<Intent, Failure>) -> ExitCode {
+        self.run_with_cluster(async |chain, session| decide(chain, session))
+    }
+
+    /// Like [`Self::run_with_chain`], for a command that must ask the cluster what to propose.
+    pub fn run_with_cluster(&self, decide: impl AsyncFnOnce(&Chain, &Session) -> Result<Intent, Failure>) -> ExitCode {
         report(self.client.run(|cluster| self.propose(cluster, decide)), &self.client)
     }
 
     async fn propose(
         &self,
         cluster: Cluster,
-        decide: impl FnOnce(&Chain, &Session) -> Result<Intent, Failure>,
+        decide: impl AsyncFnOnce(&Chain, &Session) -> Result<Intent, Failure>,
     ) -> Result<Outcome, Failure> {
         let session = open_session(&cluster, &self.client, home_names(&self.client.home));
         let route = route(self.post, self.proposal.as_deref());
@@ -68,7 +73,7 @@ impl ProposeOptions {
             Ok(known)
         })?;
         check_changeable(chain.head())?;
-        let intent = decide(&chain, &session)?;
+        let intent = decide(&chain, &session).await?;
         session.propose(intent, &chain, &route, self.force).await.map_err(|error| change_failure(&cluster.client, error))
     }
 }

@@ -22,6 +22,7 @@ pub mod kv;
 pub mod manual;
 pub mod member;
 pub mod operator;
+pub mod organisation;
 pub mod proposal;
 pub mod receipt;
 pub mod recover;

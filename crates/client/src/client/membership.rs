@@ -1,12 +1,11 @@
 //! The calls that read and change the cluster's membership (R22).
 
 use super::Client;
-use crate::ClientError;
 use crate::query_wait::QueryWait;
 use pbft_crypto::Signature;
 use pbft_message::{
-    Chain, ChangeError, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, Genesis, PeerAddresses, Posting, Ready,
-    ReplicaId, ReplicaMessage, SignatureList,
+    Chain, ChangeError, ClientMessage, ClientQuestion, ClientStatus, ClusterAction, Epoch, Evidence, Genesis, PeerAddresses,
+    Posting, Ready, ReplicaId, ReplicaMessage, codec,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -77,11 +76,20 @@ impl Client {
         answers
     }
 
-    /// Orders an action, given a quorum's signatures from [`readiness`](Self::readiness). Returns `false` if it was refused, which
-    /// means that the cluster has changed since; `readiness` then gives the reason.
-    pub async fn apply(&self, action: ClusterAction, ready: SignatureList) -> Result<bool, ClientError> {
-        let accepted = self.request(vec![ClusterOperation::Apply { action, ready }.encode()]).await?;
-        Ok(accepted.results.first().is_some_and(|result| **result == *ClusterOperation::DONE))
+    /// The answer that f + 1 replicas give about a key, or `None` if there is none. The caller limits the time.
+    #[doc(hidden)]
+    pub async fn client_status(&self, question: ClientQuestion) -> Option<Option<ClientStatus>> {
+        let needed = self.members().weak_quorum();
+        let mut answers = self.query_service(question.encode()).await.ok()?;
+        let mut statuses = Vec::new();
+        loop {
+            let (_, answer) = answers.next_repeating().await?;
+            let Ok(status) = codec::decode::<Option<ClientStatus>>(&answer) else { continue };
+            statuses.push(status);
+            if statuses.iter().filter(|other| **other == status).count() >= needed {
+                return Some(status);
+            }
+        }
     }
 
     /// The unverified postings that each replica has saved (R36). The replicas also get the posting `new`, to save it.

@@ -12,7 +12,8 @@ pub enum AccessEvent {
         /// The operators that have signed it.
         approvers: Vec<ClientId>,
     },
-    /// A change of the configuration has been executed, and the service is to record it.
+    /// A change of the configuration has been executed, and the service is to record it. If it [carries edits](PolicyChange::within)
+    /// of the policy, the service first applies those. An error then refuses the whole change.
     ConfigurationChange {
         /// The change.
         change: Change,

@@ -9,6 +9,9 @@ use pbft_files::size;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeSet;
 
+/// The fewest replicas that tolerate a fault.
+pub const MIN_REPLICAS: usize = 4;
+
 /// The definition of a cluster, shared by all its members. Its hash is the cluster id (R1).
 ///
 /// Addresses are not part of it; they are in each replica's configuration.
@@ -273,7 +276,7 @@ fn first_broken<const N: usize>(rules: [(&'static str, bool, &'static str); N]) 
 impl Genesis {
     /// Validates the replica and client counts, the keys and the parameter ranges.
     pub fn check(&self) -> Result<(), GenesisError> {
-        if self.replicas.len() < 4 {
+        if self.replicas.len() < MIN_REPLICAS {
             return Err(GenesisError::TooFewReplicas(self.replicas.len()));
         }
         if self.replicas.len() > 100 {

@@ -25,6 +25,7 @@ mod genesis;
 mod genesis_name;
 mod hazard;
 mod hello;
+mod hex_lines;
 mod ids;
 mod invalid;
 mod membership;
@@ -61,12 +62,13 @@ pub use client_question::ClientQuestion;
 pub use envelope::Envelope;
 pub use epoch::{
     Address, Amendment, Approval, Chain, ChainError, Change, ChangeError, ClusterAction, ClusterOperation, Configuration,
-    DEFAULT_QUOTA_BYTES, HandOff, MAX_EPOCH, MAX_NAME_BYTES, QUOTA_BYTES, Ready, ServiceSettings, SignedChange, Succession,
+    DEFAULT_QUOTA_BYTES, HandOff, JoiningReplica, MAX_EPOCH, MAX_NAME_BYTES, OrganisationChange, QUOTA_BYTES, Ready,
+    ServiceSettings, SignedChange, Succession,
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use fetch::{Fetch, FetchAnswer, MAX_FETCH_BYTES};
 #[doc(hidden)]
-pub use genesis::{ClientEntry, Genesis, GenesisError, Parameters, ReplicaEntry, ServiceParameters};
+pub use genesis::{ClientEntry, Genesis, GenesisError, MIN_REPLICAS, Parameters, ReplicaEntry, ServiceParameters};
 pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, Role, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};
@@ -91,7 +93,7 @@ pub use statement::{Statement, StatementKey, StatementKind};
 pub use transcript::{BATCHES_QUESTION, BatchDigests, Transcript, TranscriptRequest};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
-    FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, PROTOCOL_VERSION, RELAY_WIRE, ROTATION_PROTOCOL, ROTATION_WIRE, SAFEGUARDS_PROTOCOL,
-    WIRE_VERSIONS,
+    FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, ORGANISATIONS_PROTOCOL, PROTOCOL_VERSION, RELAY_WIRE, ROTATION_PROTOCOL, ROTATION_WIRE,
+    SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};

@@ -1,6 +1,6 @@
 //! A change to a service's access policy, which the operators sign (R28).
 
-use crate::{ChangeError, Configuration, Epoch, MembershipError, codec};
+use crate::{Change, ChangeError, Configuration, Epoch, MembershipError, codec};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,7 @@ pub struct PolicyChange {
     /// The revision that the change replaces.
     pub revision: u64,
     /// The edits, in the service's encoding.
-    #[serde(with = "hex_lines")]
+    #[serde(with = "crate::hex_lines")]
     pub edits: Vec<u8>,
 }
 
@@ -57,6 +57,18 @@ impl PolicyChange {
         Self { cluster, epoch, configuration: configuration.digest(), revision, edits }
     }
 
+    /// The edits that a change of an organisation carries, if any. The operators sign the digest of that whole change.
+    pub fn within(change: &Change) -> Option<Self> {
+        let organisation = change.amendment.organisation().filter(|organisation| !organisation.policy_edits.is_empty())?;
+        Some(Self {
+            cluster: change.cluster,
+            epoch: change.epoch,
+            configuration: change.configuration,
+            revision: organisation.policy_revision,
+            edits: organisation.policy_edits.clone(),
+        })
+    }
+
     /// The digest that operators sign.
     pub fn digest(&self) -> Digest {
         Digest::of("pbft policy change", &[&codec::encode(self)])
@@ -71,28 +83,5 @@ impl PolicyChange {
             return Err(ChangeError::Stale { proposed: self.epoch, current: configuration.epoch() }.into());
         }
         if self.revision == revision { Ok(()) } else { Err(PolicyRefusal::Stale { proposed: self.revision, current: revision }) }
-    }
-}
-
-/// Writes bytes to text files as lines of hexadecimal digits, which survive mail.
-mod hex_lines {
-    use crate::Blob;
-    use serde::de::Error;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    const LINE_BYTES: usize = 36;
-
-    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        if !serializer.is_human_readable() {
-            return serializer.serialize_bytes(bytes);
-        }
-        serializer.serialize_str(&bytes.chunks(LINE_BYTES).map(hex::encode).collect::<Vec<String>>().join("\n"))
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
-        if !deserializer.is_human_readable() {
-            return Blob::deserialize(deserializer).map(|blob| blob.0.into());
-        }
-        hex::decode(String::deserialize(deserializer)?.split_whitespace().collect::<String>()).map_err(D::Error::custom)
     }
 }

@@ -15,6 +15,8 @@ pub const FAST_PATH_PROTOCOL: u16 = 2;
 pub const SAFEGUARDS_PROTOCOL: u16 = 3;
 /// The protocol version in which primaries take turns (R10).
 pub const ROTATION_PROTOCOL: u16 = 3;
+/// The protocol version in which one change can expel or admit a whole organisation (R22).
+pub const ORGANISATIONS_PROTOCOL: u16 = 3;
 /// The highest protocol version that this build implements. New clusters start with it.
 pub const NEWEST_PROTOCOL: u16 = SAFEGUARDS_PROTOCOL;
 

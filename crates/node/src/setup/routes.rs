@@ -30,8 +30,8 @@ pub fn overruled_addresses(routes: &Routes, configured: &[String], chain: &Chain
 /// For each current replica, the position in the genesis of the one whose seat it has.
 fn founders_by_seat(chain: &Chain) -> Vec<Option<usize>> {
     let mut seats: Vec<Option<usize>> = (0..chain.head().genesis().replica_count()).map(Some).collect();
-    for hand_off in chain.hand_offs() {
-        match hand_off.change.change.amendment {
+    for amendment in chain.hand_offs().iter().flat_map(|hand_off| hand_off.change.change.amendment.parts()) {
+        match amendment {
             Amendment::AddReplica { .. } => seats.push(None),
             Amendment::RemoveReplica { replica } => _ = seats.remove(replica.0 as usize),
             _ => {}

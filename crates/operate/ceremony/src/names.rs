@@ -59,6 +59,11 @@ impl Names {
         self.0.get(&signing_key).cloned()
     }
 
+    /// All signing keys of an organisation, whatever their role, and whether or not the cluster has them.
+    pub fn keys_of(&self, organisation: &str) -> Vec<PublicKey> {
+        self.0.iter().filter(|(_, name)| *name == organisation).map(|(key, _)| *key).collect()
+    }
+
     /// Whether any key belongs to this organisation.
     pub fn has_organisation(&self, name: &str) -> bool {
         self.0.values().any(|known| known == name)

@@ -141,6 +141,33 @@ pub enum Error {
         /// The replica that made the keys, if it is a member.
         owner: Option<ReplicaId>,
     },
+    /// No adopted card has this name.
+    #[error("this home knows no organisation {0}: give a name from pbft member list. Without cards, use pbft member and operator")]
+    UnknownOrganisation(String),
+    /// The home has not adopted the card of this organisation.
+    #[error(
+        "this home has not adopted this card of {0}: first run pbft ceremony combine CARD --join HOME, and have every organisation \
+         run pbft ceremony adopt. {UNCHANGED}"
+    )]
+    CardNotAdopted(String),
+    /// This organisation is to replace itself.
+    #[error("{0} cannot replace itself: to give it new keys, use pbft member replace, pbft operator and pbft account")]
+    ReplacesItself(String),
+    /// An account that is to be retired with an organisation does not exist, or is the default one.
+    #[error("there is no account {0:?} that could belong to one organisation: see pbft account list")]
+    UnknownAccount(String),
+    /// This organisation has several replicas, and a change concerns only one.
+    #[error("{0} runs several replicas, and one change removes only one: first use pbft member remove or replace. {UNCHANGED}")]
+    LeavesWithSeveralReplicas(String),
+    /// The cluster cannot spare the replica of this organisation.
+    #[error(
+        "without the replica of {0}, the cluster would have fewer than 4. Bring in another organisation with pbft organisation \
+         replace {0} --with CARD, or give --keep-replica to take all its other powers now. {UNCHANGED}"
+    )]
+    ReplicaNeeded(String),
+    /// A change of an organisation would have no effect, for this reason.
+    #[error("{0}: see pbft member list and pbft account list. {UNCHANGED}")]
+    NothingToChange(String),
     /// This setting has no `=`.
     #[error("{0}: write NAME=VALUE")]
     NotASetting(String),
@@ -305,7 +332,7 @@ pub enum Error {
     /// The edits give no valid policy.
     #[error("{0}. {UNCHANGED}")]
     BadEdits(PolicyError),
-    /// The edits are for another cluster, epoch or revision.
+    /// The edits are for another cluster, epoch or revision, or the replicas refuse them or their clients.
     #[error("{0}. {UNCHANGED}")]
     OtherPolicy(PolicyRefusal),
     /// A client would no longer need a login, as this text describes.
@@ -387,6 +414,8 @@ impl CodedError for Error {
             Self::NoReplicaOf(..) | Self::NoOperatorOf(_) | Self::NotASetting(_) | Self::BadSetting(..) => {
                 (ExitCode::Usage, "Usage")
             }
+            Self::UnknownOrganisation(_) | Self::ReplacesItself(_) | Self::UnknownAccount(_) => (ExitCode::Usage, "Usage"),
+            Self::CardNotAdopted(_) => (ExitCode::Configuration, "NoCard"),
             Self::Unreadable(..)
             | Self::Malformed(..)
             | Self::MisleadingComments(_)
@@ -414,6 +443,9 @@ impl CodedError for Error {
             Self::ReplicaMoved { .. } => refused("ReplicaMoved"),
             Self::AddressInUse(..)
             | Self::ForeignKeys { .. }
+            | Self::LeavesWithSeveralReplicas(_)
+            | Self::ReplicaNeeded(_)
+            | Self::NothingToChange(_)
             | Self::BadHandOffs(_)
             | Self::UnsupportedEdit
             | Self::NoPolicySigners

@@ -3,6 +3,7 @@
 //! | To | Start with |
 //! |---|---|
 //! | build a change, and recognise one that was made already | [`Intent`], [`Target`], [`operator_addition`], [`with_settings`] |
+//! | expel, admit or replace a whole organisation | [`Session::plan_organisation`] |
 //! | say what a change does, and warn of its risks | [`Description`], [`Review`] |
 //! | write, read and sign a proposal without a network | [`Proposal`], [`CurrentPolicy::first`] |
 //! | post, list, approve, withdraw and apply it, or manage clients | [`Session`] |
@@ -22,6 +23,7 @@ mod tests;
 
 pub use amend::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 pub use amend::operators::{check_changeable, find_operator, operator_addition, operator_of, operator_removal};
+pub use amend::organisation::{Leaver, OrganisationRequest};
 pub use amend::repeat::{Intent, Removals, Stage};
 pub use amend::settings::{quota_amendment, with_settings};
 pub use amend::target::{Target, announced_address};

@@ -7,6 +7,7 @@
 //! - [`evidence`]: collects, verifies and stores the proofs that a replica lied;
 //! - [`postings`]: the proposals that the replicas hold.
 
+pub mod clients;
 pub mod doctor;
 pub mod drain;
 pub mod evidence;

@@ -5,8 +5,9 @@ use pbft_ceremony::Names;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_stderr, print_text};
+use pbft_crypto::PublicKey;
 use pbft_diagnosis::evidence::{self, Proof, file, one_per_offence};
-use pbft_message::Chain;
+use pbft_message::{Chain, ClientId, Configuration, MIN_REPLICAS};
 use pbft_options::home_names;
 use pbft_process::ExitCode;
 use std::collections::BTreeSet;
@@ -29,11 +30,9 @@ impl List {
             Ok((proofs, chain)) => (one_per_offence(proofs), chain),
             Err(failure) => return self.options.format.fail(&failure),
         };
-        self.options
-            .format
-            .end(write_all(&folder, &proofs, &home_names(&self.options.home)).map(|items| (items, ExitCode::Yes)), |items| {
-                show(items, &proofs, &chain)
-            })
+        let names = home_names(&self.options.home);
+        let written = write_all(&folder, &proofs, &names).map(|items| (items, ExitCode::Yes));
+        self.options.format.end(written, |items| show(items, &proofs, &chain, &names))
     }
 }
 
@@ -47,20 +46,56 @@ fn write_all(folder: &Path, proofs: &[Proof], names: &Names) -> Result<Vec<Item>
     proofs.iter().map(|proof| Ok(Item::new(proof, names, Some(file::write_into(folder, proof)?)))).collect()
 }
 
-fn show(items: &[Item], proofs: &[Proof], chain: &Chain) {
+fn show(items: &[Item], proofs: &[Proof], chain: &Chain, names: &Names) {
     if items.is_empty() {
         return print_text("no evidence: no reachable replica has detected misbehaviour");
     }
     print_items(items);
+    let names = names.following(chain);
     for key in proofs.iter().filter_map(Proof::accused_key).collect::<BTreeSet<_>>() {
-        print_text(&match chain.head().replica_with(key) {
-            None => format!("The replica with key {} is no longer a member.", key.short()),
-            Some(replica) => format!(
-                "To evict replica {replica}, pass it to an organisation that has run pbft ceremony card:\n  \
-                 pbft member replace {replica} --with CARD --post --home OPERATOR\n\
-                 If you still trust its owner, the owner can stop it and give it new keys:\n  \
-                 pbft member restore {replica} --home OPERATOR"
-            ),
-        });
+        print_text(&advice(key, chain.head(), &names));
     }
+}
+
+/// The next steps against the owner of a key that has lied.
+fn advice(key: PublicKey, current: &Configuration, names: &Names) -> String {
+    let owner = names.of_key(key);
+    let Some(replica) = current.replica_with(key) else {
+        let left = format!("The replica with key {} is no longer a member.", key.short());
+        let Some(name) = owner else { return left };
+        if !names.keys_of(&name).into_iter().any(|key| current.is_operator(ClientId(key))) {
+            return left;
+        }
+        return format!(
+            "{left}\nIts organisation still has an operator key. To remove that, its clients and its account:\n  \
+             pbft organisation expel {name} --post --home OPERATOR"
+        );
+    };
+    let mut lines = Vec::new();
+    if let Some(name) = owner {
+        lines.push(format!("To evict replica {replica}, expel {name}: one proposal removes its replica, operator key,"));
+        lines.push("clients and account. To put another organisation in its place:".to_owned());
+        lines.push(format!("  pbft organisation replace {name} --with CARD --post --home OPERATOR"));
+        if current.amended().replica_count() > MIN_REPLICAS {
+            lines.push("To go on without a newcomer:".to_owned());
+            lines.push(format!("  pbft organisation expel {name} --post --home OPERATOR"));
+        } else {
+            lines.push(format!(
+                "A cluster needs {MIN_REPLICAS} replicas. Until you have a newcomer, you can remove all but the replica:"
+            ));
+            lines.push(format!("  pbft organisation expel {name} --keep-replica --post --home OPERATOR"));
+        }
+        lines.push("To replace only the replica, so that its organisation keeps its other powers:".to_owned());
+    } else {
+        lines.push(format!(
+            "To evict replica {replica}, give its place to a new one. Its owner keeps any operator key and clients:"
+        ));
+    }
+    lines.push(format!("  pbft member replace {replica} --with CARD --post --home OPERATOR"));
+    lines.push("If you still trust its owner, the owner can stop the replica and give it new keys:".to_owned());
+    lines.push(format!("  pbft member restore {replica} --home OPERATOR"));
+    lines.push("OPERATOR is the folder with your operator's keys. CARD is the file with the newcomer's public keys:".to_owned());
+    lines.push("pbft organisation replace --help shows how to make it. Nothing changes until enough operators".to_owned());
+    lines.push("have run pbft proposal approve.".to_owned());
+    lines.join("\n")
 }

@@ -68,7 +68,9 @@ struct Remove {
     options: ProposeOptions,
 }
 
-/// Give a replica's place to another, for example because it lied. Start the new home afterwards.
+/// Give a replica's place to another. Start the new home afterwards.
+///
+/// Its organisation keeps its operator key and clients. To remove those too, use `pbft organisation replace`.
 ///
 /// The new replica takes over the id and, without a card or --address, the address. For a lost disk, use `pbft member restore`.
 #[derive(clap::Args)]

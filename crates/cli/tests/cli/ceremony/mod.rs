@@ -4,6 +4,7 @@ mod approvals;
 mod files;
 mod hardware;
 mod lifetime;
+mod organisations;
 mod safeguards;
 mod ssh;
 mod volume;

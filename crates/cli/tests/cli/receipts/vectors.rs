@@ -5,8 +5,8 @@ use crate::harness::{Shell, assert_contains, path, pbft};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
     Address, Amendment, Approval, Blobs, Chain, Checkpoint, CheckpointState, ClientEntry, ClientId, Configuration, Epoch, Genesis,
-    HandOff, Parameters, Receipt, ReplicaEntry, ReplicaId, Request, SequenceNumber, ServiceParameters, SignedChange, Signer,
-    StableCertificate, Timestamp, View, codec, sign_request,
+    HandOff, JoiningReplica, ORGANISATIONS_PROTOCOL, OrganisationChange, Parameters, Receipt, ReplicaEntry, ReplicaId, Request,
+    SequenceNumber, ServiceParameters, SignedChange, Signer, StableCertificate, Timestamp, View, codec, sign_request,
 };
 use pbft_services::kv::{Entry, KvResult, Operation, StepResult};
 use std::collections::BTreeMap;
@@ -275,6 +275,39 @@ fn r27_the_python_verifier_says_what_a_receipt_proves() {
         let (_, text) = python_verifier(&[path(&file), "--genesis", path(&genesis)]);
         assert_eq!(text.lines().last().unwrap(), format!("  operation 1: {statement}"));
     }
+}
+
+#[test]
+fn r27_both_verifiers_follow_organisations_that_join_and_leave() {
+    let joining = |number| Some(JoiningReplica { keys: replica(number), address: announced() });
+    let empty = OrganisationChange { threshold: 2, ..OrganisationChange::default() };
+    let changes = [
+        OrganisationChange {
+            joining_replica: joining(4),
+            add_operators: vec![client(23)],
+            add_clients: vec![client(31)],
+            ..empty.clone()
+        },
+        OrganisationChange {
+            leaving_replica: Some(ReplicaId(4)),
+            joining_replica: joining(5),
+            policy_edits: vec![0; 8],
+            ..empty.clone()
+        },
+        OrganisationChange { leaving_replica: Some(ReplicaId(0)), remove_operators: vec![client(20).signing_key], ..empty },
+    ];
+    let mut cluster = Cluster::new(genesis()).amended(Amendment::Versions { protocol: ORGANISATIONS_PROTOCOL, service: 6 });
+    for change in changes {
+        cluster = cluster.amended(Amendment::Organisation(Box::new(change)));
+    }
+    let scratch = tempfile::tempdir().unwrap();
+    let file = scratch.path().join("put.receipt");
+    fs::write(&file, cluster.put().to_text()).unwrap();
+    let genesis = folder().join("genesis.toml");
+    let arguments = [path(&file), "--genesis", path(&genesis)];
+    let ours = pbft(&[&["receipt", "verify"], &arguments[..]].concat());
+    let (code, text) = python_verifier(&arguments);
+    assert_eq!((ours.code, code), (0, 0), "{}{text}", ours.text());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! A change to the configuration, and the operators' signatures on it.
 
 use super::address::Address;
+use super::organisation::{JoiningReplica, OrganisationChange};
 use crate::{ClientEntry, ClientId, Epoch, Parameters, ReplicaEntry, ReplicaId, codec};
 use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
@@ -54,22 +55,46 @@ pub enum Amendment {
         /// The quota in bytes.
         bytes: u64,
     },
+    /// Expels an organisation, admits one, or both: its replica, its operators, its clients and their rights.
+    Organisation(Box<OrganisationChange>),
 }
 
 impl Amendment {
-    /// The keys that join the cluster.
+    /// The change of an organisation, if this is one.
+    pub fn organisation(&self) -> Option<&OrganisationChange> {
+        if let Self::Organisation(change) = self { Some(change) } else { None }
+    }
+
+    /// The simple amendments that have the same effect on the configuration. Only a change of an organisation has several.
+    pub fn parts(&self) -> Vec<Self> {
+        let Some(change) = self.organisation().cloned() else { return vec![self.clone()] };
+        let mut parts = match (change.leaving_replica, change.joining_replica) {
+            (None, None) => Vec::new(),
+            (Some(replica), None) => vec![Self::RemoveReplica { replica }],
+            (None, Some(JoiningReplica { keys, address })) => vec![Self::AddReplica { keys, address }],
+            (Some(replica), Some(JoiningReplica { keys, address })) => {
+                vec![Self::ReplaceReplica { replica, keys, address: Some(address) }]
+            }
+        };
+        parts.push(Self::Operators { add: change.add_operators, remove: change.remove_operators, threshold: change.threshold });
+        parts
+    }
+
+    /// The keys of the replicas and operators that join the cluster.
     pub fn new_keys(&self) -> Vec<PublicKey> {
         match self {
             Self::AddReplica { keys, .. } | Self::ReplaceReplica { keys, .. } => vec![keys.signing_key, keys.transport_key],
             Self::Operators { add, .. } => add.iter().flat_map(|entry| [entry.signing_key.0, entry.transport_key]).collect(),
             Self::RemoveReplica { .. } | Self::Parameters(_) | Self::Versions { .. } | Self::Quota { .. } => Vec::new(),
+            Self::Organisation(_) => self.parts().iter().flat_map(Self::new_keys).collect(),
         }
     }
 
     /// The replica whose keys leave the cluster.
-    pub const fn leaver(&self) -> Option<ReplicaId> {
+    pub fn leaver(&self) -> Option<ReplicaId> {
         match self {
             Self::RemoveReplica { replica } | Self::ReplaceReplica { replica, .. } => Some(*replica),
+            Self::Organisation(change) => change.leaving_replica,
             _ => None,
         }
     }

@@ -228,6 +228,10 @@ impl Configuration {
                 amended.set_protocol_version(protocol);
             }
             Amendment::Quota { bytes } => self.service.quota_bytes = bytes,
+            Amendment::Organisation(change) => {
+                change.check(self.protocol_version)?;
+                return amendment.parts().iter().try_for_each(|part| self.amend(part));
+            }
         }
         self.amended = Arc::new(amended);
         Ok(())

@@ -80,6 +80,17 @@ pub enum ChangeError {
         /// lacks that key, and so cannot object.
         proof: Signature,
     },
+    /// A change of an organisation is for another revision of the policy.
+    #[error(
+        "the proposal was written for revision {proposed} of the policy, which is now at revision {current}: it was applied \
+         already or another change came first; see pbft account list, and write a new proposal if needed"
+    )]
+    StalePolicy {
+        /// The revision in the change.
+        proposed: u64,
+        /// The policy's revision.
+        current: u64,
+    },
 }
 
 impl ChangeError {
@@ -92,7 +103,7 @@ impl ChangeError {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::OtherCluster(_) => "OtherCluster",
-            Self::Stale { .. } => "StaleProposal",
+            Self::Stale { .. } | Self::StalePolicy { .. } => "StaleProposal",
             Self::Pending => "ChangePending",
             Self::TooFewSignatures { .. } => "TooFewSignatures",
             Self::NotAnOperator(_) => "NotAnOperator",

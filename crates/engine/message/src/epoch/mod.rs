@@ -8,6 +8,7 @@ mod error;
 mod file;
 mod limits;
 mod operation;
+mod organisation;
 mod service_settings;
 mod succession;
 
@@ -18,5 +19,6 @@ pub use configuration::Configuration;
 pub use error::{ChainError, ChangeError};
 pub use limits::{MAX_EPOCH, MAX_NAME_BYTES};
 pub use operation::{ClusterAction, ClusterOperation, Ready};
+pub use organisation::{JoiningReplica, OrganisationChange};
 pub use service_settings::{DEFAULT_QUOTA_BYTES, QUOTA_BYTES, ServiceSettings};
 pub use succession::Succession;

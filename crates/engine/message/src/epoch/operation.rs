@@ -4,12 +4,14 @@ use super::change::{Approval, SignedChange};
 use super::configuration::Configuration;
 use super::error::ChangeError;
 use super::limits::MAX_NAME_BYTES;
-use crate::{Body, ClientId, Party, PolicyChange, PostedChange, ReplicaId, SignatureList, codec};
+use crate::{Body, ClientId, Party, PolicyChange, PolicyRefusal, PostedChange, ReplicaId, SignatureList, codec};
 use pbft_crypto::{Digest, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
 
 /// The first bytes of an encoded [`ClusterOperation`].
 const PREFIX: &[u8] = b"\xff\xff\xff\xffpbft cluster";
+/// The first bytes of a [refusal](ClusterOperation::encode_refusal).
+const REFUSED: &[u8] = b"\xff\xff\xff\xffpbft refused";
 
 /// An action that release 0.1.0 does not know. It takes effect only with a quorum's [`Ready`] signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -79,7 +81,7 @@ impl Ready {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClusterOperation {
-    /// Carries out an action. The result is [`ClusterOperation::DONE`].
+    /// Carries out an action. The result is [`ClusterOperation::DONE`], or a [refusal](ClusterOperation::encode_refusal).
     Apply {
         /// The action.
         action: ClusterAction,
@@ -118,6 +120,16 @@ pub enum ClusterOperation {
 impl ClusterOperation {
     /// The result of an action that took effect.
     pub const DONE: &[u8] = b"\xff\xff\xff\xffpbft done";
+
+    /// The result of a valid change of an organisation whose clients or edits are refused. Nothing has changed then.
+    pub fn encode_refusal(refusal: &PolicyRefusal) -> Vec<u8> {
+        [REFUSED, &codec::encode(refusal)].concat()
+    }
+
+    /// Decodes such a result, or returns `None` for any other bytes.
+    pub fn decode_refusal(result: &[u8]) -> Option<PolicyRefusal> {
+        codec::decode(result.strip_prefix(REFUSED)?).ok()
+    }
 
     /// The digest of a suspension. It is valid for one revision of the policy, so it cannot be replayed after a readmission.
     pub fn suspension_digest(cluster: Digest, policy_revision: u64, client: ClientId) -> Digest {

@@ -21,13 +21,9 @@ pub struct BoardContext<'a> {
 
 impl BoardContext<'_> {
     fn is_current(&self, posting: &Posting) -> bool {
-        let configuration = match &posting.change {
-            PostedChange::Configuration(change) => change.configuration,
-            PostedChange::Policy(change) if change.revision < self.policy_revision => return false,
-            PostedChange::Policy(change) => change.configuration,
-        };
         let is_timely = self.now < posting.expiry() && posting.time <= self.now.saturating_add(MAX_CLOCK_LEAD);
-        is_timely && configuration == self.configuration.digest()
+        let change = &posting.change;
+        is_timely && change.configuration() == self.configuration.digest() && !change.is_stale_at(self.policy_revision)
     }
 }
 

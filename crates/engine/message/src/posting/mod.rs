@@ -31,6 +31,27 @@ impl PostedChange {
             Self::Policy(change) => change.digest(),
         }
     }
+
+    /// The digest of the configuration whose operators must sign.
+    pub const fn configuration(&self) -> Digest {
+        match self {
+            Self::Configuration(change) => change.configuration,
+            Self::Policy(change) => change.configuration,
+        }
+    }
+
+    /// The revision of the policy for which the change was written, if it depends on the policy.
+    pub fn policy_revision(&self) -> Option<u64> {
+        match self {
+            Self::Configuration(change) => change.amendment.organisation().map(|change| change.policy_revision),
+            Self::Policy(change) => Some(change.revision),
+        }
+    }
+
+    /// Whether the change is stale once the policy has reached `revision`.
+    pub fn is_stale_at(&self, revision: u64) -> bool {
+        self.policy_revision().is_some_and(|own| own < revision)
+    }
 }
 
 /// The reason why an operator cannot withdraw its approval of a change.

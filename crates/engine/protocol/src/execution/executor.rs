@@ -4,6 +4,7 @@ mod access;
 mod clock;
 mod epochs;
 mod groups;
+mod organisation;
 mod policy_clients;
 mod reads;
 mod recording;

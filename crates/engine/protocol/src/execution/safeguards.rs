@@ -20,7 +20,7 @@ pub(super) struct Safeguards {
 struct Withdrawal {
     change: Digest,
     operator: ClientId,
-    /// The revision that the change replaces, if it changes the policy.
+    /// The revision for which the change was written, if it depends on the policy.
     policy_revision: Option<u64>,
 }
 
@@ -36,12 +36,8 @@ impl Safeguards {
         change: &PostedChange,
         is_withdrawn: bool,
     ) -> Result<Vec<ClientId>, WithdrawalError> {
-        let policy_revision = match change {
-            PostedChange::Configuration(_) => None,
-            PostedChange::Policy(change) => Some(change.revision),
-        };
         let digest = change.digest();
-        let withdrawal = Withdrawal { change: digest, operator, policy_revision };
+        let withdrawal = Withdrawal { change: digest, operator, policy_revision: change.policy_revision() };
         self.withdrawals.remove(&withdrawal);
         if is_withdrawn {
             let own = self.withdrawals.iter().filter(|other| other.operator == operator);

@@ -42,8 +42,10 @@ pub struct Salvaged<S> {
     pub chain: Chain,
     /// The authorised clients, without the operators.
     pub clients: Vec<(ClientEntry, ClientRole)>,
-    /// The operators of the newest epoch, with their current transport keys.
+    /// The operators of the newest epoch, or those after an executed change of an organisation, with their current transport keys.
     pub operators: Vec<ClientEntry>,
+    /// The number of those operators that must sign.
+    threshold: u32,
     /// The extent of the recovered state, and of the possible loss.
     pub loss: Loss,
     /// For each call of [`Salvage::add_data`], in order: the reason why that journal is not among [`Loss::journals`], if any.
@@ -246,8 +248,14 @@ impl Salvage {
             let rotated = statuses.get(&entry.signing_key).and_then(ClientStatus::transport_key);
             ClientEntry { transport_key: rotated.unwrap_or(entry.transport_key), ..*entry }
         };
-        let (clients, operators) = (statuses.iter().filter_map(client).collect(), members.operators.iter().map(operator).collect());
-        Ok(Salvaged { service: executor.into_service(), chain, clients, operators, loss, doubts, time })
+        // The state has the clients and the policy after such a change, so the successor must get its operators too.
+        let executed = executor.pending_change().filter(|change| change.amendment.organisation().is_some());
+        let next = executed.and_then(|change| chain.head().apply(change).ok());
+        let newest = next.as_ref().unwrap_or(chain.head().as_ref());
+        let threshold = newest.threshold();
+        let operators = newest.amended().operators.iter().map(operator).collect();
+        let clients = statuses.iter().filter_map(client).collect();
+        Ok(Salvaged { service: executor.into_service(), chain, clients, operators, threshold, loss, doubts, time })
     }
 }
 
@@ -262,7 +270,7 @@ impl<S: Service> Salvaged<S> {
         // A change may have lowered the limit below the number of clients, which a genesis must not exceed.
         let listed = successor.clients.len().saturating_add(successor.operators.len());
         successor.parameters.max_clients = successor.parameters.max_clients.max(listed);
-        successor.set_threshold(head.threshold());
+        successor.set_threshold(self.threshold);
         successor.set_service_settings(head.service_settings());
         successor.set_initial_state(state_root(&*self.service.snapshot()));
         let (cluster, sequence) = (self.chain.cluster_id(), self.loss.recovered);

@@ -2,6 +2,7 @@
 
 pub mod id_prefix;
 pub mod operators;
+pub mod organisation;
 pub mod repeat;
 pub mod settings;
 pub mod target;

@@ -1,7 +1,7 @@
 //! Says in one line what an amendment does, without the configuration to which it applied.
 
 use pbft_files::size;
-use pbft_message::{Address, Amendment};
+use pbft_message::{Address, Amendment, OrganisationChange};
 
 /// An amendment in one line.
 pub fn amendment_text(amendment: &Amendment) -> String {
@@ -28,8 +28,26 @@ pub fn amendment_text(amendment: &Amendment) -> String {
             format!("Set the protocol version to {protocol}, and the service version to {service}.")
         }
         Amendment::Quota { bytes } => format!("Set the quota to {}.", size::display(*bytes)),
+        Amendment::Organisation(change) => {
+            let mut sentences: Vec<String> = amendment.parts().iter().map(amendment_text).collect();
+            sentences.extend(client_lines(change));
+            if !change.policy_edits.is_empty() {
+                sentences.push(format!("Change revision {} of the policy.", change.policy_revision));
+            }
+            sentences.join(" ")
+        }
         other => format!("{other:?}"),
     }
+}
+
+/// The clients that a change of an organisation revokes and adds without a policy.
+pub fn client_lines(change: &OrganisationChange) -> Vec<String> {
+    let revoked = change.revoke_clients.iter().map(|client| format!("Revoke client {client} permanently."));
+    let added = change
+        .add_clients
+        .iter()
+        .map(|entry| format!("Add client {}, with transport key {}.", entry.signing_key, entry.transport_key));
+    revoked.chain(added).collect()
 }
 
 pub fn place(address: &Address) -> String {

@@ -1,6 +1,6 @@
 //! Says in plain words what a proposal does.
 
-use super::amendment_text::place;
+use super::amendment_text::{client_lines, place};
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
 use crate::error::Error;
@@ -11,7 +11,8 @@ use pbft_ceremony::summary::size_text;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{
-    Amendment, Chain, ClientId, Configuration, Genesis, Parameters, ReplicaEntry, ReplicaId, ServiceParameters, Succession,
+    Amendment, Chain, Change, ClientId, Configuration, Genesis, ORGANISATIONS_PROTOCOL, Parameters, PolicyChange, ReplicaEntry,
+    ReplicaId, ServiceParameters, Succession,
 };
 use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat, is_store};
 use serde::Serialize;
@@ -31,17 +32,26 @@ impl Description {
     pub fn of(subject: &Subject, chain: &Chain) -> Result<Self, Error> {
         match subject {
             Subject::Change(change) => {
-                let next = chain.head().apply(change)?;
-                Ok(of_change(&change.amendment, chain.head(), &next))
+                let mut description = Self::without_edits(change, chain)?;
+                if let Some(policy) = PolicyChange::within(change) {
+                    description.append(of_policy(&policy, chain.head())?);
+                }
+                Ok(description)
             }
             Subject::Succession(succession) => of_succession(succession, chain.head()),
-            Subject::Policy(change) => {
-                let heading = format!("Change revision {} of the policy:", change.revision);
-                let edits = edits_of(change)?;
-                let effects = std::iter::once(heading).chain(edits.iter().map(|edit| format!("- {}", edit_text(edit)))).collect();
-                Ok(Self { effects, warnings: for_signer(&edits, change.revision, chain.head()) })
-            }
+            Subject::Policy(change) => of_policy(change, chain.head()),
         }
+    }
+
+    /// Describes a change of the configuration, apart from any edits of the policy that it carries.
+    pub(crate) fn without_edits(change: &Change, chain: &Chain) -> Result<Self, Error> {
+        let next = chain.head().apply(change)?;
+        Ok(of_change(&change.amendment, chain.head(), &next))
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.effects.extend(other.effects);
+        self.warnings.extend(other.warnings);
     }
 
     /// Adds its organisation's name to each key.
@@ -72,10 +82,17 @@ impl Description {
     }
 }
 
-fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuration) -> Description {
+fn of_policy(change: &PolicyChange, current: &Configuration) -> Result<Description, Error> {
+    let heading = format!("Change revision {} of the policy:", change.revision);
+    let edits = edits_of(change)?;
+    let effects = std::iter::once(heading).chain(edits.iter().map(|edit| format!("- {}", edit_text(edit)))).collect();
+    Ok(Description { effects, warnings: for_signer(&edits, change.revision, current) })
+}
+
+fn effects_of(amendment: &Amendment, current: &Configuration, next: &Configuration) -> Vec<String> {
     let (before, after) = (current.amended(), next.amended());
     let old_keys = |replica: &ReplicaId| before.replica(*replica).map(|keys| key_lines("old", keys)).unwrap_or_default();
-    let mut effects: Vec<String> = match amendment {
+    match amendment {
         Amendment::AddReplica { keys, address } => {
             [vec![format!("Add replica {}, {}.", before.replica_count(), place(address))], key_lines("new", keys)].concat()
         }
@@ -93,8 +110,11 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
                 add.iter().map(|entry| format!("Add operator {}, with transport key {}.", entry.signing_key, entry.transport_key));
             let removed = remove.iter().map(|operator| format!("Remove operator {operator}."));
             let (old, count) = (current.threshold(), after.operators.len());
-            let rule =
-                format!("A change then needs {threshold} of {count} operators, instead of {old} of {}.", before.operators.len());
+            let rule = if (old, before.operators.len()) == (*threshold, count) {
+                format!("A change still needs {threshold} of {count} operators.")
+            } else {
+                format!("A change then needs {threshold} of {count} operators, instead of {old} of {}.", before.operators.len())
+            };
             added.chain(removed).chain([rule]).collect()
         }
         Amendment::Parameters(parameters) => changed_parameters(&before.parameters, parameters),
@@ -102,11 +122,24 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
             let old = current.service_settings().quota_bytes;
             vec![format!("Set the quota to {} (now {}).", size::display(*bytes), size::display(old))]
         }
+        Amendment::Organisation(change) => {
+            let mut effects = vec!["All of the following takes effect together, or none of it.".to_owned()];
+            for part in amendment.parts() {
+                effects.extend(effects_of(&part, current, next));
+            }
+            effects.extend(client_lines(change));
+            effects
+        }
         _ => vec![
             format!("Set the protocol version to {} (now {}).", next.protocol_version(), current.protocol_version()),
             format!("Set the service version to {} (now {}).", next.service_version(), current.service_version()),
         ],
-    };
+    }
+}
+
+fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuration) -> Description {
+    let (before, after) = (current.amended(), next.amended());
+    let mut effects = effects_of(amendment, current, next);
     if before.replica_count() != after.replica_count() {
         effects.push(format!("The cluster goes from {} to {}.", size_text(before), size_text(after)));
     }
@@ -127,13 +160,27 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         "programs before release 0.1.5 then take new sealed values for plain ones: first upgrade all that read a sealed range"
             .to_owned()
     });
-    let lone = matches!(amendment, Amendment::Operators { threshold: 1, .. } if after.operators.len() > 1)
-        .then(|| "any single operator can then take over the cluster".to_owned());
+    let needs_one = amendment.parts().iter().any(|part| matches!(part, Amendment::Operators { threshold: 1, .. }));
+    let lone = (needs_one && after.operators.len() > 1).then(|| "any single operator can then take over the cluster".to_owned());
     let outgrown = (after.max_faulty() > before.max_faulty())
         .then(|| format!("a client tolerates {} faulty replicas only once it has learnt of this change", after.max_faulty()));
+    let organisation = amendment.organisation();
+    // A cluster that was founded with this version has never had such programs.
+    let followers = (organisation.is_some() && current.genesis().protocol_version() < ORGANISATIONS_PROTOCOL).then(|| {
+        "clients and gateways before release 0.1.5 cannot follow this change, and get no more answers: first upgrade them"
+            .to_owned()
+    });
+    let expels = organisation.is_some_and(|change| change.policy_revision == 0 && !change.remove_operators.is_empty());
+    let strangers = expels.then(|| {
+        "this cluster has no accounts, so the operator that leaves can have added further clients alone: afterwards, check pbft \
+         client list, and revoke those that nobody claims"
+            .to_owned()
+    });
     Description {
         effects,
         warnings: [
+            followers,
+            strangers,
             first,
             lone,
             unanimity_warning(current, next),
@@ -228,8 +275,12 @@ fn of_succession(succession: &Succession, current: &Configuration) -> Result<Des
     let mut warnings = vec![fence.to_owned(), restored_access(sequence.0)];
     warnings.extend(reset_settings(successor, current));
     let strangers = successor.operators.iter().filter(|entry| !current.is_operator(entry.signing_key));
-    warnings
-        .extend(strangers.map(|entry| format!("{} becomes an operator, so pbft recover did not write this", entry.signing_key)));
+    warnings.extend(strangers.map(|entry| {
+        format!(
+            "{} becomes an operator, so pbft recover did not write this, unless the cluster was lost while admitting it",
+            entry.signing_key
+        )
+    }));
     Ok(Description { effects, warnings })
 }
 

@@ -26,8 +26,8 @@ impl Liars {
     }
 
     /// Whether evidence can bear on an amendment.
-    pub const fn matter_to(amendment: &Amendment) -> bool {
-        amendment.leaver().is_some() || matches!(amendment, Amendment::AddReplica { .. })
+    pub fn matter_to(amendment: &Amendment) -> bool {
+        amendment.leaver().is_some() || amendment.parts().iter().any(|part| matches!(part, Amendment::AddReplica { .. }))
     }
 
     /// Whether an amendment takes a liar's seat from its organisation.
@@ -38,6 +38,7 @@ impl Liars {
                 let new_owner = names.of_key(keys.signing_key);
                 self.current.contains(replica) && new_owner.is_some() && new_owner != names.of_replica(current.amended(), *replica)
             }
+            Amendment::Organisation(_) => amendment.parts().iter().any(|part| self.is_eviction(part, current, names)),
             _ => false,
         }
     }
@@ -47,6 +48,7 @@ impl Liars {
         if let Some(replica) = amendment.leaver().filter(|replica| self.current.contains(replica)) {
             if self.is_eviction(amendment, current, names) {
                 description.effects.push(format!("Replica {replica} is proven to have lied, and this evicts it."));
+                description.warnings.extend(kept_powers(amendment, replica, current, names));
             } else {
                 description.warnings.push(format!(
                     "replica {replica} is proven to have lied: see pbft evidence list. The evidence names only its old key, so unless \
@@ -54,10 +56,14 @@ impl Liars {
                 ));
             }
         }
-        if let Amendment::AddReplica { keys, .. } | Amendment::ReplaceReplica { keys, .. } = amendment
-            && let Some(owner) = self.lying_owner(keys, amendment.leaver(), current, names)
-        {
-            description.warnings.push(format!("the new keys are those of {owner}, which is proven to have lied with another key"));
+        for part in amendment.parts() {
+            if let Amendment::AddReplica { keys, .. } | Amendment::ReplaceReplica { keys, .. } = &part
+                && let Some(owner) = self.lying_owner(keys, amendment.leaver(), current, names)
+            {
+                description
+                    .warnings
+                    .push(format!("the new keys are those of {owner}, which is proven to have lied with another key"));
+            }
         }
     }
 
@@ -75,4 +81,12 @@ impl Liars {
         let mut lying = of_members.chain(self.earlier.iter().filter_map(|key| names.of_key(*key)));
         lying.find(|name| *name == owner)
     }
+}
+
+/// The warning for an eviction that takes only the replica from its organisation.
+fn kept_powers(amendment: &Amendment, replica: ReplicaId, current: &Configuration, names: &Names) -> Option<String> {
+    let owner = names.of_replica(current.amended(), replica).filter(|_| amendment.organisation().is_none())?;
+    Some(format!(
+        "{owner} keeps any operator key, clients and account that it has: pbft organisation replace or expel removes those too"
+    ))
 }

@@ -3,6 +3,7 @@
 pub mod amendment_text;
 pub mod describe;
 pub mod liars;
+pub mod organisation;
 mod policy_effects;
 pub mod policy_text;
 pub mod policy_warnings;

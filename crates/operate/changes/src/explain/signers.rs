@@ -31,7 +31,7 @@ impl Signers {
     }
 
     /// The organisation with the account's name, or else the only one that has clients in it.
-    pub(super) fn owner_of(&self, account: &Account) -> Option<String> {
+    pub(crate) fn owner_of(&self, account: &Account) -> Option<String> {
         if self.names.has_organisation(&account.name) {
             return Some(account.name.clone());
         }

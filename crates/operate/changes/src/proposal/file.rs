@@ -7,7 +7,7 @@ use crate::explain::policy_text::{edit_text, edits_of};
 use pbft_crypto::Digest;
 use pbft_files::paths::write_file;
 use pbft_files::{Kind, Limit, read_text};
-use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PostedChange};
+use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PolicyChange, PostedChange};
 use std::path::{Path, PathBuf};
 
 const LIMIT: Limit = Limit { name: "a proposal", bytes: Limit::GENESIS.bytes };
@@ -80,7 +80,12 @@ impl Proposal {
     /// The file's text. A policy's edits are signed as bytes, so comments repeat them in words.
     fn readable_text(&self) -> Result<String, Error> {
         let mut text = self.text()?;
-        if let Subject::Policy(change) = &self.subject {
+        let policy = match &self.subject {
+            Subject::Change(change) => PolicyChange::within(change),
+            Subject::Policy(change) => Some(change.clone()),
+            Subject::Succession(_) => None,
+        };
+        if let Some(change) = &policy {
             text.push('\n');
             text.extend(edits_of(change)?.iter().map(|edit| as_comment(&edit_text(edit), EDIT_MARKS)));
         }

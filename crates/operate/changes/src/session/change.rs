@@ -2,12 +2,14 @@
 
 use super::approve::Approved;
 use super::context::{Route, Session};
+use super::current_policy::CurrentPolicy;
 use super::outcome::{Outcome, State};
 use super::submit::{MadeBy, submit_change};
 use crate::amend::repeat::{Intent, Stage, newest_change};
 use crate::error::ClusterError;
 use crate::explain::describe::Description;
 use crate::explain::liars::Liars;
+use crate::explain::signers::Signers;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_message::{Approval, Chain, Change, PostedChange, SignedChange};
 use std::path::Path;
@@ -21,12 +23,20 @@ impl Session {
             Intent::Done(change) => return Ok(Outcome::of_repeat(change, chain, &self.names)?),
         };
         current.apply(&change)?.check_hazards()?;
-        let mut description = Description::of(&Subject::Change(change.clone()), chain)?;
+        let writes_file = self.writes_file(route, chain);
+        let signers = Signers {
+            names: self.names.following(chain),
+            operators: if writes_file { Vec::new() } else { vec![self.client.id()] },
+        };
+        let mut description = match CurrentPolicy::fetch_for(&change, self).await? {
+            Some(policy) => policy.describe_change(&change, &signers)?,
+            None => Description::of(&Subject::Change(change.clone()), chain)?,
+        };
         if Liars::matter_to(&change.amendment) && !self.client.connected().is_empty() {
             let liars = Liars::fetch(&self.client, self.timeout).await;
-            liars.explain(&mut description, &change.amendment, current, &self.names.following(chain));
+            liars.explain(&mut description, &change.amendment, current, &signers.names);
         }
-        if !self.writes_file(route, chain) {
+        if !writes_file {
             return self.approve_change(change, &[], chain, description, force).await;
         }
         let mut proposal = Proposal::new(Subject::Change(change), chain);

@@ -6,13 +6,14 @@ use super::outcome::{Outcome, State};
 use super::secret_reuse::{self, seals_in};
 use crate::error::{ClusterError, Error};
 use crate::explain::describe::Description;
+use crate::explain::organisation::follow_ups;
 use crate::explain::policy_text::{edit_text, edits_of};
 use crate::explain::policy_warnings::{Assessment, assess};
 use crate::explain::signers::Signers;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::Names;
 use pbft_ceremony::summary::first_policy;
-use pbft_message::{Chain, Configuration, PolicyChange, codec};
+use pbft_message::{Chain, Change, Configuration, PolicyChange, codec};
 use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, check_is_store, is_store};
 use std::path::Path;
 
@@ -66,6 +67,14 @@ impl CurrentPolicy {
         Ok(Self { chain, policy: report.policy, logins: Logins::fetch(session).await, past_seals: Vec::new() })
     }
 
+    /// The policy, if a change of the configuration depends on it.
+    pub(super) async fn fetch_for(change: &Change, session: &Session) -> Result<Option<Self>, ClusterError> {
+        if change.amendment.organisation().is_none() || !Self::exists(session.client.chain().head()) {
+            return Ok(None);
+        }
+        Ok(Some(Box::pin(Self::fetch(session)).await?))
+    }
+
     /// Writes a proposal to `file`, by default `policy-REVISION.toml`. If that holds an unsigned one, the edits are added to it.
     pub fn write(&self, request: &PolicyRequest, file: Option<&Path>, names: &Names) -> Result<Outcome, Error> {
         let default = format!("policy-{}.toml", self.policy.revision.saturating_add(1));
@@ -105,15 +114,30 @@ impl CurrentPolicy {
         Outcome::of_policy(state, description, self.policy.revision.saturating_add(1), &self.chain, names)
     }
 
-    /// Whether a change is for an earlier revision.
-    pub(super) const fn has_passed(&self, change: &PolicyChange) -> bool {
-        change.revision < self.policy.revision
-    }
-
     /// Describes a change with all its warnings, including those that an offline signer cannot work out.
     pub(super) fn describe(&self, change: &PolicyChange, signers: &Signers) -> Result<Description, Error> {
         change.check_target(self.chain.head(), self.policy.revision).map_err(Error::OtherPolicy)?;
         self.check(&edits_of(change)?, signers)
+    }
+
+    /// Describes a change of the configuration, with all warnings about the edits that it carries.
+    pub(super) fn describe_change(&self, change: &Change, signers: &Signers) -> Result<Description, Error> {
+        let mut description = Description::without_edits(change, &self.chain)?;
+        if let Some(organisation) = change.amendment.organisation() {
+            organisation.check_revision(self.policy.revision)?;
+        }
+        let Some(carried) = PolicyChange::within(change) else { return Ok(description) };
+        let edits = edits_of(&carried)?;
+        description.append(self.check(&edits, signers)?);
+        let next = self.edited(&edits)?;
+        description.warnings.extend(follow_ups(&Transition { before: &self.policy, after: &next, edits: &edits }));
+        Ok(description)
+    }
+
+    fn edited(&self, edits: &[PolicyEdit]) -> Result<Policy, Error> {
+        let configuration = self.chain.head();
+        let max_result_bytes = configuration.amended().service.max_result_bytes;
+        self.policy.edited(edits, configuration.service_settings().quota_bytes, max_result_bytes).map_err(Error::BadEdits)
     }
 
     /// Checks edits as the replicas will, and describes them.
@@ -127,7 +151,7 @@ impl CurrentPolicy {
         if members.operators.is_empty() {
             return Err(Error::NoPolicySigners);
         }
-        let next = self.policy.edited(edits, settings.quota_bytes, members.service.max_result_bytes).map_err(Error::BadEdits)?;
+        let next = self.edited(edits)?;
         let transition = Transition { before: &self.policy, after: &next, edits };
         let Assessment { agreed, mut warnings } = assess(&transition, configuration, signers);
         warnings.extend(self.logins.check(&transition, configuration).map_err(Error::LosesLogin)?);

@@ -7,6 +7,7 @@ pub mod context;
 pub mod current_policy;
 mod failed_approval;
 mod logins;
+mod organisation;
 pub mod outcome;
 pub mod pending;
 mod policy;

@@ -20,8 +20,8 @@ use std::path::Path;
 pub struct Pending {
     pub(super) chain: Chain,
     pub(super) changes: BTreeMap<Digest, PendingChange>,
-    /// `None` if no proposal changes the policy.
-    policy: Option<CurrentPolicy>,
+    /// `None` if no proposal depends on the policy.
+    pub(super) policy: Option<CurrentPolicy>,
     /// Empty if no proposal changes the replicas.
     pub(super) liars: Liars,
 }
@@ -31,13 +31,12 @@ impl Pending {
     pub async fn fetch(session: &Session) -> Result<Self, ClusterError> {
         let chain = session.current_chain().await?;
         let mut changes = session.postings().await?.pending(chain.head());
-        let needs_policy = changes.values().any(|pending| matches!(pending.change, PostedChange::Policy(_)));
+        let needs_policy = changes.values().any(|pending| pending.change.policy_revision().is_some());
         let policy =
             if needs_policy && CurrentPolicy::exists(chain.head()) { Some(CurrentPolicy::fetch(session).await?) } else { None };
-        changes.retain(|_, pending| match &pending.change {
-            PostedChange::Configuration(_) => true,
-            PostedChange::Policy(change) => policy.as_ref().is_none_or(|policy| !policy.has_passed(change)),
-        });
+        if let Some(current) = &policy {
+            changes.retain(|_, pending| !pending.change.is_stale_at(current.policy.revision));
+        }
         let changes_replicas = changes
             .values()
             .any(|pending| matches!(&pending.change, PostedChange::Configuration(change) if Liars::matter_to(&change.amendment)));
@@ -97,6 +96,7 @@ impl Pending {
     pub(super) fn describe(&self, subject: &Subject, signers: &Signers) -> Description {
         let described = match (subject, &self.policy) {
             (Subject::Policy(change), Some(policy)) => policy.describe(change, signers),
+            (Subject::Change(change), Some(policy)) => policy.describe_change(change, signers),
             _ => Description::of(subject, &self.chain),
         };
         let mut description = described.unwrap_or_else(|error| Description {

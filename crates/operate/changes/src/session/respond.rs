@@ -1,6 +1,7 @@
 //! Approves or submits a proposal that another operator has posted, or written to a file (R22, R36).
 
 use super::context::Session;
+use super::current_policy::CurrentPolicy;
 use super::outcome::Outcome;
 use super::pending::Pending;
 use crate::amend::repeat::newest_change;
@@ -49,7 +50,12 @@ impl Session {
             Subject::Succession(_) => return Err(Error::PostedSuccession.into()),
         };
         let chain = proposal.chain(&self.current_chain().await?, &self.warn)?;
-        let description = Description::of(&proposal.subject, &chain)?;
+        let mut description = Description::of(&proposal.subject, &chain)?;
+        if let Some(policy) = CurrentPolicy::fetch_for(&change, self).await? {
+            let signers = Signers { names: self.names.following(&chain), operators: operators_of(&proposal.approvals) };
+            // The policy may have changed through this very proposal, so the replicas decide whether it is stale.
+            description = policy.describe_change(&change, &signers).unwrap_or(description);
+        }
         self.make_change(SignedChange { change, approvals: proposal.approvals.clone() }, &chain, description, force).await
     }
 
@@ -75,6 +81,11 @@ impl Session {
         }
         all.chain = proposal.chain(&known, &self.warn)?;
         Description::of(&proposal.subject, &all.chain)?;
+        all.policy = CurrentPolicy::fetch_for(&change, self).await?;
+        if let Some(Err(error)) = all.policy.as_ref().map(|policy| policy.describe_change(&change, &signers)) {
+            // Another operator may just have given the last approval.
+            return Ok(self.registered(change.digest()).await.ok_or(error)?);
+        }
         if !all.changes.contains_key(&change.digest()) && Liars::matter_to(&change.amendment) {
             all.liars = Liars::fetch(&self.client, self.timeout).await;
         }

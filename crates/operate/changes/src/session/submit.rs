@@ -6,7 +6,9 @@ use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Signature, SignedDigest, verify};
 use pbft_diagnosis::doctor::observation::name_replicas;
 use pbft_diagnosis::voters::able_voters;
-use pbft_message::{Amendment, ChangeError, ClusterAction, Configuration, Epoch, ReplicaId, SignatureList, SignedChange};
+use pbft_message::{
+    Amendment, ChangeError, ClusterAction, ClusterOperation, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -137,9 +139,13 @@ async fn collect_ready(
     }
 }
 
-/// An objection from f + 1 replicas, other than that of a replica that is still executing an earlier epoch.
+/// An objection from f + 1 replicas, other than that of a replica that is still executing an earlier epoch or revision.
 fn shared_objection<'a>(answers: &'a Answers, current: &Configuration) -> Option<&'a ChangeError> {
-    let is_behind = |error: &ChangeError| matches!(error, ChangeError::Stale { current: theirs, .. } if *theirs < current.epoch());
+    let is_behind = |error: &ChangeError| match error {
+        ChangeError::Stale { current: theirs, .. } => *theirs < current.epoch(),
+        ChangeError::StalePolicy { proposed, current: theirs } => theirs < proposed,
+        _ => false,
+    };
     let objections = || answers.values().filter_map(|answer| answer.as_ref().err()).filter(|error| !is_behind(error));
     objections().find(|one| objections().filter(|other| other == one).count() >= current.amended().weak_quorum())
 }
@@ -198,8 +204,14 @@ fn check_all_ready(answers: &Answers, current: &Configuration, leaver: Option<Re
 
 async fn order(client: &Client, action: ClusterAction, ready: SignatureList, time: Duration) -> Result<(), ClusterError> {
     let current = client.chain().head().clone();
-    if client.apply(action.clone(), ready).await? {
-        return Ok(());
+    let accepted = client.request(vec![ClusterOperation::Apply { action: action.clone(), ready }.encode()]).await?;
+    if let Some(result) = accepted.results.first() {
+        if **result == *ClusterOperation::DONE {
+            return Ok(());
+        }
+        if let Some(refusal) = ClusterOperation::decode_refusal(result) {
+            return Err(Error::OtherPolicy(refusal).into());
+        }
     }
     // Something else was ordered since the replicas signed. They now know the reason.
     let answers = client.readiness(&action, time).await;

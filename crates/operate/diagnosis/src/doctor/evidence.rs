@@ -5,6 +5,9 @@ use super::observation::Observation;
 use crate::evidence::describe_kind;
 use crate::observer::EarlierLiar;
 
+/// The code of the note about a key that has lied and left.
+pub const EARLIER_LIAR: &str = "EarlierLiar";
+
 pub fn find(observed: &Observation) -> Vec<Finding> {
     let finding = |id: pbft_message::ReplicaId| {
         let lies = observed.lies.iter().filter(|(accused, _, _)| *accused == id);
@@ -16,7 +19,7 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
             proofs.first().map_or("", String::as_str)
         );
         let action = "Contact its operator: the replica is Byzantine, or its disk was rolled back. Save the proofs with \
-                      pbft evidence list, and evict it with pbft member replace";
+                      pbft evidence list, which also says how to evict it";
         Finding::critical("Evidence", Some(id.0), message, observed.advise_change(action))
     };
     observed.proven_faulty().into_iter().map(finding).chain(observed.earlier_liars.iter().map(earlier_liar)).collect()
@@ -27,5 +30,5 @@ fn earlier_liar(EarlierLiar { key, epoch, seat }: &EarlierLiar) -> Finding {
     let fate = seat.map_or_else(|| "it has been removed".to_owned(), |id| format!("replica {id} has taken its seat"));
     let message = format!("the key {key} is proven to have lied in epoch {}; {fate}", epoch.0);
     let action = "If its owner still runs a replica, decide whether to trust it. pbft evidence list saves the proof";
-    Finding { severity: Severity::Ok, ..Finding::warning("EarlierLiar", None, message, action) }
+    Finding { severity: Severity::Ok, ..Finding::warning(EARLIER_LIAR, None, message, action) }
 }

@@ -5,6 +5,7 @@ mod availability;
 mod batches;
 mod clocks;
 mod epochs;
+mod evicted;
 mod evidence;
 mod execution;
 mod fast_path;
@@ -67,6 +68,10 @@ pub async fn examine(observer: &Observer, names: &Names) -> Examination {
         diagnosis = Diagnosis::new(second.into_iter().filter(persists).collect());
     }
     let names = names.following(&observer.chain());
+    if diagnosis.findings.iter().any(|finding| finding.code == evidence::EARLIER_LIAR) {
+        let kept_powers = evicted::examine(observer, &names, link_timeout).await;
+        diagnosis = Diagnosis::new([diagnosis.findings, kept_powers].concat());
+    }
     diagnosis.findings = diagnosis.findings.into_iter().map(|finding| finding.named(&names, &observer.members())).collect();
     let fast_path = FastPathUse::of(&observer.fast_path_reports(link_timeout).await, observer.members().replica_ids());
     Examination { diagnosis, fast_path }

@@ -24,13 +24,18 @@ impl Policy {
     }
 }
 
+/// Refuses the names whose account or prefix cannot belong to one organisation.
+pub(super) fn require_unreserved(name: &str) -> Result<(), PolicyError> {
+    require(![SHARED, DEFAULT_ACCOUNT].contains(&name), || format!("the name {name} is reserved: choose another"))
+}
+
 /// Gives each founder its own prefix, the shared one, and an equal share of the limits. One share is left for later accounts.
 pub(in crate::kv) fn founding_edits(founders: &Founders, quota_bytes: u64) -> Result<Vec<PolicyEdit>, PolicyError> {
     require(founders.names.len() < MAX_ACCOUNTS, || format!("a store has at most {MAX_ACCOUNTS} accounts, with default"))?;
     let shares = (founders.names.len() as u64).saturating_add(1);
     let mut all = Vec::new();
     for (index, name) in founders.names.iter().enumerate() {
-        require(![SHARED, DEFAULT_ACCOUNT].contains(&name.as_str()), || format!("the name {name} is reserved: choose another"))?;
+        require_unreserved(name)?;
         let mut edits = vec![
             AccountEdit::Create,
             AccountEdit::Quota(quota_bytes.div_euclid(shares)),

@@ -18,6 +18,15 @@ impl KeyValueStore {
                 self.state.register_cluster_change(ApprovedAction::Policy(record), context.time);
             }
             AccessEvent::ConfigurationChange { change, approvers } => {
+                if let Some(policy) = PolicyChange::within(&change) {
+                    // The change's own entry holds the edits, and must fit into a page.
+                    if codec::encoded_size(&change) > self.limits.result_bytes / 2 {
+                        return Err(PolicyRefusal::Edits);
+                    }
+                    let mut record = self.apply_policy_change(context, &policy, approvers.clone(), clients)?;
+                    record.digest = change.digest();
+                    self.state.register_cluster_change(ApprovedAction::Policy(record), context.time);
+                }
                 let record = ConfigurationRecord { change, submitter: context.client, approvers };
                 self.state.register_cluster_change(ApprovedAction::Configuration(record), context.time);
             }

@@ -1,9 +1,8 @@
 //! Asks the cluster whether the keys for which a secret is to be encrypted belong to an authorised client.
 
-use pbft_client::Client;
 use pbft_command::client_home::Cluster;
 use pbft_command::failure::Failure;
-use pbft_message::{ClientEntry, ClientQuestion, ClientStatus, codec};
+use pbft_message::{ClientEntry, ClientQuestion, ClientStatus};
 use pbft_process::ExitCode;
 use pbft_services::kv::Command;
 use tokio::time::timeout;
@@ -27,25 +26,10 @@ async fn current_status(cluster: &Cluster, keys: &ClientEntry) -> Result<Option<
     // Any request is ordered after every revocation that is complete.
     let ordered = cluster.client.request(vec![Command::Status.encode()]).await.map_err(|error| cluster.failure(&error))?;
     let question = ClientQuestion { client: keys.signing_key, after: ordered.sequence };
-    let agreed = timeout(cluster.timeout, agreed_status(&cluster.client, question)).await;
+    let agreed = timeout(cluster.timeout, cluster.client.client_status(question)).await;
     agreed.ok().flatten().ok_or_else(|| {
         let message = "nothing was shared, because too few replicas said whether the recipient is authorised. Repeat the command; \
                        replicas that lack store version 6 do not answer, and must be upgraded first";
         Failure::new(ExitCode::Unknown, "NoAgreement", message)
     })
-}
-
-/// The answer that f + 1 replicas give, or `None` if there is none.
-async fn agreed_status(client: &Client, question: ClientQuestion) -> Option<Option<ClientStatus>> {
-    let needed = client.chain().head().amended().weak_quorum();
-    let mut answers = client.query_service(question.encode()).await.ok()?;
-    let mut statuses = Vec::new();
-    loop {
-        let (_, answer) = answers.next_repeating().await?;
-        let Ok(status) = codec::decode::<Option<ClientStatus>>(&answer) else { continue };
-        statuses.push(status);
-        if statuses.iter().filter(|other| **other == status).count() >= needed {
-            return Some(status);
-        }
-    }
 }

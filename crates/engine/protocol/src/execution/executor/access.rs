@@ -167,16 +167,28 @@ impl<S: Service> BatchExecutor<S> {
         change.check_target(self.configuration(), self.policy_revision())?;
         self.configuration().check_approvals(&change.digest(), approvals)?;
         let approvals = &self.cluster.standing(change.digest(), approvals)?;
+        let event = AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) };
+        self.edit_policy(context, &change.edits, event, Vec::new())
+    }
+
+    /// Applies approved edits together with their clients, or nothing. `event` carries the same edits, for a service that takes
+    /// events. No client may get one of the `joining` keys.
+    pub(super) fn edit_policy(
+        &mut self,
+        context: &Context,
+        edits: &[u8],
+        event: AccessEvent,
+        joining: Vec<PublicKey>,
+    ) -> Result<(), PolicyRefusal> {
         let rules = self.policy_rules();
         let roles = if self.has_safeguards() { Roles::Kept } else { Roles::Replaced };
         let strict_policy = self.policy().filter(|_| rules.readmits_clients);
-        let mut clients = PolicyClients { table: &mut self.clients, cluster: &self.cluster, roles, strict_policy };
+        let mut clients = PolicyClients { table: &mut self.clients, cluster: &self.cluster, roles, strict_policy, joining };
         let access = self.service.as_access_control_mut().ok_or(PolicyRefusal::Edits)?;
         if rules.takes_events {
-            let event = AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) };
             access.handle_access_event(context, event, &mut clients)?;
         } else {
-            access.change_policy(context, &change.edits, &mut clients)?;
+            access.change_policy(context, edits, &mut clients)?;
         }
         let revision = self.policy_revision();
         self.cluster.update_safeguards(|safeguards| safeguards.reach_policy_revision(revision));

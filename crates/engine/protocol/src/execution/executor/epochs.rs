@@ -4,8 +4,8 @@ use super::BatchExecutor;
 use crate::execution::service_setup::{check_versions, configure};
 use crate::service::{Context, Service};
 use pbft_message::{
-    AccessEvent, Amendment, ChangeError, ClientId, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff,
-    PostedChange, Ready, Request, SequenceNumber, SignatureList, WithdrawalError, codec,
+    AccessEvent, Amendment, Change, ChangeError, ClientId, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch,
+    HandOff, PostedChange, Ready, Request, SequenceNumber, SignatureList, WithdrawalError, codec,
 };
 use std::sync::Arc;
 
@@ -21,6 +21,11 @@ impl<S: Service> BatchExecutor<S> {
     /// The last sequence number of the epoch, once a change has been executed.
     pub fn end_of_epoch(&self) -> Option<SequenceNumber> {
         self.cluster.end()
+    }
+
+    /// The change that has been executed, and with which the epoch ends.
+    pub fn pending_change(&self) -> Option<&Change> {
+        self.cluster.pending()
     }
 
     /// Whether the epoch's last batch has run. Anything else that this epoch orders is void.
@@ -50,7 +55,7 @@ impl<S: Service> BatchExecutor<S> {
 
     /// Decides whether this replica should sign [`Ready`] for an action. Returns the next configuration, if it is a change.
     pub fn check_action(&self, action: &ClusterAction) -> Result<Option<Configuration>, ChangeError> {
-        let next = self.cluster.check(action, &self.clients)?;
+        let next = self.check_against_state(action)?;
         next.iter().try_for_each(|next| check_versions(next, &self.service))?;
         Ok(next)
     }
@@ -63,17 +68,17 @@ impl<S: Service> BatchExecutor<S> {
         is_operator: bool,
     ) -> Option<Vec<u8>> {
         let operation = request.operations.each().next().filter(|_| request.operations.len() == 1)?;
+        let max_result_bytes = self.genesis.service.max_result_bytes;
+        let context = Context { client: request.client, time: self.time, sequence, max_result_bytes };
         match ClusterOperation::decode(operation)? {
             ClusterOperation::Apply { action, ready } if is_operator || matches!(action, ClusterAction::Change(_)) => {
-                self.apply(request.client, action, &ready, sequence).ok().map(|()| ClusterOperation::DONE.to_vec())
+                self.apply(&context, action, &ready).ok()
             }
             ClusterOperation::Names(clients) if is_operator && self.cluster.has_names() => {
                 let names: Vec<_> = clients.into_iter().take(MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
                 Some(codec::encode(&names))
             }
             ClusterOperation::ChangePolicy { change, approvals } if self.policy().is_some() => {
-                let max_result_bytes = self.genesis.service.max_result_bytes;
-                let context = Context { client: request.client, time: self.time, sequence, max_result_bytes };
                 Some(codec::encode(&self.change_policy(&context, &change, &approvals)))
             }
             ClusterOperation::Suspend { client, signed } if is_operator || signed.operator == request.client => {
@@ -93,42 +98,47 @@ impl<S: Service> BatchExecutor<S> {
         change: &PostedChange,
         is_withdrawn: bool,
     ) -> Result<Vec<ClientId>, WithdrawalError> {
-        let current = self.configuration().digest();
-        let is_open = match change {
-            PostedChange::Configuration(change) => change.configuration == current && self.cluster.pending() != Some(change),
-            PostedChange::Policy(change) => change.configuration == current && change.revision >= self.policy_revision(),
-        };
-        if !is_open {
+        let is_stale = change.configuration() != self.configuration().digest() || change.is_stale_at(self.policy_revision());
+        let is_executed = matches!(change, PostedChange::Configuration(change) if self.cluster.pending() == Some(change));
+        if is_stale || is_executed {
             return Err(WithdrawalError::TooLate);
         }
         self.cluster.update_safeguards(|safeguards| safeguards.set_withdrawn(operator, change, is_withdrawn))
     }
 
-    /// The result must not depend on the build, so versions are checked only before READY is signed.
-    fn apply(
-        &mut self,
-        submitter: ClientId,
-        action: ClusterAction,
-        ready: &SignatureList,
-        sequence: SequenceNumber,
-    ) -> Result<(), ChangeError> {
+    /// Checks an action against the replicated state. Returns the next configuration, if it is a change.
+    fn check_against_state(&self, action: &ClusterAction) -> Result<Option<Configuration>, ChangeError> {
+        let next = self.cluster.check(action, &self.clients)?;
+        if let ClusterAction::Change(signed) = action
+            && let Some(organisation) = signed.change.amendment.organisation()
+        {
+            organisation.check_revision(self.policy_revision())?;
+        }
+        Ok(next)
+    }
+
+    /// Returns the action's result. That must not depend on the build, so versions are checked only before READY is signed.
+    fn apply(&mut self, context: &Context, action: ClusterAction, ready: &SignatureList) -> Result<Vec<u8>, ChangeError> {
         Ready::check_quorum(&action, ready, self.configuration())?;
-        match (self.cluster.check(&action, &self.clients)?, action) {
+        match (self.check_against_state(&action)?, action) {
             (Some(next), ClusterAction::Change(mut signed)) => {
                 signed.approvals = self.cluster.standing(signed.change.digest(), &signed.approvals)?;
                 let approvers = AccessEvent::approvers(&signed.approvals);
-                self.report(submitter, AccessEvent::ConfigurationChange { change: signed.change.clone(), approvers });
-                self.cluster.begin_change(*signed, &next, ready, sequence);
+                if let Err(refusal) = self.change_access(context, &signed.change, approvers) {
+                    return Ok(ClusterOperation::encode_refusal(&refusal));
+                }
+                self.cluster.begin_change(*signed, &next, ready, context.sequence);
             }
             (_, ClusterAction::NameClient { client, name }) => self.cluster.set_name(client, name),
             _ => {}
         }
-        Ok(())
+        Ok(ClusterOperation::DONE.to_vec())
     }
 
     fn complete_change(&mut self) {
         let Some(change) = self.cluster.complete_change() else { return };
-        if let Amendment::Operators { add, remove, .. } = change.amendment {
+        for part in change.amendment.parts() {
+            let Amendment::Operators { add, remove, .. } = part else { continue };
             remove.into_iter().for_each(|operator| self.clients.revoke(operator));
             for entry in add {
                 self.clients.put(entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key });

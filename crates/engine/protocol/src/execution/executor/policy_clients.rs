@@ -1,9 +1,10 @@
 //! Lets a change of the policy add and revoke clients in the executor's table (R28).
 
-use crate::execution::client_table::ClientTable;
+use crate::execution::client_table::{ClientTable, is_in_table};
 use crate::execution::cluster_state::ClusterState;
 use crate::execution::membership::{self, Roles};
 use crate::service::{Clients, PolicySummary};
+use pbft_crypto::PublicKey;
 use pbft_message::{ClientId, MembershipError, MembershipOperation};
 
 /// The client table during one change of the policy.
@@ -13,6 +14,8 @@ pub(super) struct PolicyClients<'a> {
     pub roles: Roles,
     /// The policy before the change, if it is one that can readmit a client.
     pub strict_policy: Option<PolicySummary>,
+    /// The keys that the same change gives to a replica or an operator.
+    pub joining: Vec<PublicKey>,
 }
 
 impl PolicyClients<'_> {
@@ -31,7 +34,11 @@ impl Clients for PolicyClients<'_> {
 
     fn update(&mut self, mut operations: Vec<MembershipOperation>) -> Result<(), MembershipError> {
         operations.retain(|operation| !matches!(operation, MembershipOperation::Revoke { client } if self.is_gone(*client)));
-        *self.table = membership::updated(self.table, self.cluster, operations, self.roles)?;
+        let table = membership::updated(self.table, self.cluster, operations, self.roles)?;
+        if let Some(key) = self.joining.iter().find(|key| is_in_table(&table, **key)) {
+            return Err(MembershipError::KeyInUse(*key));
+        }
+        *self.table = table;
         Ok(())
     }
 }

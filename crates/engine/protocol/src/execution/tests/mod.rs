@@ -11,6 +11,7 @@ mod fixture;
 mod groups;
 mod membership;
 mod merkle;
+mod organisation;
 mod safeguards;
 mod saved;
 mod serving;

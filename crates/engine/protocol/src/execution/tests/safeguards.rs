@@ -6,7 +6,7 @@ use pbft_message::*;
 const OPERATORS: [u64; 3] = [10, 11, 12];
 
 /// A cluster in which two of the three operators must sign.
-fn fixture(protocol: u16) -> Fixture {
+pub fn fixture(protocol: u16) -> Fixture {
     Fixture::with(|genesis| {
         genesis.operators = OPERATORS.map(entry).into();
         genesis.service = ServiceParameters::default();
@@ -31,20 +31,24 @@ fn set(fixture: &mut Fixture, sender: u64, change: &Change, is_withdrawn: bool) 
     codec::decode(&send(fixture, sender, operation.encode())).ok()
 }
 
-fn signed(change: &Change, signers: &[u64]) -> ClusterAction {
+pub fn signed(change: &Change, signers: &[u64]) -> ClusterAction {
     let keys: Vec<_> = signers.iter().map(|number| key(1000 + 2 * number)).collect();
     ClusterAction::Change(Box::new(SignedChange::new(change.clone(), &keys)))
 }
 
 /// Submits a change with READY signatures, which a quorum may have given before a withdrawal.
 fn apply(fixture: &mut Fixture, action: ClusterAction) -> bool {
+    submit(fixture, action) == ClusterOperation::DONE
+}
+
+pub fn submit(fixture: &mut Fixture, action: ClusterAction) -> Vec<u8> {
     let ready = |id| {
         let (replica, action) = (ReplicaId(id), action.digest());
         let signer = Signer::new(replica, domain(&fixture.genesis), key(2 * u64::from(id)));
         (replica, signer.sign(Ready { action, replica }).signature())
     };
     let ready = (0..3).map(ready).collect();
-    send(fixture, 0, ClusterOperation::Apply { action, ready }.encode()) == ClusterOperation::DONE
+    send(fixture, 0, ClusterOperation::Apply { action, ready }.encode())
 }
 
 #[test]

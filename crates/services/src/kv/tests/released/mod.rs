@@ -6,6 +6,7 @@
 mod accounts;
 mod data;
 mod limits;
+mod organisation;
 mod recorder;
 mod recording;
 mod suspension;

@@ -138,6 +138,12 @@ impl Recorder {
 
     /// Orders a change of the configuration, and enters the next epoch.
     pub fn amend(&mut self, amendment: Amendment) {
+        assert_eq!(self.submit_change(amendment), ClusterOperation::DONE);
+        self.executor.enter_epoch(Epoch(self.executor.configuration().epoch().0 + 1));
+    }
+
+    /// Orders a change of the configuration, and returns the result.
+    pub fn submit_change(&mut self, amendment: Amendment) -> Vec<u8> {
         let configuration = self.executor.configuration().clone();
         let action = ClusterAction::Change(Box::new(SignedChange::new(configuration.propose(amendment), [&secret(OPERATOR)])));
         let confirm = |number: u8| {
@@ -147,8 +153,7 @@ impl Recorder {
         };
         let ready = (0..3).map(confirm).collect();
         let results = self.submit(OPERATOR, &[ClusterOperation::Apply { action, ready }.encode()]);
-        assert_eq!(results.each().next(), Some(ClusterOperation::DONE));
-        self.executor.enter_epoch(Epoch(configuration.epoch().0 + 1));
+        results.each().next().unwrap().to_vec()
     }
 
     fn submit(&mut self, sender: u8, operations: &[Vec<u8>]) -> Blobs {

@@ -1,0 +1,131 @@
+//! Whole organisations that leave and join with one proposal (R22).
+
+use super::approvals::{approve, pending, post, start, start_with};
+use super::{NAMES, adopt, signing_key};
+use crate::harness::{Shell, assert_contains, eventually};
+use pbft_localnet::free_ports;
+use serde_json::json;
+
+const CARD: &str = "epsilon/epsilon.card";
+
+fn make_card(shell: &Shell) {
+    shell.succeed(&format!("ceremony card epsilon --address {}", free_ports(1).unwrap()[0]));
+}
+
+fn adopt_card(shell: &Shell) {
+    shell.succeed(&format!("ceremony combine {CARD} --join beta/operator"));
+    for name in NAMES.into_iter().chain(["epsilon"]) {
+        shell.succeed(&adopt(shell, "cluster.toml", name));
+    }
+}
+
+fn assert_shut_out(shell: &Shell, name: &str) {
+    for (line, home) in [("put shared/price 0", "client"), ("change quota 4GiB --post", "operator")] {
+        let outcome = shell.line(&format!("{line} --timeout 2s --home {name}/{home}"));
+        assert_ne!(outcome.code, 0, "{outcome:?}");
+    }
+}
+
+#[test]
+fn r22_one_proposal_replaces_an_organisation_and_names_the_secrets_to_change() {
+    let (mut network, shell) = start();
+    let secret = shell.succeed("secret create --home delta/client")["secret"].as_str().unwrap().to_owned();
+    let id = post(&shell, &format!("account seal shared/deals/ --secret {secret} --contact delta --post"));
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+
+    assert_contains(shell.fail("organisation expel delta --post", 4, "InvalidChange"), "--keep-replica");
+    let replace = format!("organisation replace delta --with {CARD} --post");
+    make_card(&shell);
+    shell.fail(&replace, 3, "NoCard");
+    adopt_card(&shell);
+    let id = post(&shell, &replace);
+    let shown = shell.succeed(&format!("proposal show {id} --home beta/operator"));
+    for name in ["delta", "epsilon"] {
+        for role in ["replica", "operator", "client"] {
+            assert_contains(shown["effects"].to_string(), &format!("{} ({name})", signing_key(&shell, &format!("{name}/{role}"))));
+        }
+    }
+    assert_contains(shown["warnings"].to_string(), r#"the secret of the keys that begin with \"shared/deals/\" must change"#);
+
+    // The third operator's key stays offline.
+    assert!(!approve(&shell, &id, "beta"));
+    shell.succeed(&format!("proposal export {id} replace.toml"));
+    assert_contains(shell.read("replace.toml"), "# edit: Take all rights from \"delta\".\n");
+    let signed = shell.succeed("proposal sign replace.toml --home gamma/operator");
+    assert_contains(signed["warnings"].to_string(), "must change");
+    assert_eq!(shell.succeed("proposal submit replace.toml --home alpha/client")["applied"], true);
+    assert_eq!(shell.succeed(&replace)["already_done"], true);
+
+    network.start_home("epsilon/replica");
+    for key in ["epsilon/key", "shared/price"] {
+        shell.succeed(&format!("put {key} 1 --home epsilon/client"));
+    }
+    shell.fail("get delta/key --home epsilon/client", 4, "PermissionDenied");
+    assert_shut_out(&shell, "delta");
+    let replicas = shell.succeed("member list")["replicas"].clone();
+    assert_eq!(json!([0, 1, 2, 3].map(|id| &replicas[id]["organisation"])), json!(["alpha", "beta", "gamma", "epsilon"]));
+    post(&shell, "change quota 4GiB --post --home epsilon/operator");
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r22_a_change_of_the_policy_makes_an_expulsion_stale() {
+    let (_network, shell) = start();
+    let id = post(&shell, "organisation expel delta --keep-replica --post");
+    shell.succeed(&format!("proposal export {id} expel.toml"));
+    let other = post(&shell, "account grant delta --read alpha/ --post");
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &other, name)), [false, true]);
+    assert!(pending(&shell).is_empty());
+    shell.fail("proposal approve expel.toml --home beta/operator", 4, "StaleProposal");
+    for name in ["beta", "gamma"] {
+        shell.succeed(&format!("proposal sign expel.toml --home {name}/operator"));
+    }
+    shell.fail("proposal submit expel.toml", 4, "StaleProposal");
+    shell.succeed("put shared/price 1 --home delta/client");
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r22_a_cluster_without_accounts_admits_and_expels_an_organisation() {
+    let (mut network, shell) = start_with(" --open");
+    make_card(&shell);
+    adopt_card(&shell);
+    let id = post(&shell, &format!("organisation admit {CARD} --post"));
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    network.start_home("epsilon/replica");
+    shell.succeed("put key value --home epsilon/client");
+    eventually("all to vote", || (shell.line("doctor").code == 0).then_some(()));
+
+    let id = post(&shell, "organisation expel delta --post");
+    assert_eq!(["beta", "gamma", "epsilon"].map(|name| approve(&shell, &id, name)), [false, false, true]);
+    assert_shut_out(&shell, "delta");
+    assert_eq!(shell.succeed("account list")["revision"], 0);
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r22_doctor_reports_an_evicted_liar_until_its_organisation_is_expelled() {
+    let (mut network, shell) = start_with(" --test-network");
+    network.restart_as(3, "double-vote");
+    eventually("all to hold the evidence", || {
+        shell.line("put beta/key value --home beta/client");
+        let status = shell.line("status --home beta/client -o json").json();
+        (0..3).all(|replica| status["replicas"][replica]["evidence"].as_u64() > Some(0)).then_some(())
+    });
+    assert_contains(shell.line("evidence list").text(), "pbft organisation replace delta --with CARD --post");
+    network.kill(3);
+    make_card(&shell);
+    adopt_card(&shell);
+    let id = post(&shell, &format!("member replace delta --with {CARD} --post"));
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    network.start_home("epsilon/replica");
+
+    let powers = "its operator still signs changes, and its client is still authorised, and its account still has rights";
+    eventually("doctor's warning", || shell.line("doctor").text().find(powers));
+    assert_contains(shell.line("evidence list").text(), "pbft organisation expel delta --post");
+    let id = post(&shell, &format!("organisation replace delta --with {CARD} --post"));
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    eventually("no warning", || (shell.line("doctor").code == 0).then_some(()));
+    assert_shut_out(&shell, "delta");
+    shell.succeed("put shared/price 1 --home epsilon/client");
+}

@@ -1,0 +1,169 @@
+//! Tests what a plan takes from an organisation, and gives to one.
+
+#![allow(clippy::arithmetic_side_effects)]
+
+use super::*;
+use crate::explain::organisation::follow_ups;
+use crate::proposal::format::{Proposal, Subject};
+use pbft_ceremony::{CardError, PublicKeys};
+use pbft_crypto::SecretKey;
+use pbft_message::{Genesis, ORGANISATIONS_PROTOCOL, Parameters, ServiceParameters, ServiceSettings};
+use pbft_services::kv::{Founders, Interval, NEWEST_STORE_VERSION, SealedRange, SecretId, Transition};
+use std::sync::Arc;
+
+/// The first four have every role. Then come a founder without a replica, and a newcomer.
+const NAMES: [&str; 6] = ["alpha", "beta", "gamma", "delta", "shop", "epsilon"];
+const SHOP: usize = 4;
+const EPSILON: usize = 5;
+
+fn secret(organisation: usize, role: Role) -> SecretKey {
+    SecretKey::from_seed(&[(1 + organisation * 3 + role as usize) as u8; 32])
+}
+
+fn keys(organisation: usize, role: Role) -> PublicKeys {
+    let transport_key = secret(organisation + 20, role).public();
+    PublicKeys { signing_key: secret(organisation, role).public(), transport_key }
+}
+
+fn id(organisation: usize, role: Role) -> ClientId {
+    ClientId(keys(organisation, role).signing_key)
+}
+
+fn card(name: &str, organisation: usize) -> Card {
+    let all = Role::ALL.map(|role| (role, keys(organisation, role))).into();
+    let addresses = [Some("127.0.0.1:7100".to_owned()), None];
+    Card::new::<CardError>(name.to_owned(), addresses, all, |role, digest| Ok(secret(organisation, role).sign(digest))).unwrap()
+}
+
+struct Cluster {
+    chain: Chain,
+    policy: Option<Policy>,
+}
+
+impl Cluster {
+    fn new() -> Self {
+        let mut genesis = Genesis {
+            name: "test".to_owned(),
+            test_network: true,
+            parameters: Parameters::default(),
+            service: ServiceParameters::default(),
+            replicas: (0..SHOP).map(|index| keys(index, Role::Replica).into()).collect(),
+            operators: (0..EPSILON).map(|index| keys(index, Role::Operator).into()).collect(),
+            clients: (0..EPSILON).map(|index| keys(index, Role::Client).into()).collect(),
+        };
+        genesis.set_service_settings(ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: 6 << 20 });
+        genesis.set_protocol_version(ORGANISATIONS_PROTOCOL);
+        Founders::add_to(&mut genesis, &NAMES[..EPSILON]);
+        Self { policy: Some(Policy::first(&genesis).unwrap()), chain: Chain::new(Arc::new(genesis)) }
+    }
+
+    fn edited(&self, edits: &[PolicyEdit]) -> Policy {
+        self.policy.as_ref().unwrap().edited(edits, 6 << 20, usize::MAX).unwrap()
+    }
+
+    fn plan(&self, leaver: Option<Leaver>, newcomer: Option<Card>) -> Result<OrganisationChange, Error> {
+        let mut names = Vec::new();
+        for (index, name) in NAMES.iter().enumerate() {
+            names.extend(Role::ALL.map(|role| (keys(index, role).signing_key, (*name).to_owned())));
+        }
+        let names = Names::from_iter(names);
+        let authorised: Vec<ClientId> = (0..EPSILON).map(|index| id(index, Role::Client)).collect();
+        let planner = Planner { chain: &self.chain, names: &names, policy: self.policy.as_ref(), authorised: &authorised };
+        let intent = planner.plan(&OrganisationRequest { leaver, newcomer, ..OrganisationRequest::default() })?;
+        let Intent::Make(amendment) = intent else { panic!("{intent:?}") };
+
+        let change = self.chain.head().propose(amendment.clone());
+        self.chain.head().apply(&change).unwrap();
+        let proposal = Proposal::new(Subject::Change(change), &self.chain);
+        assert_eq!(Proposal::parse(&proposal.text().unwrap()).unwrap(), proposal);
+        Ok(amendment.organisation().unwrap().clone())
+    }
+}
+
+fn leaver(name: &str) -> Leaver {
+    Leaver { name: name.to_owned(), ..Leaver::default() }
+}
+
+fn edits(change: &OrganisationChange) -> Vec<PolicyEdit> {
+    codec::decode(&change.policy_edits).unwrap()
+}
+
+fn edit(name: &str, edit: AccountEdit) -> PolicyEdit {
+    PolicyEdit::Account(name.to_owned(), edit)
+}
+
+#[test]
+fn r22_an_expulsion_finds_every_account_and_gateway_of_an_organisation_without_a_replica() {
+    let mut cluster = Cluster::new();
+    let add = |organisation| AccountEdit::AddKey { keys: keys(organisation, Role::Client).into(), user: None };
+    cluster.policy = Some(cluster.edited(&[edit("shop", add(10)), edit("till", AccountEdit::Create), edit("till", add(11))]));
+    let change = cluster.plan(Some(Leaver { accounts: vec!["till".to_owned()], ..leaver("shop") }), None).unwrap();
+    assert_eq!((change.leaving_replica, change.threshold), (None, 3));
+    assert_eq!(change.remove_operators, [id(SHOP, Role::Operator)]);
+    let revoke = |organisation| AccountEdit::RevokeKey(id(organisation, Role::Client));
+    let expected = [
+        edit("shop", revoke(SHOP)),
+        edit("shop", revoke(10)),
+        edit("shop", AccountEdit::RevokeAll),
+        edit("shop", AccountEdit::Quota(0)),
+        edit("shop", AccountEdit::Leases(0)),
+        edit("till", revoke(11)),
+    ];
+    assert_eq!(edits(&change), expected);
+}
+
+#[test]
+fn r22_an_admission_keeps_the_ratio_of_signatures_and_gives_an_equal_share() {
+    let cluster = Cluster::new();
+    let change = cluster.plan(None, Some(card("epsilon", EPSILON))).unwrap();
+    assert_eq!(change.joining_replica.as_ref().unwrap().keys, keys(EPSILON, Role::Replica).into());
+    assert_eq!((change.add_operators.len(), change.threshold), (1, 4));
+    let after = cluster.edited(&edits(&change));
+    let account = after.account("epsilon").unwrap();
+    assert_eq!(account.quota_bytes, 1 << 20);
+    assert_eq!(account.write.intervals(), ["epsilon/", "shared/"].map(Interval::prefix));
+}
+
+#[test]
+fn r22_a_cluster_without_accounts_stays_without_a_policy() {
+    let cluster = Cluster { policy: None, ..Cluster::new() };
+    let change = cluster.plan(Some(leaver("beta")), Some(card("epsilon", EPSILON))).unwrap();
+    assert_eq!((change.leaving_replica, change.threshold), (Some(ReplicaId(1)), 3));
+    assert_eq!(change.revoke_clients, [id(1, Role::Client)]);
+    assert_eq!(change.add_clients, [ClientEntry::from(keys(EPSILON, Role::Client))]);
+    assert!(change.policy_edits.is_empty());
+}
+
+#[test]
+fn r22_a_request_that_names_the_wrong_thing_is_refused() {
+    let cluster = Cluster::new();
+    let expel = |leaver| cluster.plan(Some(leaver), None);
+    assert!(matches!(expel(leaver("alpha")), Err(Error::ReplicaNeeded(_))));
+    assert_eq!(expel(Leaver { keeps_replica: true, ..leaver("alpha") }).unwrap().leaving_replica, None);
+    assert!(matches!(expel(leaver("omega")), Err(Error::UnknownOrganisation(_))));
+    assert!(matches!(expel(leaver("epsilon")), Err(Error::NothingToChange(_))));
+    assert!(matches!(expel(Leaver { accounts: vec!["default".to_owned()], ..leaver("shop") }), Err(Error::UnknownAccount(_))));
+    let stranger = Leaver { clients: vec![id(12, Role::Client)], ..leaver("shop") };
+    assert!(matches!(expel(stranger), Err(Error::Refused(ChangeError::UnknownClient(_)))));
+    assert!(matches!(cluster.plan(None, Some(card("beta", EPSILON))), Err(Error::CardNotAdopted(_))));
+    assert!(matches!(cluster.plan(Some(leaver("beta")), Some(card("beta", 1))), Err(Error::ReplacesItself(_))));
+}
+
+#[test]
+fn r38_an_expulsion_names_each_range_whose_secret_the_organisation_may_hold() {
+    let mut cluster = Cluster::new();
+    let seal = |prefix: &str, secret: u8, contact: &str| {
+        PolicyEdit::Seal(SealedRange {
+            keys: Interval::prefix(prefix),
+            secret: SecretId([secret; 16]),
+            contact: contact.to_owned(),
+        })
+    };
+    let seals = [seal("alpha/", 1, "alpha"), seal("beta/", 2, "shop"), seal("gamma/", 3, "gamma"), seal("shared/", 3, "gamma")];
+    let before = cluster.edited(&seals);
+    cluster.policy = Some(before.clone());
+    let edits = edits(&cluster.plan(Some(leaver("shop")), None).unwrap());
+    let warnings = follow_ups(&Transition { before: &before, after: &cluster.edited(&edits), edits: &edits });
+    let named: Vec<&str> = warnings.iter().map(|warning| warning.split('"').nth(1).unwrap()).collect();
+    assert_eq!(named, ["beta/", "gamma/", "shared/"]);
+}
