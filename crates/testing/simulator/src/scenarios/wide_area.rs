@@ -34,11 +34,23 @@ impl World {
     /// Checks the bytes sent in a run without faults. Each request must reach each replica once, and each reply its client once.
     pub fn expect_few_copies(&mut self) {
         let sent: u64 = self.links.values().map(Link::payload_bytes).sum();
-        let necessary = self.payloads.values().sum::<u64>() * u64::from(self.replica_count());
+        let bodies = self.payloads.values().sum::<u64>() + self.abandoned_bytes();
+        let necessary = bodies * u64::from(self.replica_count());
         let percent = if self.plan.clients > 2 { MAX_CONTENDED_PAYLOAD_PERCENT } else { MAX_PAYLOAD_PERCENT };
         self.verdict.expect(sent * 100 <= necessary * percent, Invariant::AnswersAreRationed, || {
             format!("the links carried {sent} bytes of requests, batches and replies, where {necessary} are necessary")
         });
+    }
+
+    /// The size of the large proposals that view changes have cut off. The next primary must send their requests again.
+    fn abandoned_bytes(&self) -> u64 {
+        let mut bytes = 0;
+        for (digest, (sequence, size)) in &self.large_proposals {
+            if self.history.batch(*sequence).is_none_or(|ordered| ordered.digest() != *digest) {
+                bytes += size;
+            }
+        }
+        bytes
     }
 
     /// Sends a large request to the backups only. They all offer it to the primary, which must pull it from one of them.
@@ -54,7 +66,9 @@ impl World {
         self.submit_one(0);
         self.run_until_answered();
         let relayed = received(self) - before;
-        let is_one_copy = relayed >= bytes && relayed * 100 <= bytes * MAX_PAYLOAD_PERCENT;
+        // If the term ends meanwhile, the former primary also receives its successor's proposal.
+        let copies = if self.primary() == primary { 1 } else { 2 };
+        let is_one_copy = relayed >= bytes && relayed * 100 <= copies * bytes * MAX_PAYLOAD_PERCENT;
         self.verdict.expect(is_one_copy, Invariant::AnswersAreRationed, || {
             format!("the backups sent the primary {relayed} bytes to relay a request of {bytes}")
         });

@@ -97,6 +97,9 @@ impl World {
 
     fn transmit(&mut self, process: u32, seat: &Seat, to: ReplicaId, frame: &Rc<Frame>) {
         let message = frame.envelope().as_ref().ok().map(|envelope| &envelope.message);
+        if let Some(Message::Notice(Notice::Proposing(_, sequence, body))) = message {
+            self.large_proposals.insert(body.digest, (*sequence, body.bytes() as u64));
+        }
         for other in self.processes_of(seat.authenticator.chain(), to) {
             let has_transfers = self.has_transfers(process, other);
             let (route, lane) = ((Endpoint::Process(process), Endpoint::Process(other)), |message| lane(message, has_transfers));

@@ -33,7 +33,8 @@ use crate::world::network::Network;
 use crate::world::process::Process;
 use crate::world::trace::Trace;
 use event::Route;
-use pbft_message::{Authenticator, Chain, ClientId, Epoch, Message, ReplicaId, Timestamp, View};
+use pbft_crypto::Digest;
+use pbft_message::{Authenticator, Chain, ClientId, Epoch, Message, ReplicaId, SequenceNumber, Timestamp, View};
 use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -63,6 +64,8 @@ pub struct World {
     pub links: BTreeMap<Route, Link<Event>>,
     /// The size of each large request (`false`) and of its reply (`true`), however often they were sent.
     pub payloads: BTreeMap<(ClientId, Timestamp, bool), u64>,
+    /// The sequence number and the size of each large proposal that a primary has announced.
+    pub large_proposals: BTreeMap<Digest, (SequenceNumber, u64)>,
     pub checkers: Checkers,
     pub history: History,
     pub verdict: Verdict,
@@ -114,6 +117,7 @@ impl World {
             network,
             links: BTreeMap::new(),
             payloads: BTreeMap::new(),
+            large_proposals: BTreeMap::new(),
             checkers: Checkers(vec![checker]),
             verdict,
             situations,
