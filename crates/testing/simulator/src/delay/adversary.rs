@@ -34,6 +34,8 @@ pub struct Adversary<'a> {
     office_changed_at: u32,
     /// The replicas that the liars claim to avoid, by the replica that they tell.
     pub avoided: BTreeMap<u32, Vec<ReplicaId>>,
+    /// The replicas that each correct one avoids.
+    avoided_by: BTreeMap<u32, Vec<ReplicaId>>,
     pub votes_to: Vec<u32>,
     pub votes: Votes,
     /// The highest view for which a liar has signed a VIEW-CHANGE. They vote in no lower one.
@@ -58,6 +60,7 @@ impl<'a> Adversary<'a> {
             batches: Batches::default(),
             office_changed_at: 0,
             avoided: BTreeMap::new(),
+            avoided_by: BTreeMap::new(),
             votes_to: world.cores().map(|(id, _)| id).collect(),
             votes: Votes::default(),
             left_for: View(0),
@@ -92,6 +95,12 @@ impl<'a> Adversary<'a> {
                 rule.moves.iter().for_each(|one| self.make_move(world, *one));
             }
         }
+    }
+
+    /// The number of liars that all correct replicas avoid.
+    pub fn avoided_liars(&self) -> u32 {
+        let is_avoided = |liar: &&Signer| self.avoided_by.values().all(|avoided| avoided.contains(&liar.replica()));
+        self.signers.iter().filter(is_avoided).count() as u32
     }
 
     fn is_in_office(&self, world: &World) -> bool {
@@ -133,14 +142,14 @@ impl<'a> Adversary<'a> {
         match event {
             Event::Request { bytes, .. } => {
                 if let Ok(ClientMessage::Request(request)) = codec::decode(&bytes) {
-                    self.batches.learn(request);
+                    self.batches.learn(world, request);
                 }
             }
-            Event::Frame { frame, .. } => {
-                if let Ok(envelope) = frame.envelope() {
-                    self.join_vote(world, &envelope.message);
-                }
-            }
+            Event::Frame { from, frame, .. } => match frame.envelope().as_ref().map(|envelope| &envelope.message) {
+                Ok(Message::Pace(pace)) => _ = self.avoided_by.insert(from, pace.avoided.clone()),
+                Ok(message) => self.join_vote(world, message),
+                Err(_) => {}
+            },
             _ => {}
         }
     }
@@ -148,7 +157,7 @@ impl<'a> Adversary<'a> {
     /// Lets all liars vote as the first correct replica does.
     fn join_vote(&mut self, world: &mut World, message: &Message) {
         match message {
-            Message::Request(request) => self.batches.learn(request.clone()),
+            Message::Request(request) => self.batches.learn(world, request.clone()),
             Message::Commit(commit) => self.votes.add_commit(commit),
             Message::Prepare { .. } | Message::Checkpoint(_)
                 if self.schedule.abstains_at.is_some_and(|tick| tick <= self.ticks) => {}

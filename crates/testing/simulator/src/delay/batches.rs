@@ -21,6 +21,8 @@ pub struct Batches {
     known: BTreeMap<(ClientId, Timestamp), Signed<Request>>,
     /// The requests that it has proposed in the current view.
     proposed: BTreeSet<(ClientId, Timestamp)>,
+    /// The replicas' clock reports that wait for its next batch. Backups time them too, so a liar that forgets one earns a strike.
+    reports: BTreeMap<(ClientId, Timestamp), Signed<Request>>,
     previous: Vec<Signed<Request>>,
     junk_requests: u64,
     /// The cost of simulating the requests since a liar last opened a view, in bytes.
@@ -28,12 +30,15 @@ pub struct Batches {
 }
 
 impl Batches {
-    pub fn learn(&mut self, request: Signed<Request>) {
-        self.known.insert((request.client, request.timestamp), request);
+    pub fn learn(&mut self, world: &World, request: Signed<Request>) {
+        let is_report = world.members().replicas.iter().any(|replica| replica.signing_key == request.client.0);
+        let requests = if is_report { &mut self.reports } else { &mut self.known };
+        requests.insert((request.client, request.timestamp), request);
     }
 
     pub fn open_view(&mut self) {
         self.proposed.clear();
+        self.reports.clear();
         self.cost = 0;
     }
 
@@ -45,7 +50,7 @@ impl Batches {
     pub fn take(&mut self, world: &mut World, content: Content, author: u32) -> Vec<Signed<Request>> {
         let scale = world.network.body_scale;
         let clients = [VICTIM, BYSTANDER].into_iter();
-        let requests: Vec<Signed<Request>> = match content {
+        let mut requests: Vec<Signed<Request>> = match content {
             Content::Null => return Vec::new(),
             Content::Oldest(count) => clients.flat_map(|client| self.waiting(world, client).take(count as usize)).collect(),
             Content::Newest => clients.filter_map(|client| self.waiting(world, client).last()).collect(),
@@ -60,6 +65,9 @@ impl Batches {
             Content::Costly => vec![self.sign(world, author, &COSTLY_OPERATION)],
             Content::Replay => self.previous.clone(),
         };
+        if matches!(content, Content::Oldest(_) | Content::AllButVictim) {
+            requests.extend(std::mem::take(&mut self.reports).into_values());
+        }
         self.proposed.extend(requests.iter().map(|request| (request.client, request.timestamp)));
         self.cost += match content {
             Content::Junk { requests, bytes } => requests as usize * (bytes + REQUEST_COST),

@@ -108,8 +108,11 @@ impl Search {
             Goal::Turn | Goal::SteadyTurn => {
                 trial.delays.longest_turn.saturating_sub(bounds::execution_time(&trial.schedule)).as_millis()
             }
-            // A liar that is skipped after its first turn does little harm in the long run.
-            Goal::Throughput => (u64::MAX - trial.late_answers).into(),
+            // A trial is short. A liar that it leaves avoided is skipped for minutes, and does little harm in the long run.
+            Goal::Throughput => {
+                let unavoided = u128::from(self.arena.liars() - trial.avoided_liars);
+                (unavoided << 64) + u128::from(u64::MAX - trial.late_answers)
+            }
             Goal::Queue => trial.delays.slowest_request.as_millis(),
             Goal::Read => trial.delays.longest_read.as_millis(),
             Goal::Views => trial.delays.deposed.into(),

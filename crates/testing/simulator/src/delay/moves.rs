@@ -116,10 +116,9 @@ impl Adversary<'_> {
     fn trickle(&self, world: &mut World, to: Audience) {
         for id in self.members_of(world, to) {
             let Some(core) = world.processes[id as usize].replica() else { continue };
-            let lacking = (1..=TRICKLED_BODIES).map(|offset| core.progress().committed.plus(offset));
-            let digests: Vec<Digest> =
-                lacking.filter_map(|sequence| world.history.batch(sequence)).map(|batch| batch.digest()).collect();
-            for digest in digests {
+            let committed = core.progress().committed;
+            for offset in 1..=TRICKLED_BODIES {
+                let Some(digest) = world.history.batch(committed.plus(offset)).map(Batch::digest) else { continue };
                 let notice = Message::Notice(Notice::Sending(Descriptor::new(digest, world.plan.parameters.max_batch_bytes)));
                 self.signers.iter().for_each(|signer| deliver(world, signer, &[id], &notice));
             }

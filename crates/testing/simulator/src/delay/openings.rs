@@ -30,7 +30,7 @@ fn exhaust_patience() -> Schedule {
 }
 
 /// Opens its view as late as it may, and proposes nothing.
-fn censor() -> Schedule {
+pub fn censor() -> Schedule {
     Schedule { new_view_delay: 90, ..schedule([(Trigger::Every(5), &[propose(Content::Null, 1, Audience::All)])]) }
 }
 
@@ -62,6 +62,11 @@ fn frame_successor() -> Schedule {
     Schedule { backdates: true, ..schedule([(Trigger::Every(40), &[SERVE_ALL]), (Trigger::InOffice(560), &leftovers)]) }
 }
 
+/// Ends each of its views at once with a wish, which earns no strike, so that the following terms are short.
+fn shorten_terms() -> Schedule {
+    schedule([(Trigger::InOffice(2), &[SERVE_ALL, Move::Wish { ahead: 1, to: Audience::All }])])
+}
+
 pub fn all() -> Vec<Schedule> {
     vec![
         pad_just_in_time(),
@@ -71,5 +76,6 @@ pub fn all() -> Vec<Schedule> {
         leave_behind_and_abstain(),
         leave_behind_and_censor(),
         frame_successor(),
+        shorten_terms(),
     ]
 }

@@ -90,11 +90,11 @@ pub enum Move {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Content {
     Null,
-    /// The oldest waiting requests of each correct client.
+    /// The oldest waiting requests of each correct client, and the replicas' clock reports.
     Oldest(u32),
     /// The newest waiting request of each correct client.
     Newest,
-    /// All waiting requests, except those of the first client.
+    /// All waiting requests and clock reports, except those of the first client.
     AllButVictim,
     /// New requests of the adversary's own client.
     Junk {

@@ -76,6 +76,13 @@ fn r18_a_liar_that_pads_just_in_time_takes_only_its_turns() {
 }
 
 #[test]
+fn a_careful_liar_orders_the_clock_reports_and_is_never_avoided() {
+    let arena = Arena { is_wide_area: true, ..lan(4, Goal::Throughput) };
+    let avoided = |schedule| arena.run(schedule, arena.round() * 2, false).avoided_liars;
+    assert_eq!([avoided(openings::pad_just_in_time()), avoided(openings::censor())], [0, 1]);
+}
+
+#[test]
 #[ignore = "hashes many full batches"]
 fn r19_a_liar_that_leaves_a_replica_behind_and_abstains_takes_little_more() {
     assert!((60..90).contains(&share_under(openings::leave_behind_and_abstain())));

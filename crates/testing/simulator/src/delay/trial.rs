@@ -30,6 +30,8 @@ pub struct Trial {
     pub delays: Delays,
     pub throughput: Throughput,
     pub late_answers: u64,
+    /// The number of liars that all correct replicas avoid at the end.
+    pub avoided_liars: u32,
     pub outcome: Outcome,
 }
 
@@ -63,29 +65,32 @@ impl Arena {
         let mut world = World::new(0, scaled(self.plan(), scale), &ids, is_faulty, verbose);
         world.network.body_scale = scale;
         let mut stopwatch = Stopwatch::default();
+        let mut avoided_liars = 0;
         let outcome = run_catching_panics(0, &mut world, |world| {
             world.trace.note(Duration::ZERO, || format!("{self:?}\n{schedule:#?}"));
             world.healed = true;
             ids.iter().filter(|id| !is_faulty(**id)).for_each(|id| world.start(*id));
             equip(world, schedule.machines);
             world.run_until(world.plan.timing.base_timeout / 4);
-            self.play(world, &schedule, length, &mut stopwatch);
+            let mut adversary = Adversary::new(&schedule, world);
+            self.play(world, &mut adversary, length, &mut stopwatch);
+            avoided_liars = adversary.avoided_liars();
             Bounds::check(self, world, &schedule, &stopwatch.delays);
         });
         let throughput = stopwatch.throughput(world.adversary_tick());
-        Trial { schedule, delays: stopwatch.delays, throughput, late_answers: stopwatch.late_answers(), outcome }
+        Trial { schedule, delays: stopwatch.delays, throughput, late_answers: stopwatch.late_answers(), avoided_liars, outcome }
     }
 
-    fn play(self, world: &mut World, schedule: &Schedule, length: Duration, stopwatch: &mut Stopwatch) {
+    fn play(self, world: &mut World, adversary: &mut Adversary<'_>, length: Duration, stopwatch: &mut Stopwatch) {
+        let schedule = adversary.schedule;
         let longest_wait = Bounds::of(self, schedule, world.plan.timing.base_timeout).turn * 16;
         let end = if self.goal.is_closed_loop() { length } else { longest_wait };
         let mut next_requests = [None; 2];
-        let mut adversary = Adversary::new(schedule, world);
         let is_lying = !schedule.rules.is_empty();
         world.adversary_inbox = is_lying.then(Vec::new);
         for tick in 0_u32.. {
             let has_asked = tick > schedule.requests_at;
-            if world.verdict.violation().is_some() || world.now >= end || (has_asked && self.is_over(world, &adversary)) {
+            if world.verdict.violation().is_some() || world.now >= end || (has_asked && self.is_over(world, adversary)) {
                 return;
             }
             if self.goal.is_closed_loop() {
