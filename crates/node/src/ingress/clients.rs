@@ -187,7 +187,7 @@ impl ClientIngress {
                 return size.saturating_add(self.queries.postings(&path, query));
             }
             ClientMessage::Ready { query, action } => {
-                let _ = send_client_query(&context.executor, ExecutorMessage::Ready { path, query, action });
+                let _ = send_client_query(&context.executor, ExecutorMessage::Ready { path: Box::new(path), query, action });
                 return size;
             }
             _ => {}

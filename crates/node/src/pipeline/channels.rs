@@ -37,7 +37,7 @@ pub enum ExecutorMessage {
     /// The core has entered the newest epoch of this chain.
     EnterEpoch(Chain),
     /// A client's query for a READY signature.
-    Ready { path: ReturnPath, query: u64, action: ClusterAction },
+    Ready { path: Box<ReturnPath>, query: u64, action: ClusterAction },
     /// A client's query for the status of a request.
     RequestStatus { connection: ConnectionId, peer: PublicKey, query: u64, client: ClientId, timestamp: Timestamp },
     /// A client's query for its timestamp floor.
