@@ -1,7 +1,7 @@
 //! Finds the header blocks among the bytes that a client sends, which HTTP/2 divides into frames (RFC 9113).
 //!
-//! Only an incomplete block is held back. After one that is malformed or exceeds the limits, the connection's bytes pass
-//! unread, and h2 refuses the block.
+//! Only an incomplete block is held back. One that is malformed or exceeds the limits passes unread, and h2 refuses it. If it
+//! adds an invalid authority to the table of recent fields, h2 also refuses the later blocks that refer to that entry.
 
 use super::fields::FieldFilter;
 use crate::limits::MAX_HEADER_BYTES;
@@ -37,14 +37,14 @@ enum Position {
     BetweenFrames,
     /// This many bytes pass unread, and then a frame starts.
     Skipping(usize),
-    /// All further bytes pass unread.
-    Stopped,
+    /// All bytes pass unread.
+    NotHttp2,
 }
 
-/// The reasons for which bytes cannot be parsed.
+/// The reasons for which a block's frames cannot be parsed.
 enum Unparsed {
     Incomplete,
-    /// They are not HTTP/2, or they exceed a limit.
+    /// They are malformed, or they exceed a limit.
     Unsupported,
 }
 
@@ -69,16 +69,9 @@ impl FrameFilter {
         let mut changed: Option<Vec<u8>> = None;
         let mut done = 0_usize;
         while let Some(rest @ [_, ..]) = input.get(done..) {
-            let piece = match self.next_piece(rest) {
-                Ok(piece) => piece,
-                Err(Unparsed::Unsupported) => {
-                    self.position = Position::Stopped;
-                    continue;
-                }
-                Err(Unparsed::Incomplete) => {
-                    self.held = rest.to_vec();
-                    break;
-                }
+            let Some(piece) = self.next_piece(rest) else {
+                self.held = rest.to_vec();
+                break;
             };
             if let Some(frame) = piece.replacement {
                 changed.get_or_insert_with(|| prefix(input, done).to_vec()).extend(frame);
@@ -90,23 +83,34 @@ impl FrameFilter {
         changed.map_or(Cow::Borrowed(prefix(input, done)), Cow::Owned)
     }
 
-    fn next_piece(&mut self, input: &[u8]) -> Result<Piece, Unparsed> {
+    /// Returns `None` if it needs more bytes.
+    fn next_piece(&mut self, input: &[u8]) -> Option<Piece> {
         match self.position {
-            Position::Preface if input.starts_with(PREFACE) => Ok(self.skip(PREFACE.len(), input)),
-            Position::Preface if PREFACE.starts_with(input) => Err(Unparsed::Incomplete),
-            Position::Preface => Err(Unparsed::Unsupported),
-            Position::BetweenFrames => {
-                let head = Head::parse(input.first_chunk().ok_or(Unparsed::Incomplete)?);
-                if head.kind != HEADERS {
-                    return Ok(self.skip(head.length.saturating_add(HEAD_BYTES), input));
-                }
-                let (block, length) = read_block(head.stream, input)?;
-                let replacement = self.fields.repair(&block).map(|block| head.with_block(&block));
-                Ok(Piece { length, replacement })
+            Position::Preface if input.starts_with(PREFACE) => Some(self.skip(PREFACE.len(), input)),
+            Position::Preface if PREFACE.starts_with(input) => None,
+            Position::Preface | Position::NotHttp2 => {
+                self.position = Position::NotHttp2;
+                Some(Piece { length: input.len(), replacement: None })
             }
-            Position::Skipping(count) => Ok(self.skip(count, input)),
-            Position::Stopped => Ok(Piece { length: input.len(), replacement: None }),
+            Position::BetweenFrames => self.next_frame(input),
+            Position::Skipping(count) => Some(self.skip(count, input)),
         }
+    }
+
+    fn next_frame(&mut self, input: &[u8]) -> Option<Piece> {
+        let head = Head::parse(input.first_chunk()?);
+        if head.kind == HEADERS {
+            match read_block(head.stream, input) {
+                Ok((block, length)) => {
+                    let replacement = self.fields.repair(&block).map(|block| head.with_block(&block));
+                    return Some(Piece { length, replacement });
+                }
+                Err(Unparsed::Incomplete) => return None,
+                // The unread block may move the table's entries.
+                Err(Unparsed::Unsupported) => self.fields = FieldFilter::default(),
+            }
+        }
+        Some(self.skip(head.length.saturating_add(HEAD_BYTES), input))
     }
 
     /// Passes the next `count` bytes, as far as `input` has them.
@@ -243,7 +247,7 @@ pub mod tests {
     }
 
     #[test]
-    fn a_block_that_is_malformed_or_exceeds_a_limit_reaches_h2_unchanged() {
+    fn a_block_that_is_malformed_or_exceeds_a_limit_passes_unchanged_and_the_next_is_repaired() {
         let start = frame(HEADERS, 0, 1, INVALID);
         let hostile = [
             frame(HEADERS, END_HEADERS, 1, &vec![0x81; 1 << 20]),
@@ -254,8 +258,8 @@ pub mod tests {
             frame(HEADERS, END_HEADERS | PADDED, 1, b"\x09\x81"),
         ];
         for (number, frames) in hostile.into_iter().enumerate() {
-            let sent = connection(&[frames]);
-            assert!(filtered(&sent, 1000) == sent, "{number}");
+            let sent = connection(&[frames.clone(), headers(5, INVALID)]);
+            assert!(filtered(&sent, 1000) == connection(&[frames, headers(5, REPAIRED)]), "{number}");
         }
     }
 
