@@ -49,8 +49,8 @@ pub struct Budgets {
     pub sorts: usize,
     /// RangeStream calls that may hold pages which their clients have not asked for yet.
     pub buffering_streams: usize,
-    /// Pages of RangeStream that are read at once.
-    pub streamed_pages: usize,
+    /// Pages that are read at once and may then have to wait for `response_bytes`: those of RangeStream, and of repeated ranges.
+    pub waiting_pages: usize,
     /// Snapshots and hashes that are made at once. Each reads all of its caller's keys.
     pub scans: usize,
 
@@ -105,12 +105,12 @@ impl Budgets {
             response_bytes,
             small_response_bytes: bytes(3, 128 * MIB),
             spool_bytes: bytes(5, 256 * MIB),
-            // A range has up to 6 MiB of unread responses. Ranges get half of that budget, because a full one disconnects clients.
+            // A range has up to 6 MiB of unread responses. Ranges get half of that budget, so that slow readers cannot fill it.
             large_ranges: (response_bytes / (12 * MIB)).clamp(1, 8),
             sort_bytes,
             sorts: count(10, sort_bytes, 1..=32),
             buffering_streams: count(4, sort_bytes, 1..=8),
-            streamed_pages: count(3, 3 * MIB, 1..=32),
+            waiting_pages: count(3, 3 * MIB, 1..=32),
             scans: count(2, sort_bytes, 1..=2),
             watch_response_bytes: bytes(2, 64 * MIB),
             event_ring_bytes: bytes(1, 32 * MIB),
@@ -154,7 +154,7 @@ mod tests {
     fn total(all: &Budgets) -> usize {
         let messages = 3 * all.request_bytes + all.response_bytes + all.small_response_bytes + all.watch_response_bytes;
         let ranges =
-            all.spool_bytes + all.sort_bytes * (all.sorts + all.buffering_streams + all.scans) + all.streamed_pages * 3 * MIB;
+            all.spool_bytes + all.sort_bytes * (all.sorts + all.buffering_streams + all.scans) + all.waiting_pages * 3 * MIB;
         let events = all.event_ring_bytes + all.event_cache_bytes + all.catch_ups * 8 * MIB + all.watchers * KIB;
         let streams = 12 * KIB * (all.keep_alive_streams + all.other_streams);
         let calls = 8 * KIB * (all.calls + all.contenders) + 2 * KIB * all.renewals + 32 * all.grouped_renewals;

@@ -64,7 +64,7 @@ struct Common {
     buffering_streams: Semaphore,
     sorts: Semaphore,
     sort_bytes: usize,
-    streamed_pages: Semaphore,
+    waiting_pages: Semaphore,
     large_ranges: Arc<Semaphore>,
     spool_memory: Arc<Semaphore>,
     scans: Semaphore,
@@ -112,7 +112,7 @@ impl Api {
             sort_bytes: budgets.sort_bytes,
             large_ranges: Arc::new(Semaphore::new(budgets.large_ranges)),
             spool_memory: Arc::new(Semaphore::new(budgets.spool_bytes)),
-            streamed_pages: Semaphore::new(budgets.streamed_pages),
+            waiting_pages: Semaphore::new(budgets.waiting_pages),
             scans: Semaphore::new(budgets.scans),
         };
         // A call is dropped when its client's deadline has passed.

@@ -3,9 +3,9 @@
 use super::responses::{key_value, signed};
 use super::{Api, requests, turn};
 use crate::errors::{EtcdError, gateway_error, to_status};
-use crate::limits::DOWNLOAD_STALL_TIMEOUT;
+use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
 use crate::proto::{RangeRequest, RangeResponse, RangeStreamResponse};
-use crate::transport::{Encoded, Encoding, Inbound, Outbound, RangeSpool};
+use crate::transport::{Encoded, Encoding, Inbound, Outbound, RangeSpool, SendBudget};
 use pbft_kv::{Error, Pages};
 use pbft_services::kv::{Range, RangeEnd, RangeResult, StoreError};
 use std::sync::Arc;
@@ -18,8 +18,21 @@ use tonic::{Code, Status};
 const ATTEMPTS: usize = 4;
 
 impl Api {
-    pub async fn range(&self, request: RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
-        let range = requests::range(&request)?;
+    /// Reads a range. A large response is returned only once `budget` has room for it.
+    pub async fn range(&self, request: RangeRequest, encoding: Encoding, budget: &SendBudget) -> Result<Encoded, Status> {
+        match self.read_range(&request, encoding).await? {
+            // Thousands of calls may have to wait, so this one drops its response, and reads again in its turn.
+            Encoded::Whole(bytes) if bytes.len() > SMALL_MESSAGE_BYTES && budget.is_crowded() => {}
+            response => return Ok(response),
+        }
+        let _turn = turn(&self.common.waiting_pages).await?;
+        let response = self.read_range(&request, encoding).await?;
+        drop(budget.wait_for_memory().await);
+        Ok(response)
+    }
+
+    async fn read_range(&self, request: &RangeRequest, encoding: Encoding) -> Result<Encoded, Status> {
+        let range = requests::range(request)?;
         let mut pages = self.pages(range.clone());
         // Only a sort needs a turn here. The client fetches only a few first pages at once, and small ranges must not wait for large ones.
         let unsorted = pages.first_unless_sorting().await.map_err(|error| first_page_status(error, &range))?;
@@ -110,7 +123,7 @@ impl Api {
             let patience = if buffer.is_some() { DOWNLOAD_STALL_TIMEOUT } else { Duration::MAX };
             let ready = timeout(patience, outbound.ready()).await;
             ready.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the range"))??;
-            let _permit = turn(&self.common.streamed_pages).await?;
+            let _permit = turn(&self.common.waiting_pages).await?;
             let Some(page) = pages.next().await.map_err(to_status)? else { return Ok(()) };
             outbound.send(&RangeStreamResponse { range_response: Some(self.part(page)) }).await?;
         }

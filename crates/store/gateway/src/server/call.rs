@@ -126,7 +126,7 @@ impl Call {
                 self.record.finish(Code::Ok);
                 self.shared.metrics.sent_bytes.inc_by(spool.length() as u64);
                 let (budget, close) = (self.shared.response_budget.clone(), self.connection.close.clone());
-                spooled_response(self.encoding, spool, DOWNLOAD_STALL_TIMEOUT, move |piece| budget.charge(piece, &close))
+                spooled_response(self.encoding, spool, DOWNLOAD_STALL_TIMEOUT, budget, close)
             }
             Ok(Encoded::Whole(bytes)) => {
                 self.record.finish(Code::Ok);

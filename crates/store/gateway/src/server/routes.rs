@@ -55,7 +55,7 @@ pub async fn respond(
     let call = Call::new(method, request, connection.clone(), shared.clone());
     match (method.service, method.name) {
         (AUTH, "Authenticate") => call.unary(|request| api.authenticate(request, connection.peer.get())).await,
-        (KV, "Range") => call.unary_encoded(|request, encoding| api.range(request, encoding)).await,
+        (KV, "Range") => call.unary_encoded(|request, encoding| api.range(request, encoding, &shared.response_budget)).await,
         (KV, "RangeStream") => call.stream(|inbound, outbound| api.clone().range_stream(inbound, outbound)).await,
         (KV, "Put") => call.unary(|request| api.put(request)).await,
         (KV, "DeleteRange") => call.unary(|request| api.delete_range(request)).await,

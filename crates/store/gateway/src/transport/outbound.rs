@@ -55,7 +55,8 @@ pub fn spooled_response(
     encoding: Encoding,
     spool: RangeSpool,
     patience: Duration,
-    charge: impl Fn(Vec<u8>) -> Bytes + Send + 'static,
+    budget: Arc<SendBudget>,
+    close: CancellationToken,
 ) -> Response<Body> {
     let (sender, items) = mpsc::channel(1);
     let mut response = StreamResponse { items, encoding }.starting_with(Some(Ok(spool.start())));
@@ -63,7 +64,7 @@ pub fn spooled_response(
         response.headers_mut().insert(CONTENT_LENGTH, spool.length().into());
     }
     tokio::spawn(async move {
-        let status = send_pieces(spool, &sender, patience, charge).await.err().unwrap_or_else(|| Status::ok(""));
+        let status = send_pieces(spool, &sender, patience, &budget, &close).await.err().unwrap_or_else(|| Status::ok(""));
         if status.code() != Code::Ok {
             tracing::warn!(event = "range_not_sent", error = status.message(), "a large range cannot be sent, and its call fails");
         }
@@ -79,13 +80,15 @@ async fn send_pieces(
     mut spool: RangeSpool,
     sender: &mpsc::Sender<Item>,
     patience: Duration,
-    charge: impl Fn(Vec<u8>) -> Bytes,
+    budget: &Arc<SendBudget>,
+    close: &CancellationToken,
 ) -> Result<(), Status> {
     let stalled = |_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the range");
     let unreadable = |error| gateway_error(Code::Unavailable, format!("cannot read the temporary file of a large range: {error}"));
     while let Ok(slot) = timeout(patience, sender.reserve()).await.map_err(stalled)? {
         let Some(piece) = spool.pop().await.map_err(unreadable)? else { break };
-        slot.send(Ok(charge(piece)));
+        let _turn = budget.wait_for_memory().await;
+        slot.send(Ok(budget.charge(piece, close)));
     }
     Ok(())
 }
@@ -225,6 +228,21 @@ mod tests {
     use tokio::sync::Semaphore;
 
     #[tokio::test]
+    async fn a_range_waits_for_a_full_budget_instead_of_disconnecting_another_client() {
+        let turn = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let mut spool = RangeSpool::new(Encoding::Grpc, Arc::new(Semaphore::new(999)), turn);
+        spool.push(RangeResponse { count: 7, ..RangeResponse::default() }).await.unwrap();
+        let (budget, other) = (SendBudget::new(100, Counter::default()), CancellationToken::new());
+        let unread = budget.charge(vec![0; 100], &other);
+
+        let response = spooled_response(Encoding::Grpc, spool, Duration::from_secs(60), budget, CancellationToken::new());
+        tokio::task::yield_now().await;
+        drop(unread);
+        let body = response.into_body().collect().await.unwrap().to_bytes();
+        assert_eq!((&body[..], other.is_cancelled()), (&[0, 0, 0, 0, 2, 32, 7][..], false));
+    }
+
+    #[tokio::test]
     async fn a_range_that_is_not_read_gives_up_its_turn_and_fails_only_its_own_call() {
         let turns = Arc::new(Semaphore::new(1));
         let mut spool = RangeSpool::new(Encoding::Grpc, Arc::new(Semaphore::new(999)), turns.clone().try_acquire_owned().unwrap());
@@ -232,7 +250,8 @@ mod tests {
             let kvs = vec![KeyValue { key: key.into(), ..KeyValue::default() }];
             spool.push(RangeResponse { kvs, ..RangeResponse::default() }).await.unwrap();
         }
-        let response = spooled_response(Encoding::Grpc, spool, Duration::from_millis(1), Bytes::from);
+        let budget = SendBudget::new(999, Counter::default());
+        let response = spooled_response(Encoding::Grpc, spool, Duration::from_millis(1), budget, CancellationToken::new());
         let _free = turns.acquire().await.unwrap();
 
         let body = response.into_body().collect().await.unwrap();

@@ -14,6 +14,8 @@ use tokio_util::sync::CancellationToken;
 /// A budget for encoded responses. A response counts until the HTTP library drops its bytes.
 pub struct SendBudget {
     limit: usize,
+    /// Senders that can wait do so from this level on. The rest is for the results of writes, which cannot be made again.
+    waiting_level: usize,
     ledger: Mutex<Ledger>,
     /// The queue of senders that wait for free memory.
     turn: AsyncMutex<()>,
@@ -45,7 +47,15 @@ struct Charged {
 
 impl SendBudget {
     pub fn new(limit: usize, disconnected: Counter) -> Arc<Self> {
-        Arc::new(Self { limit, ledger: Mutex::default(), turn: AsyncMutex::new(()), released: Notify::new(), disconnected })
+        let waiting_level = limit.saturating_sub(limit / 4);
+        Arc::new(Self {
+            limit,
+            waiting_level,
+            ledger: Mutex::default(),
+            turn: AsyncMutex::new(()),
+            released: Notify::new(),
+            disconnected,
+        })
     }
 
     /// Charges a response. If the budget is used up, it first closes the connections with the oldest unread responses.
@@ -62,13 +72,18 @@ impl SendBudget {
         Bytes::from_owner(Charged { bytes, id, budget: self.clone() })
     }
 
-    /// Waits until the budget is not used up, closing only connections that have stalled. It stays so while the guard is held.
+    /// Whether a sender that can wait has to.
+    pub fn is_crowded(&self) -> bool {
+        lock(&self.ledger).used >= self.waiting_level
+    }
+
+    /// Waits until the budget is not crowded, closing only connections that have stalled. Other senders wait while the guard is held.
     pub async fn wait_for_memory(&self) -> MutexGuard<'_, ()> {
         let turn = self.turn.lock().await;
         loop {
             let age = {
                 let mut ledger = lock(&self.ledger);
-                let oldest = ledger.unread.values().next().filter(|_| ledger.used >= self.limit);
+                let oldest = ledger.unread.values().next().filter(|_| ledger.used >= self.waiting_level);
                 let Some(age) = oldest.map(|oldest| oldest.since.elapsed()) else { return turn };
                 if age >= STALL_TIMEOUT {
                     self.disconnect_oldest(&mut ledger);
@@ -120,6 +135,15 @@ mod tests {
         drop(budget.charge(vec![0; LARGE], &clients[0]));
         let _unread: Vec<Bytes> = clients[1..].iter().map(|client| budget.charge(vec![0; LARGE], client)).collect();
         assert_eq!(clients.map(|client| client.is_cancelled()), [false, true, false, false]);
+    }
+
+    #[test]
+    fn a_crowded_budget_still_has_room_for_the_result_of_a_write() {
+        let (budget, client) = (SendBudget::new(4 * LARGE, Counter::default()), CancellationToken::new());
+        let _reads = budget.charge(vec![0; 3 * LARGE], &client);
+        assert!(budget.is_crowded());
+        let _write = budget.charge(vec![0; LARGE], &client);
+        assert!(!client.is_cancelled());
     }
 
     #[tokio::test]
