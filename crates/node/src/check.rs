@@ -14,6 +14,7 @@ use crate::epoch::join::Search;
 use crate::epoch::peers::listening_settings;
 use crate::error::RunError;
 use crate::ports::{Process, try_ports};
+use crate::setup::held_ports::has_open;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::keys::NEXT_KEY_FILES;
@@ -121,7 +122,7 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
 
 fn process_of(home: &Home) -> Process {
     match FileDisk::holder(&home.data()) {
-        Ok(Some(pid)) => Process::Running(Some(pid)),
+        Ok(Some(pid)) => Process::Running(has_open(pid, &home.data()).then_some(pid)),
         Err(LockError::Locked { .. }) => Process::Running(None),
         _ => Process::Stopped,
     }

@@ -7,9 +7,10 @@ use pbft_node::{Home, NEXT_KEY_FILES, initialise_data};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{FileDisk, Journal, Snapshots};
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, File};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::SystemTime;
 
 /// The size and modification time of everything below `path`.
@@ -168,10 +169,13 @@ fn check_tells_the_ports_of_the_running_replica_from_those_of_other_processes() 
 
     let _lock = FileDisk::open(&home.join("data")).unwrap();
     assert!(!warns(), "the process that holds the lock has the port");
-    let mut other = std::process::Command::new("cat").stdin(std::process::Stdio::piped()).spawn().unwrap();
-    fs::write(home.join("data/LOCK"), other.id().to_string()).unwrap();
-    assert!(warns(), "the lock names a process without the port");
-    other.wait().unwrap();
+    // A process is taken for the replica only if it has the data directory open.
+    for (open_file, is_replica) in [(home.join("data"), true), (home.join("config.toml"), false)] {
+        let mut other = Command::new("cat").stdin(Stdio::piped()).stdout(File::open(open_file).unwrap()).spawn().unwrap();
+        fs::write(home.join("data/LOCK"), other.id().to_string()).unwrap();
+        assert_eq!(warns(), is_replica);
+        other.wait().unwrap();
+    }
 }
 
 #[test]

@@ -3,19 +3,29 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 /// Whether the process has a socket with this local port. `protocol` is `tcp` or `udp`. Returns `None` if the system does not tell.
 pub fn is_held_by(pid: u32, protocol: &str, port: u16) -> Option<bool> {
-    let mut open_files = BTreeSet::new();
-    for entry in fs::read_dir(format!("/proc/{pid}/fd")).ok()?.flatten() {
-        if let Ok(target) = fs::read_link(entry.path()) {
-            open_files.insert(target.display().to_string());
-        }
-    }
+    let targets = descriptors(pid)?.filter_map(|descriptor| fs::read_link(descriptor).ok());
+    let open_files: BTreeSet<String> = targets.map(|target| target.display().to_string()).collect();
     // A machine without IPv6 has no second table.
     let tables = ["", "6"].map(|family| File::open(format!("/proc/{pid}/net/{protocol}{family}")));
     let mut rows = tables.into_iter().flatten().flat_map(|table| BufReader::new(table).lines().map_while(Result::ok));
     Some(rows.any(|row| socket_on(port, &row).is_some_and(|socket| open_files.contains(&socket))))
+}
+
+/// Whether the process has this file or directory open. An id from another container names an unrelated process here, or none.
+pub fn has_open(pid: u32, path: &Path) -> bool {
+    let identity = |path: &Path| fs::metadata(path).ok().map(|metadata| (metadata.dev(), metadata.ino()));
+    let Some(wanted) = identity(path) else { return false };
+    descriptors(pid).is_some_and(|mut all| all.any(|descriptor| identity(&descriptor) == Some(wanted)))
+}
+
+fn descriptors(pid: u32) -> Option<impl Iterator<Item = PathBuf>> {
+    let entries = fs::read_dir(format!("/proc/{pid}/fd")).ok()?;
+    Some(entries.flatten().map(|entry| entry.path()))
 }
 
 /// The name of the socket in a row of a table, if it has this local port. The row's second field is `HOST:PORT` in hexadecimal, and

@@ -79,7 +79,7 @@ pub(crate) fn check_signer(key: &SecretKey, log_window: u64, timeout: Duration) 
     try_signer(key.public())?;
     let median = median_time(key.public())?;
     let needed = median.saturating_mul(u32::try_from(log_window).unwrap_or(u32::MAX));
-    if needed.saturating_mul(2) > timeout {
+    if !is_quick_enough(needed, timeout) {
         return Err(format!(
             "the signer is too slow for a view change: one signature takes {median:.1?}, so the {log_window} of a new primary take \
              {needed:.1?}, which is more than half of the timeout of {timeout:?}. Use a faster signer, or raise timing.base_timeout \
@@ -87,6 +87,11 @@ pub(crate) fn check_signer(key: &SecretKey, log_window: u64, timeout: Duration) 
         ));
     }
     Ok(())
+}
+
+/// Whether a new primary, whose signatures take the time `needed`, has enough of the `timeout` left.
+pub(crate) fn is_quick_enough(needed: Duration, timeout: Duration) -> bool {
+    needed.saturating_mul(2) <= timeout
 }
 
 fn median_time(key: PublicKey) -> Result<Duration, String> {

@@ -24,11 +24,13 @@ pub struct SignerTimes {
     pub total: Duration,
     /// The end and the duration of each, oldest first.
     latest: VecDeque<(Instant, Duration)>,
+    /// The end and the length of each recent run of signatures that no later one has matched. The last is the current run.
+    runs: VecDeque<(Instant, u32)>,
 }
 
 impl SignerTimes {
     const fn new() -> Self {
-        Self { count: 0, total: Duration::ZERO, latest: VecDeque::new() }
+        Self { count: 0, total: Duration::ZERO, latest: VecDeque::new(), runs: VecDeque::new() }
     }
 
     pub fn record(&mut self, began: Instant, ended: Instant) {
@@ -39,6 +41,22 @@ impl SignerTimes {
             self.latest.pop_front();
         }
         self.latest.push_back((ended, time));
+        self.record_run(began, ended);
+    }
+
+    /// A signature continues a run if the pause before it was no longer than the signature itself.
+    fn record_run(&mut self, began: Instant, ended: Instant) {
+        let time = ended.saturating_duration_since(began);
+        let current = self.runs.back().filter(|(end, _)| began.saturating_duration_since(*end) <= time);
+        let length = current.map_or(1, |(_, length)| length.saturating_add(1));
+        self.runs.retain(|(end, earlier)| *earlier > length && ended.saturating_duration_since(*end) <= MAX_AGE);
+        self.runs.push_back((ended, length));
+    }
+
+    /// The most signatures that were recently made in a row.
+    pub fn longest_run(&self, now: Instant) -> u32 {
+        let longest = self.runs.iter().find(|(end, _)| now.saturating_duration_since(*end) <= MAX_AGE);
+        longest.map_or(0, |(_, length)| *length)
     }
 
     /// The time that a signature takes at present, or `None` if there were too few recently.
@@ -73,5 +91,16 @@ mod tests {
         assert_eq!(typical_after(1, MS * 400), Some(MS * 400));
         assert_eq!((times.count, times.total), (107, MS * 2_102));
         assert_eq!(times.typical(now + MAX_AGE * 2), None);
+    }
+
+    #[test]
+    fn a_pause_ends_a_run_and_the_longest_run_expires() {
+        let start = Instant::now();
+        let mut times = SignerTimes::new();
+        for began in [0, 2, 5, 1_000, 1_002, 2_000] {
+            times.record(start + MS * began, start + MS * (began + 2));
+        }
+        let longest = [0, 500, 1_500, 2_500].map(|later| times.longest_run(start + MAX_AGE + MS * later));
+        assert_eq!(longest, [3, 2, 1, 0]);
     }
 }

@@ -55,8 +55,8 @@ impl Inspector {
     pub fn timeout_report(&self) -> TimeoutReport {
         let report = self.readers.status.details().as_ref().map(|details| details.timeout.clone());
         let Some(mut report) = report else { return TimeoutReport::default() };
-        if let Some(signer) = self.slow_signer() {
-            signer.explain(&mut report);
+        if let Some(speed) = self.signer_speed() {
+            speed.explain(self.members().parameters.log_window, &mut report);
         }
         report
     }

@@ -7,7 +7,7 @@ use crate::shared::handles::Readers;
 use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
-use crate::telemetry::slow_signer::SlowSigner;
+use crate::telemetry::slow_signer::{SignerSpeed, SlowSigner};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, Genesis, Lie, PeerAddresses, ReplicaId};
 use pbft_network::{Class, Endpoint, Usage};
@@ -26,7 +26,6 @@ pub struct Inspector {
     pub(super) started_at: SystemTime,
     pub(super) client_connections: usize,
     pub(super) base_timeout: Duration,
-    max_timeout: Duration,
     pub(super) clock_drift: Duration,
     has_external_key: bool,
     /// Memory bound in bytes that follows from the limits, excluding the service's state.
@@ -55,7 +54,6 @@ impl Inspector {
             started_at: SystemTime::now(),
             client_connections: home.config.limits.client_connections,
             base_timeout: home.config.timing.base_timeout,
-            max_timeout: home.config.timing.max_timeout,
             clock_drift: home.config.timing.clock_drift,
             has_external_key: home.signing_key.is_external(),
             memory_bound,
@@ -131,13 +129,21 @@ impl Inspector {
         self.readers.status.current().non_voting == Some(NonVotingReason::Learner)
     }
 
-    /// The signer, if it is external and slow.
-    pub(super) fn slow_signer(&self) -> Option<SlowSigner> {
+    /// The speed of the signer, if it is external and has signed recently.
+    pub(super) fn signer_speed(&self) -> Option<SignerSpeed> {
         if !self.has_external_key {
             return None;
         }
-        let typical = signer_times().typical(Instant::now())?;
-        SlowSigner::judge(typical, self.members().parameters.log_window, self.max_timeout)
+        let now = Instant::now();
+        let times = signer_times();
+        Some(SignerSpeed { typical: times.typical(now)?, longest_run: times.longest_run(now) })
+    }
+
+    /// The signer, if it is external and slow.
+    pub(super) fn slow_signer(&self) -> Option<SlowSigner> {
+        let speed = self.signer_speed()?;
+        let report = self.readers.status.details().as_ref()?.timeout.clone();
+        speed.judge(self.members().parameters.log_window, &report)
     }
 
     /// Returns the reason why the replica is not ready, or `None` if it is ready.

@@ -105,11 +105,9 @@ impl ReadinessInputs<'_> {
     /// it will never vote.
     pub fn unready(&self) -> Option<Unready> {
         let symptom = self.symptom()?;
-        // These threads sign, or wait for one that does.
-        let may_be_signing = matches!(
-            symptom,
-            Unready::Behind { .. } | Unready::Stalled(Stall { worker: Worker::Core | Worker::Ingress | Worker::Executor, .. })
-        );
+        // These two threads run the core, which signs. A stalled executor more likely waits for its service.
+        let may_be_signing =
+            matches!(symptom, Unready::Behind { .. } | Unready::Stalled(Stall { worker: Worker::Core | Worker::Ingress, .. }));
         Some(self.slow_signer.filter(|_| may_be_signing).map_or(symptom, Unready::SlowSigner))
     }
 
@@ -268,7 +266,9 @@ mod tests {
         assert_eq!(reported(None, 40), None, "a replica that keeps up is ready");
         assert_eq!(reported(None, 200), Some(Unready::SlowSigner(slow)));
         assert_eq!(reported(Some(Worker::Core), 40), Some(Unready::SlowSigner(slow)));
-        assert_eq!(reported(Some(Worker::Journal), 40), Some(stalled(Worker::Journal)));
+        for worker in [Worker::Journal, Worker::Executor] {
+            assert_eq!(reported(Some(worker), 40), Some(stalled(worker)));
+        }
     }
 
     #[test]

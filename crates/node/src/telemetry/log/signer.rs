@@ -1,9 +1,8 @@
 //! Logs when the signer becomes slow and when it recovers.
 
-use crate::setup::signer_times::signer_times;
 use crate::telemetry::inspector::Inspector;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -13,7 +12,7 @@ pub async fn log_signer_speed(inspector: Arc<Inspector>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
         // A signer that has nothing to sign has not recovered.
-        if signer_times().typical(Instant::now()).is_none() {
+        if inspector.signer_speed().is_none() {
             continue;
         }
         let slow = inspector.slow_signer();
