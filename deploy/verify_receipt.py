@@ -614,7 +614,9 @@ def verify_text(text: str, genesis: Genesis, trust: Trust) -> list[Receipt]:
 
 # The register. The functions whose names begin with `read_` return the item in words.
 
-REGISTER_COMMAND = b"\xfe\xff\xff\xff" + little(22, 4)
+COMMAND_PREFIX = b"\xfe\xff\xff\xff"
+LOGIN_PREFIX = b"\xfd\xff\xff\xff"
+REGISTER_COMMAND_TAG = 22
 REGISTER_RESPONSE_TAG = 14
 
 
@@ -827,8 +829,14 @@ def read_register_query(reader: Reader) -> str:
 
 def describe_register(operation: Reader, result: Reader) -> str:
     """Describes a page of the register that the store did not refuse, and raises Invalid for anything else."""
-    require(operation.take(len(REGISTER_COMMAND)) == REGISTER_COMMAND, "not a query of the register")
-    query = read_register_query(operation)
+    prefix = operation.take(4)
+    require(prefix in (COMMAND_PREFIX, LOGIN_PREFIX), "not a command")
+    login = ""
+    if prefix == LOGIN_PREFIX:
+        login = f"as the user {read_name(operation)}, "
+        operation.optional(lambda: operation.number(8))  # The generation of the password.
+    require(operation.number(4) == REGISTER_COMMAND_TAG, "not a query of the register")
+    query = login + read_register_query(operation)
     require(result.number(4) == 0, "refused")
     result.take(8)  # The store's revision.
     require(result.number(4) == REGISTER_RESPONSE_TAG, "not a page of the register")

@@ -110,7 +110,9 @@ impl ClientIngress {
                     context.drop_peer(connection, "malformed_message", Source::Key(peer))
                 }
                 Ok(ClientMessage::Relay { query, to, relayed }) if admitted.is_ok() => {
-                    self.relays.pass_query(context, OpenQuery { connection, client: peer, query, to }, relayed, now);
+                    let is_operator = context.roster().members().operators.iter().any(|entry| entry.transport_key == peer);
+                    let open = OpenQuery { connection, client: peer, is_operator, query, to, arrived_at: now };
+                    self.relays.pass_query(context, open, relayed);
                 }
                 // Drop queries beyond the rate limit; the client retries.
                 Ok(_) if admitted.is_err() || self.query_limiter.admit(peer, now).is_err() => {

@@ -11,7 +11,7 @@ use crate::names::Names;
 use crate::settings::{apply_changes, settings};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::paths::{PathError, copy_file, rename, write_file};
-use pbft_files::{Kind, ReadError, ServiceConfig, parent_directory};
+use pbft_files::{Kind, ReadError, ServiceConfig};
 use pbft_message::{Chain, ChainError, Genesis};
 use pbft_process::{CodedError, ExitCode};
 use pbft_replica::INITIAL_STATE_FILE;
@@ -214,7 +214,7 @@ impl<'a> Adoption<'a> {
         if let (Some(earlier), Origin::Same(chain)) = (&earlier, &origin) {
             check_names(earlier, file, chain)?;
         }
-        let routes = if is_replica && config.is_empty() { inherited_routes(home) } else { None };
+        let routes = if is_replica && config.is_empty() { InheritedRoutes::for_new_card(home) } else { None };
         Ok(Self { home, file, key, is_replica, origin, config, earlier, initial_state, service: None, routes })
     }
 
@@ -316,15 +316,6 @@ impl<'a> Adoption<'a> {
         let mut files = directories.map(|directory| self.home.join(directory).join(Chain::FILE)).filter(|path| path.exists());
         Ok(files.try_for_each(|path| rename(&path, &path.with_file_name(format!("{}-{id}", Chain::FILE))))?)
     }
-}
-
-/// The routes of the replica that `home` replaces. If its home is lost, the organisation's other homes are the best guess.
-fn inherited_routes(home: &Path) -> Option<InheritedRoutes> {
-    if let Some(earlier) = InheritedRoutes::of_earlier_home(home) {
-        return earlier.unless_empty();
-    }
-    let others = [Role::Operator, Role::Client].map(|role| parent_directory(home).join(role.to_string()));
-    others.iter().find_map(|other| InheritedRoutes::of_client(other))
 }
 
 /// Checks that every present or former member keeps its name. A liar could otherwise drop its name from the evidence against it.

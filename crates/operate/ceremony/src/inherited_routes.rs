@@ -1,6 +1,8 @@
 //! Finds the routes for a replica's new home. They are local settings, so the cluster file cannot supply them.
 
+use crate::card::Role;
 use crate::document::read_config;
+use pbft_files::parent_directory;
 use std::path::{Path, PathBuf};
 use toml::Table;
 
@@ -16,8 +18,23 @@ pub struct InheritedRoutes {
 }
 
 impl InheritedRoutes {
+    /// The routes for a replica from a new card. Its predecessor has just been set aside, so even a lack of routes there is current.
+    pub(crate) fn for_new_card(home: &Path) -> Option<Self> {
+        if let Some(earlier) = Self::of_earlier_home(home) {
+            return earlier.unless_empty();
+        }
+        let others = [Role::Operator, Role::Client].map(|role| parent_directory(home).join(role.to_string()));
+        others.iter().find_map(|other| Self::of_client(other))
+    }
+
+    /// The routes for a replica whose settings are lost. A home that was set aside may date from before the site needed routes.
+    pub fn for_lost_home(home: &Path, operator_home: &Path) -> Option<Self> {
+        let earlier = Self::of_earlier_home(home).and_then(Self::unless_empty);
+        earlier.or_else(|| Self::of_client(operator_home))
+    }
+
     /// The routes and TCP ports of the replica that was last set aside at `home`. `None` if no such home has readable settings.
-    pub fn of_earlier_home(home: &Path) -> Option<Self> {
+    fn of_earlier_home(home: &Path) -> Option<Self> {
         let candidates = (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}")));
         let source = candidates.take_while(|old| old.exists()).last()?;
         let mut settings = read_config(&source).ok()?;
@@ -28,14 +45,14 @@ impl InheritedRoutes {
     }
 
     /// The routes of a client's or operator's home, if it has any.
-    pub fn of_client(home: &Path) -> Option<Self> {
+    fn of_client(home: &Path) -> Option<Self> {
         let mut settings = read_config(home).ok()?;
         settings.retain(|name, _| name == "routes");
         Self { source: home.to_owned(), settings, is_from_replica: false }.unless_empty()
     }
 
     /// `None` if there is nothing to inherit.
-    pub fn unless_empty(self) -> Option<Self> {
+    fn unless_empty(self) -> Option<Self> {
         (!self.settings.is_empty()).then_some(self)
     }
 

@@ -5,7 +5,7 @@ use crate::clock::Clock;
 use crate::ingress::handshake::ReplicaHandshake;
 use crate::ingress::queries::Queries;
 use crate::ingress::rate_limit::{ClientRateLimiter, QUERIES_PER_SECOND};
-use crate::ingress::relays::Relays;
+use crate::ingress::relays::{OpenQuery, Relays};
 use crate::ingress::verifier::Verifier;
 use crate::pipeline::access_list::AccessList;
 use crate::pipeline::core_runner::CoreRunner;
@@ -440,4 +440,36 @@ async fn r19_relayed_queries_are_limited_for_each_client_and_for_each_relay() {
         fixture.client_sends(101, &ClientMessage::Relay { query: 1, to, relayed: relayed.clone() }, 150);
         assert_eq!(fixture.refused("throttled"), throttled);
     }
+}
+
+/// A query to replica 0 at time zero.
+fn query_to_relay(fixture: &Fixture, client: u8, is_operator: bool) -> OpenQuery {
+    let (client, to) = (secret(client).public(), secret(2).public());
+    OpenQuery { connection: fixture.connection, client, is_operator, query: 1, to, arrived_at: Duration::ZERO }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_a_liar_cannot_flood_a_client_through_a_relay() {
+    let open = query_to_relay(&Fixture::new().await, 101, false);
+    let mut relays = Relays::default();
+    let [first, second, third, fourth] = [(); 4].map(|()| relays.issue_ticket(open, 0).unwrap());
+    let mut passes =
+        |from, ticket, bytes, seconds| relays.redeem_ticket(from, ticket, bytes, Duration::from_secs(seconds)).is_some();
+    assert!(!passes(secret(4).public(), first, 1, 1), "another replica was asked");
+    assert!(passes(open.to, first, 4 * MIB, 1));
+    assert!(!passes(open.to, first, 1, 1), "a query has one answer");
+    assert!(!passes(open.to, second, 4 * MIB, 1), "the first large answer has used up the rate");
+    assert!(passes(open.to, third, 1, 10));
+    assert!(!passes(open.to, fourth, 1, 11), "the ticket has expired");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r19_clients_cannot_use_up_the_relaying_that_operators_need() {
+    let fixture = Fixture::new().await;
+    let mut relays = Relays::default();
+    let passed = [(101, false), (103, false), (105, false), (107, true)].map(|(client, is_operator)| {
+        let open = query_to_relay(&fixture, client, is_operator);
+        (0..150).filter_map(|_| relays.issue_ticket(open, 0)).count()
+    });
+    assert_eq!(passed, [100, 100, 0, 100]);
 }

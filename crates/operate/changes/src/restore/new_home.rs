@@ -148,7 +148,7 @@ impl NewHome<'_> {
         let mut config = old_settings.unwrap_or_else(|| {
             let mut config = settings(file, Some(old.signing_key));
             config.extend(file.addresses_of(old.signing_key).map(listen_settings).unwrap_or_default());
-            if let Some(routes) = self.inherited_routes() {
+            if let Some(routes) = InheritedRoutes::for_lost_home(self.path, self.operator_home) {
                 config.extend(routes.settings.clone());
                 (self.notify)(Notice::RoutesInherited(routes));
             }
@@ -164,12 +164,6 @@ impl NewHome<'_> {
             chain: file.chain.clone(),
             cluster_file: Some(file.text()?),
         })
-    }
-
-    /// An earlier home may date from before the site needed routes.
-    fn inherited_routes(&self) -> Option<InheritedRoutes> {
-        let earlier = InheritedRoutes::of_earlier_home(self.path).and_then(InheritedRoutes::unless_empty);
-        earlier.or_else(|| InheritedRoutes::of_client(self.operator_home))
     }
 
     /// Refuses to rename anything but the remains of this replica's home.
