@@ -31,10 +31,18 @@ impl<'a> Queued<'a> {
             Err(_) => Self { kind: Kind::NotUtf8, client, operation: "", request },
         }
     }
+}
 
-    pub fn call(&self) -> Call {
-        Call { client: self.client.0.to_string(), operation: self.operation.to_owned() }
+/// The calls as the program gets them. Neighbours from one client share the work of formatting its key.
+pub(crate) fn to_calls(queue: &[Queued<'_>]) -> Vec<Call> {
+    let mut calls = Vec::with_capacity(queue.len());
+    for neighbours in queue.chunk_by(|left, right| left.client == right.client) {
+        let client = neighbours.first().map(|first| first.client.0.to_string()).unwrap_or_default();
+        for queued in neighbours {
+            calls.push(Call { client: client.clone(), operation: queued.operation.to_owned() });
+        }
     }
+    calls
 }
 
 /// Splits off the first calls that can share a message: those of one kind, within the limits.

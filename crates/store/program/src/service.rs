@@ -38,8 +38,6 @@ pub struct ProgramService {
 struct Outcome {
     results: Vec<Vec<u8>>,
     writes: Writes,
-    /// The state's used bytes after the writes.
-    used_bytes: u64,
 }
 
 enum Verdict {
@@ -125,17 +123,16 @@ impl ProgramService {
         if !earlier.fit(calls, &results) {
             return Ok(Verdict::Discard(RESULT_TOO_LARGE));
         }
-        let used_bytes = self.state.used_bytes_after(&done.writes)?;
         // A state above a lowered quota may still shrink.
-        if used_bytes > self.quota.max(self.state.used_bytes()) {
+        if self.state.would_exceed(&done.writes, self.quota.max(self.state.used_bytes()))? {
             return Ok(Verdict::Discard(OVER_QUOTA));
         }
-        Ok(Verdict::Accept(Outcome { results, writes: done.writes, used_bytes }))
+        Ok(Verdict::Accept(Outcome { results, writes: done.writes }))
     }
 
     /// Gives an outcome its effect. The state changes nowhere else.
     fn accept(&mut self, calls: &[Queued<'_>], outcome: Outcome, results: &mut Results) -> Result<(), StorageError> {
-        self.state.apply(&outcome.writes, outcome.used_bytes)?;
+        self.state.apply(&outcome.writes)?;
         self.written.record(&outcome.writes);
         for (call, result) in calls.iter().zip(outcome.results) {
             results.push(call, result);

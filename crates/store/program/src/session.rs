@@ -3,7 +3,7 @@
 use crate::error::ProgramError;
 use crate::lines::{Calls, Done, FromProgram, MAX_KEYS, ToProgram};
 use crate::program::{Program, explain};
-use crate::queue::Queued;
+use crate::queue::{Queued, to_calls};
 use crate::state::State;
 use pbft_chunkmap::Error as StorageError;
 
@@ -35,7 +35,7 @@ impl Session {
     /// [too large](Done::too_large), it has one result for each call.
     pub fn run(&mut self, state: &State, calls: &[Queued<'_>], time: Option<u64>) -> Result<Done, Fault> {
         let forget = std::mem::take(&mut self.must_forget);
-        let contents = Calls { version: self.version, time, forget, calls: calls.iter().map(Queued::call).collect() };
+        let contents = Calls { version: self.version, time, forget, calls: to_calls(calls) };
         let mut message = if time.is_some() { ToProgram::Execute(contents) } else { ToProgram::Read(contents) };
         let mistake = loop {
             self.program.send(&message.line())?;

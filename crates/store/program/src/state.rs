@@ -94,26 +94,37 @@ impl State {
         live.map(|entry| key_and_value(&entry?)).collect()
     }
 
-    /// The used bytes that the state would have after these writes.
-    pub fn used_bytes_after(&self, writes: &Writes) -> Result<u64, Error> {
-        let mut used_bytes = self.used_bytes;
-        for (key, value) in writes {
-            let old = self.map.get(key.as_bytes())?.map_or(0, |entry| entry_bytes(key, entry.value_len()));
-            let new = value.as_ref().map_or(0, |value| entry_bytes(key, value.len()));
-            used_bytes = used_bytes.saturating_add(new).saturating_sub(old);
+    /// Whether the state would have more than `limit` used bytes after these writes.
+    pub fn would_exceed(&self, writes: &Writes, limit: u64) -> Result<bool, Error> {
+        let added = writes.iter().map(|(key, value)| written_bytes(key, value.as_deref()));
+        let mut used_bytes = added.fold(self.used_bytes, u64::saturating_add);
+        // Writes that fit even if they replace nothing need no lookup.
+        for key in writes.keys() {
+            if used_bytes <= limit {
+                break;
+            }
+            used_bytes = used_bytes.saturating_sub(self.stored_bytes(key)?);
         }
-        Ok(used_bytes)
+        Ok(used_bytes > limit)
     }
 
-    /// Applies writes in the order of their keys. `used_bytes` is the result of [`used_bytes_after`](Self::used_bytes_after).
-    pub fn apply(&mut self, writes: &Writes, used_bytes: u64) -> Result<(), Error> {
+    /// The bytes that a key counts for at present.
+    fn stored_bytes(&self, key: &str) -> Result<u64, Error> {
+        Ok(self.map.get(key.as_bytes())?.map_or(0, |entry| entry_bytes(key, entry.value_len())))
+    }
+
+    /// Applies writes in the order of their keys.
+    pub fn apply(&mut self, writes: &Writes) -> Result<(), Error> {
         for (key, value) in writes {
+            // The map remembers its last lookup, so the write does not repeat this one.
+            let old = self.stored_bytes(key)?;
             match value {
                 Some(value) => self.map.put(key.as_bytes(), &[], value.as_bytes())?,
                 None => self.map.remove(key.as_bytes())?,
             }
+            let new = written_bytes(key, value.as_deref());
+            self.used_bytes = self.used_bytes.saturating_add(new).saturating_sub(old);
         }
-        self.used_bytes = used_bytes;
         if !writes.is_empty() && self.map.needs_maintenance() {
             self.map.maintain()?;
         }
@@ -132,6 +143,10 @@ impl State {
 
 fn entry_bytes(key: &str, value_len: usize) -> u64 {
     ENTRY_OVERHEAD_BYTES.saturating_add(key.len() as u64).saturating_add(value_len as u64)
+}
+
+fn written_bytes(key: &str, value: Option<&str>) -> u64 {
+    value.map_or(0, |value| entry_bytes(key, value.len()))
 }
 
 fn key_and_value(entry: &Entry<'_>) -> Result<(String, String), Error> {

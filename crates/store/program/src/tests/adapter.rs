@@ -3,9 +3,11 @@
 use super::fixture::{client, run, run_group, service, shown};
 use crate::ProgramService;
 use crate::lines::{CallResult, Done, FromProgram};
+use crate::queue::{Queued, to_calls};
 use pbft_chunkmap::Error;
-use pbft_message::Blobs;
+use pbft_crypto::SecretKey;
 use pbft_message::call::read_only;
+use pbft_message::{Blobs, ClientId};
 use pbft_protocol::service::{OnDisk, Quota, Reads, Service};
 
 fn keys(service: &ProgramService) -> Vec<String> {
@@ -85,6 +87,25 @@ fn r40_the_state_may_not_grow_beyond_the_quota() {
     service.set_quota(1);
     assert_eq!(run(&mut service, &["set a 9", "remove b"]), ["ok", "ok"]);
     assert_eq!(service.usage().unwrap().bytes, 66);
+}
+
+#[test]
+fn r40_only_the_total_of_an_outcome_counts_towards_the_quota() {
+    let (mut service, _lines) = service();
+    service.set_quota(2 * 66);
+    run(&mut service, &["set y 1", "set z 2"]);
+    assert_eq!(run(&mut service, &["set a 1", "set y 3", "remove x", "remove z"]), ["ok"; 4]);
+    assert_eq!(run(&mut service, &["set y 33"]), ["!the state would exceed its quota"]);
+    assert_eq!(keys(&service), ["a", "y"]);
+    assert_eq!(service.usage().unwrap().bytes, 2 * 66);
+}
+
+#[test]
+fn r40_each_call_names_its_own_client() {
+    let other = ClientId(SecretKey::from_seed(&[2; 32]).public());
+    let clients = [client(), client(), other, client()];
+    let calls = to_calls(&clients.map(|sender| Queued::new(0, sender, b"")));
+    assert_eq!(Vec::from_iter(calls.into_iter().map(|call| call.client)), clients.map(|sender| sender.0.to_string()));
 }
 
 #[test]
