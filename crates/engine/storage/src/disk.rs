@@ -3,6 +3,7 @@
 pub(crate) mod file;
 mod lock;
 pub(crate) mod memory;
+mod open_files;
 pub(crate) mod overlay;
 mod slow_reads;
 

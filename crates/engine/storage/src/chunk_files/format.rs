@@ -72,8 +72,9 @@ pub fn prefetch(disk: &mut dyn Disk, digest: &Digest, range: &Range<usize>) {
 pub fn read(disk: &mut dyn Disk, digest: &Digest, range: Range<usize>) -> Result<Vec<u8>, DiskError> {
     let pages = pages_of(&range);
     let skipped = range.start % CONTENT_BYTES;
-    let content = read_pages(disk, digest, pages.start, pages.len().saturating_mul(PAGE_BYTES) as u64)?;
-    content.get(skipped..skipped.saturating_add(range.len())).map(<[u8]>::to_vec).ok_or_else(|| truncated(digest))
+    let length = pages.len().saturating_mul(PAGE_BYTES) as u64;
+    let content = read_pages(disk, digest, pages.start, length, skipped..skipped.saturating_add(range.len()))?;
+    if content.len() == range.len() { Ok(content) } else { Err(truncated(digest)) }
 }
 
 /// Reads and checks a whole chunk.
@@ -82,7 +83,7 @@ pub fn read_all(disk: &mut dyn Disk, digest: &Digest) -> Result<Vec<u8>, DiskErr
     if size.is_multiple_of(PAGE_BYTES as u64) {
         return Err(truncated(digest));
     }
-    read_pages(disk, digest, 0, size)
+    read_pages(disk, digest, 0, size, 0..usize::MAX)
 }
 
 /// Like [`read_all`], and checks the digest too. Anyone can compute checksums, so they do not expose a forged file.
@@ -91,15 +92,20 @@ pub fn read_verified(disk: &mut dyn Disk, digest: &Digest) -> Result<Vec<u8>, Di
     if chunk_digest(&chunk) == *digest { Ok(chunk) } else { Err(corrupt(digest, "the contents have another digest".to_owned())) }
 }
 
-/// The contents of `length` bytes of pages, or of fewer if the file ends first.
-fn read_pages(disk: &mut dyn Disk, digest: &Digest, first: usize, length: u64) -> Result<Vec<u8>, DiskError> {
+/// Checks `length` bytes of pages, or fewer if the file ends first, and returns the `wanted` part of their contents.
+fn read_pages(disk: &mut dyn Disk, digest: &Digest, first: usize, length: u64, wanted: Range<usize>) -> Result<Vec<u8>, DiskError> {
     let pages = disk.read_at(&name(digest), first.saturating_mul(PAGE_BYTES) as u64, length)?;
-    let mut contents = Vec::with_capacity(pages.len());
+    let mut contents = Vec::with_capacity(pages.len().min(wanted.len()));
+    let mut skipped = wanted.start;
     for (page, bytes) in (first..).zip(pages.chunks(PAGE_BYTES)) {
-        match bytes.split_last_chunk() {
-            Some((content, found)) if *found == checksum(digest, page, content) => contents.extend_from_slice(content),
+        let content = match bytes.split_last_chunk() {
+            Some((content, found)) if *found == checksum(digest, page, content) => content,
             _ => return Err(corrupt(digest, format!("page {page} has a wrong checksum"))),
-        }
+        };
+        let rest = content.get(skipped..).unwrap_or_default();
+        skipped = skipped.saturating_sub(content.len());
+        let missing = wanted.len().saturating_sub(contents.len());
+        contents.extend_from_slice(rest.get(..missing).unwrap_or(rest));
     }
     Ok(contents)
 }

@@ -1,6 +1,7 @@
 //! [`FileDisk`]: the [`Disk`] backed by a real directory, with a lock against other processes.
 
 use super::lock::LockFile;
+use super::open_files::OpenFiles;
 use super::slow_reads::SlowReads;
 use super::{DIRECTORY, Disk, DiskError};
 use crate::fail_point::{fail_point, injected_error};
@@ -34,6 +35,8 @@ pub struct FileDisk {
     subdirectory: Option<PathBuf>,
     /// Open files. Opening a file closes all those without unsynced writes, because a directory may hold thousands.
     handles: BTreeMap<String, Handle>,
+    /// The files of the subdirectory that stay open for reads.
+    open_chunks: Arc<OpenFiles>,
     work: DiskWork,
     slow_reads: SlowReads,
 }
@@ -49,7 +52,7 @@ pub struct DiskWork {
 
 #[derive(Debug)]
 struct Handle {
-    file: File,
+    file: Arc<File>,
     /// The file has unsynced writes. The handle must stay open, because only a sync through it reports their errors.
     needs_sync: bool,
 }
@@ -162,6 +165,7 @@ impl FileDisk {
             directory: Arc::clone(&self.directory),
             subdirectory: self.subdirectory.clone(),
             handles: BTreeMap::new(),
+            open_chunks: Arc::clone(&self.open_chunks),
             work: DiskWork::default(),
             slow_reads: SlowReads::default(),
         }
@@ -186,6 +190,7 @@ impl FileDisk {
             directory: Arc::new(directory),
             subdirectory: None,
             handles: BTreeMap::new(),
+            open_chunks: Arc::new(OpenFiles::within_process_limit()),
             work: DiskWork::default(),
             slow_reads: SlowReads::default(),
         }
@@ -230,7 +235,23 @@ impl FileDisk {
 
     fn keep_open(&mut self, name: &str, file: File) {
         self.handles.retain(|_, handle| handle.needs_sync);
-        self.handles.insert(name.to_owned(), Handle { file, needs_sync: false });
+        self.handles.insert(name.to_owned(), Handle { file: Arc::new(file), needs_sync: false });
+    }
+
+    /// A file to read from. A pass over a whole chunk file asks for its size first, and so uses a handle of its own. It thus
+    /// displaces no open file, and notices a file that another process has removed.
+    fn readable(&mut self, file: &str) -> io::Result<Arc<File>> {
+        if self.subdirectory.is_none() || self.handles.contains_key(file) {
+            return Ok(Arc::clone(&self.handle(file)?.file));
+        }
+        self.handles.retain(|_, handle| handle.needs_sync);
+        self.open_chunks.get_or_open(file, || File::open(self.path(file)))
+    }
+
+    fn close_chunk(&self, file: &str) {
+        if self.subdirectory.is_some() {
+            self.open_chunks.close(file);
+        }
     }
 
     fn list_names(&self) -> io::Result<Vec<String>> {
@@ -250,7 +271,7 @@ impl FileDisk {
     }
 
     fn read_range(&mut self, file: &str, offset: u64, length: u64) -> io::Result<Vec<u8>> {
-        let handle = &self.handle(file)?.file;
+        let handle = self.readable(file)?;
         if length <= MAX_OPTIMISTIC_BYTES {
             let mut bytes = vec![0; usize::try_from(length).map_err(io::Error::other)?];
             if handle.read_at(&mut bytes, offset).is_ok_and(|count| count == bytes.len()) {
@@ -293,9 +314,9 @@ impl Disk for FileDisk {
     #[cfg(target_os = "linux")]
     fn prefetch(&mut self, file: &str, offset: u64, length: u64) {
         use rustix::fs::{Advice, fadvise};
-        if let Ok(handle) = self.handle(file) {
+        if let Ok(handle) = self.readable(file) {
             // A length of 0 would stand for the rest of the file.
-            let _ = fadvise(&handle.file, offset, length.max(1).try_into().ok(), Advice::WillNeed);
+            let _ = fadvise(&*handle, offset, length.max(1).try_into().ok(), Advice::WillNeed);
         }
     }
 
@@ -330,7 +351,7 @@ impl Disk for FileDisk {
         use rustix::fs::{FallocateFlags, fallocate};
         let reserved = injected_error("write", file).and_then(|()| self.handle(file)).and_then(|handle| {
             handle.needs_sync = true;
-            Ok(fallocate(&handle.file, FallocateFlags::empty(), offset, length as u64)?)
+            Ok(fallocate(&*handle.file, FallocateFlags::empty(), offset, length as u64)?)
         });
         fail_point("write", file);
         match reserved {
@@ -366,6 +387,8 @@ impl Disk for FileDisk {
         let renamed = injected_error("rename", to).and_then(|()| fs::rename(self.path(from), self.path(to)));
         renamed.map_err(|source| DiskError::new("rename", from, source))?;
         fail_point("rename", to);
+        self.close_chunk(from);
+        self.close_chunk(to);
         self.handles.remove(to);
         if let Some(handle) = self.handles.remove(from) {
             self.handles.insert(to.to_owned(), handle);
@@ -376,6 +399,7 @@ impl Disk for FileDisk {
     fn remove(&mut self, file: &str) -> Result<(), DiskError> {
         self.handles.remove(file);
         let removed = injected_error("remove", file).and_then(|()| fs::remove_file(self.path(file)));
+        self.close_chunk(file);
         removed.map_err(|source| DiskError::new("remove", file, source))?;
         fail_point("remove", file);
         Ok(())
@@ -475,6 +499,29 @@ mod tests {
         assert_eq!(disk.handles.keys().collect::<Vec<_>>(), ["b", "d"]);
         assert_eq!(names.map(|name| disk.read_at(name, 0, 9).unwrap()), names.map(|name| name.as_bytes().to_vec()));
         assert_eq!(disk.handles.keys().collect::<Vec<_>>(), ["b", "d"]);
+    }
+
+    #[test]
+    fn chunk_files_stay_open_until_any_handle_removes_or_replaces_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let disk = FileDisk::open(folder.path()).unwrap();
+        let mut reader = disk.chunk_directory().unwrap();
+        let mut writer = disk.chunk_directory().unwrap();
+        for name in ["a", "b", "c", "d"] {
+            writer.create(name).unwrap();
+            writer.write_at(name, 0, name.as_bytes()).unwrap();
+            assert_eq!(reader.read_at(name, 0, 1).unwrap(), name.as_bytes());
+        }
+        fs::remove_file(folder.path().join(CHUNK_DIRECTORY).join("a")).unwrap();
+        assert_eq!(reader.read_at("a", 0, 1).unwrap(), b"a");
+        assert_eq!(reader.size("a").unwrap_err().source.kind(), io::ErrorKind::NotFound);
+
+        writer.remove("b").unwrap();
+        writer.rename("c", "d").unwrap();
+        assert_eq!(reader.read_at("d", 0, 1).unwrap(), b"c");
+        for name in ["b", "c"] {
+            assert_eq!(reader.read_at(name, 0, 1).unwrap_err().source.kind(), io::ErrorKind::NotFound);
+        }
     }
 
     #[test]
