@@ -3,11 +3,13 @@
 mod holds;
 mod probe;
 mod proxy;
+mod request;
 mod table;
 mod way;
 
 pub(crate) use holds::Holds;
 pub use proxy::{Proxy, ProxyError};
+pub(crate) use request::ask;
 pub use table::{RouteConfig, Routes};
 pub(crate) use way::Carrier;
 pub use way::Route;

@@ -74,6 +74,10 @@ impl Proxy {
         &self.address
     }
 
+    pub(crate) const fn has_credentials(&self) -> bool {
+        self.credentials.is_some()
+    }
+
     /// Asks the proxy at the other end of `stream` to connect it to the `host:port` in `target`. Reads nothing beyond the response.
     #[doc(hidden)]
     pub async fn connect(&self, stream: &mut (impl AsyncRead + AsyncWrite + Unpin), target: &str) -> Result<(), ProxyError> {

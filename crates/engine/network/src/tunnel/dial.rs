@@ -2,7 +2,7 @@
 
 use super::endpoint::{Tunnel, tune};
 use crate::dial_problem::{DialFailure, DialProblem, Step};
-use crate::route::{Carrier, Holds, Proxy, ProxyError, Route};
+use crate::route::{Carrier, Holds, ProxyError, Route, ask};
 use rustls::CertificateError::ApplicationVerificationFailure;
 use rustls::pki_types::ServerName;
 use std::io::{self, ErrorKind};
@@ -84,17 +84,4 @@ pub(crate) async fn dial(
     let name = ServerName::try_from(route.host().to_owned()).unwrap_or_else(|_| first_hop.ip().into());
     let stream = tls.connect(name, stream).await.map_err(TunnelError::of_handshake)?;
     Tunnel::new(stream.into(), None).map_err(TunnelError::Connect)
-}
-
-/// Asks a proxy to connect to `target`, unless it has refused that recently.
-async fn ask(proxy: &Proxy, stream: &mut TcpStream, target: &str) -> Result<(), ProxyError> {
-    Holds::of_process().claim(proxy, target, Instant::now()).map_err(ProxyError::Refused)?;
-    let outcome = proxy.connect(stream, target).await;
-    let status = match &outcome {
-        Ok(()) => 200,
-        Err(ProxyError::Refused(status)) => *status,
-        Err(_) => return outcome,
-    };
-    Holds::of_process().record(proxy, target, status, Instant::now());
-    outcome
 }
