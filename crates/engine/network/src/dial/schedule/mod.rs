@@ -31,6 +31,8 @@ const MAX_DEADLINE: Duration = Duration::from_secs(240);
 /// The limit on the addresses of a name, and on the attempts in progress at each.
 const MAX_ADDRESSES: usize = 16;
 const MAX_ATTEMPTS: usize = 3;
+/// The limit on the attempts in progress at addresses that the last lookup did not return.
+const MAX_UNLISTED_ATTEMPTS: usize = 8;
 
 /// Identifies a lookup or an attempt. Later ones have higher numbers.
 pub(super) type JobId = u64;
@@ -156,7 +158,7 @@ impl Schedule {
         self.lookup_failure = None;
         self.targets.retain(|target| found.contains(&target.address));
         self.untried.retain(|address| found.contains(address));
-        self.pending.retain(|job| job.address.is_some_and(|address| found.contains(&address)));
+        self.limit_attempts_outside(&found);
         found.retain(|address| self.targets.iter().all(|target| target.address != *address));
         self.targets.extend(found.iter().copied().map(Target::new));
         for address in found.into_iter().rev() {
@@ -282,6 +284,17 @@ impl Schedule {
             && let Some(second) = attempts.get(1)
         {
             self.finish(*second);
+        }
+    }
+
+    /// Attempts at addresses that are no longer `listed` go on, because a name server may rotate its answers faster than an attempt
+    /// completes. If there are too many, those that have had an answer stay, and then the oldest.
+    fn limit_attempts_outside(&mut self, listed: &[SocketAddr]) {
+        let is_unlisted = |job: &Pending| job.address.is_some_and(|address| !listed.contains(&address));
+        let mut unlisted: Vec<Pending> = self.pending.iter().copied().filter(is_unlisted).collect();
+        unlisted.sort_by_key(|job| (matches!(job.step, Step::Contact | Step::ContactProxy), job.id));
+        for job in unlisted.iter().skip(MAX_UNLISTED_ATTEMPTS) {
+            self.finish(job.id);
         }
     }
 

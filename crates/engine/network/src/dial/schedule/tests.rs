@@ -197,7 +197,27 @@ fn known_addresses_do_not_wait_for_the_lookup_and_give_way_to_its_answer() {
     assert_eq!(places(&world.until(7000)), [(2000, A), (4000, A), (6000, A)]);
     world.resolve(world.lookups[1], &[B]);
     assert_eq!(places(&world.until(9000)), [(7000, B), (9000, B)]);
-    assert!(!world.schedule.is_pending(first.id));
+    assert!(world.schedule.is_pending(first.id));
+}
+
+#[test]
+fn a_slow_attempt_outlasts_rotating_answers_and_silent_ones_do_not_pile_up() {
+    let mut world = World { names: None, ..World::new(&[]) };
+    let mut attempts: Vec<JobId> = Vec::new();
+    for host in 0..12 {
+        // Each lookup returns another address. Only the eleventh answers, and is then slow.
+        let address = format!("10.0.1.{host}:1");
+        let lookup = world.schedule.begin(None, Step::Lookup, world.now);
+        world.resolve(lookup, &[address.as_str()]);
+        let attempt = world.next();
+        assert_eq!(attempt.address, address);
+        if host == 10 {
+            world.schedule.handle_step(attempt.id, Step::Proxy, world.now);
+        }
+        attempts.push(attempt.id);
+    }
+    let pending: Vec<usize> = (0..12).filter(|host| world.schedule.is_pending(attempts[*host])).collect();
+    assert_eq!(pending, [0, 1, 2, 3, 4, 5, 6, 10, 11]);
 }
 
 #[test]
