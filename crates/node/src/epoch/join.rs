@@ -198,11 +198,8 @@ const fn mistake(problem: DialProblem) -> Option<&'static str> {
         DialProblem::Refused => {
             "the replicas do not know its keys. Run pbft member add or replace first, or use the home that was made for it"
         }
-        DialProblem::WrongKey => {
-            "the servers at the addresses in config.toml have other keys. Check that genesis.toml is the cluster's; if its \
-             replicas have all been replaced, run pbft member export to put a hand-offs file into this home"
-        }
-        DialProblem::Version => "the replicas have no wire version in common with this program. Upgrade the older one",
+        // The server has not proven a member's key. It may only have taken over the address of a replica that is down.
+        DialProblem::WrongKey | DialProblem::Version => return None,
         DialProblem::Unresolved | DialProblem::Unreachable | DialProblem::NoRoom | DialProblem::Failed => return None,
     })
 }
@@ -218,8 +215,8 @@ fn describe_outage(chain: &Chain, endpoint: &Endpoint) -> String {
             None | Some(DialProblem::Unreachable | DialProblem::Unresolved) => "no answer",
             Some(DialProblem::Refused) => "it does not know these keys",
             Some(DialProblem::Hello) => "it belongs to another cluster",
-            Some(DialProblem::WrongKey) => "the server there has another key",
-            Some(DialProblem::Version) => "no wire version in common",
+            Some(DialProblem::WrongKey) => "the server there has another key, so the address or genesis.toml may be wrong",
+            Some(DialProblem::Version) => "no wire version in common, so the older program may need an upgrade",
             Some(DialProblem::NoRoom | DialProblem::Failed) => "the connection failed",
         };
         let cause = endpoint.dial_detail(&key).unwrap_or_else(|| cause.to_owned());
@@ -235,7 +232,7 @@ fn describe_outage(chain: &Chain, endpoint: &Endpoint) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use DialProblem::{Failed, Hello, Refused, Unreachable, Unresolved};
+    use DialProblem::{Failed, Hello, Refused, Unreachable, Unresolved, Version, WrongKey};
 
     fn wait(search: Search) -> Wait {
         Wait { search, patience: PATIENCE, quorum: 3, refused_since: None }
@@ -246,6 +243,18 @@ mod tests {
         for problems in [[Unreachable; 4], [Unresolved; 4], [Refused, Hello, Unreachable, Failed]] {
             let verdicts = [4, 5, 3600].map(|now| wait(Search::Join).judge(&problems, Duration::from_secs(now)));
             assert_eq!(verdicts, [Verdict::Continue, Verdict::Unanswered, Verdict::Unanswered]);
+        }
+    }
+
+    #[test]
+    fn a_server_without_a_members_key_never_counts_as_a_refusal() {
+        let one = [WrongKey, Unreachable, Unreachable, Unreachable];
+        for problems in [one, [WrongKey, Refused, Refused, Unreachable], [WrongKey; 4], [Version; 4]] {
+            for search in [Search::Join, Search::Probe] {
+                let mut waiting = wait(search);
+                let verdicts = [0, 5, 3600].map(|now| waiting.judge(&problems, Duration::from_secs(now)));
+                assert_eq!(verdicts, [Verdict::Continue, Verdict::Unanswered, Verdict::Unanswered]);
+            }
         }
     }
 
