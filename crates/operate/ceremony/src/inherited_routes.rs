@@ -2,6 +2,7 @@
 
 use crate::card::Role;
 use crate::document::read_config;
+use crate::keys::set_aside_paths;
 use pbft_files::parent_directory;
 use std::path::{Path, PathBuf};
 use toml::Table;
@@ -35,8 +36,7 @@ impl InheritedRoutes {
 
     /// The routes and TCP ports of the replica that was last set aside at `home`. `None` if no such home has readable settings.
     fn of_earlier_home(home: &Path) -> Option<Self> {
-        let candidates = (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}")));
-        let source = candidates.take_while(|old| old.exists()).last()?;
+        let source = set_aside_paths(home).take_while(|old| old.exists()).last()?;
         let mut settings = read_config(&source).ok()?;
         // Monitoring may have moved to make room for the TCP port.
         let has_tcp = settings.contains_key("tcp");

@@ -141,14 +141,18 @@ pub(crate) fn create_journal(home: &Path, owner: PublicKey) -> Result<(), KeyErr
     initialise_data(home, Digest::ZERO, owner).map_err(KeyError::Journal)
 }
 
+/// The paths that a home gets when it is set aside, in the order of their use.
+pub(crate) fn set_aside_paths(home: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..u32::MAX).map(move |number| home.with_extension(format!("old-{number}")))
+}
+
 /// Renames a stopped replica's home, if there is one, and returns its new path.
 pub fn set_replica_aside(home: &Path) -> Result<Option<PathBuf>, KeyError> {
     if !home.exists() {
         return Ok(None);
     }
     check_stopped(home)?;
-    let mut candidates = (1..u32::MAX).map(|number| home.with_extension(format!("old-{number}")));
-    let old = candidates.find(|old| !old.exists()).unwrap_or_default();
+    let old = set_aside_paths(home).find(|old| !old.exists()).unwrap_or_default();
     rename(home, &old)?;
     Ok(Some(old))
 }
