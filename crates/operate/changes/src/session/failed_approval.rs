@@ -20,7 +20,7 @@ impl FailedApproval {
     pub async fn unless_registered(
         self,
         is_locked_out: bool,
-        registered: impl Future<Output = Option<Outcome>>,
+        registered: impl Future<Output = Result<Option<Outcome>, ClusterError>>,
     ) -> Result<Outcome, ClusterError> {
         let Self(error) = self;
         let is_refusal = match &error {
@@ -31,7 +31,15 @@ impl FailedApproval {
             ClusterError::Store(_) => true,
             _ => false,
         };
-        if is_refusal { registered.await.ok_or(error) } else { Err(error) }
+        if !is_refusal {
+            return Err(error);
+        }
+        match registered.await {
+            Ok(outcome) => outcome.ok_or(error),
+            // The search has failed for the same reason as the approval, and repeating either would not help.
+            Err(_) if is_locked_out => Err(error),
+            Err(failed_search) => Err(failed_search),
+        }
     }
 }
 
@@ -62,11 +70,20 @@ mod tests {
         let refusals =
             [(ClientError::AlreadyInFlight(Timestamp(7)), false), (ClientError::NoTimestampLeft, false), (no_quorum(None), true)];
         for (error, is_locked_out) in refusals {
-            let outcome = failed(error).unless_registered(is_locked_out, ready(Some(done()))).await;
+            let outcome = failed(error).unless_registered(is_locked_out, ready(Ok(Some(done())))).await;
             assert_eq!(outcome.unwrap(), done());
         }
-        let unregistered = failed(ClientError::NoTimestampLeft).unless_registered(false, ready(None)).await;
+        let unregistered = failed(ClientError::NoTimestampLeft).unless_registered(false, ready(Ok(None))).await;
         assert!(matches!(unregistered, Err(ClusterError::Client(ClientError::NoTimestampLeft))));
+    }
+
+    #[tokio::test]
+    async fn r28_a_failed_search_is_reported_unless_the_client_is_locked_out() {
+        let search = || ready(Err(ClusterError::Client(ClientError::NoAgreement)));
+        let unknown = failed(ClientError::NoTimestampLeft).unless_registered(false, search()).await;
+        assert!(matches!(unknown, Err(ClusterError::Client(ClientError::NoAgreement))));
+        let locked_out = failed(no_quorum(None)).unless_registered(true, search()).await;
+        assert!(matches!(locked_out, Err(ClusterError::Client(ClientError::NoQuorum { refused: 4, .. }))));
     }
 
     #[tokio::test]
@@ -74,7 +91,7 @@ mod tests {
         let failures = [(no_quorum(None), false), (no_quorum(Some(Timestamp(7))), true), (ClientError::NoAgreement, false)];
         for (error, is_locked_out) in failures {
             let message = error.to_string();
-            let outcome = failed(error).unless_registered(is_locked_out, ready(Some(done()))).await;
+            let outcome = failed(error).unless_registered(is_locked_out, ready(Ok(Some(done())))).await;
             assert_eq!(outcome.unwrap_err().to_string(), message);
         }
     }

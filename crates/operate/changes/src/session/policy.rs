@@ -85,20 +85,21 @@ impl Session {
         Ok(current.outcome(State::Applied, description, &self.names))
     }
 
-    /// The outcome of a change that has taken effect already, according to the register.
-    pub(super) async fn registered(&self, id: Digest) -> Option<Outcome> {
+    /// The outcome of a change that has taken effect already, according to the register. `None` if it has no such entry.
+    pub(super) async fn registered(&self, id: Digest) -> Result<Option<Outcome>, ClusterError> {
         let chain = self.client.chain();
         if !CurrentPolicy::exists(chain.head()) || chain.head().service_version() < REGISTER_STORE_VERSION {
-            return None;
+            return Ok(None);
         }
-        let entries = self.store().register(RegisterQuery::new(RegisterScope::Cluster)).await.ok()?;
-        let record = entries.into_iter().find_map(|entry| match entry.action {
+        let entries = self.store().register(RegisterQuery::new(RegisterScope::Cluster)).await?;
+        let found = entries.into_iter().find_map(|entry| match entry.action {
             ApprovedAction::Policy(record) if record.digest == id => Some(record),
             _ => None,
-        })?;
+        });
+        let Some(record) = found else { return Ok(None) };
         wait_for_seals(&record.edits).await;
         let description = Description { effects: record.edits.iter().map(edit_text).collect(), warnings: Vec::new() };
-        Some(Outcome::of_policy(State::AlreadyDone, description, record.revision, &chain, &self.names))
+        Ok(Some(Outcome::of_policy(State::AlreadyDone, description, record.revision, &chain, &self.names)))
     }
 
     /// Approves the change, and submits it if it then has enough signatures.
@@ -144,5 +145,44 @@ impl Session {
 async fn wait_for_seals(edits: &[PolicyEdit]) {
     if edits.iter().any(|edit| matches!(edit, PolicyEdit::Seal(_))) {
         sleep(SEALING_DELAY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::amend::repeat::Removals;
+    use pbft_ceremony::Names;
+    use pbft_ceremony::keyring::KeyFiles;
+    use pbft_client::{Client, ClientConfig, ClientError};
+    use pbft_crypto::SecretKey;
+    use pbft_diagnosis::doctor::fixture::healthy;
+    use pbft_message::ServiceSettings;
+    use std::net::UdpSocket;
+    use std::sync::Arc;
+
+    #[tokio::test]
+    async fn r28_a_register_that_cannot_be_read_is_not_taken_to_lack_the_entry() {
+        let mut genesis = Arc::unwrap_or_clone(healthy().genesis);
+        genesis.set_service_settings(ServiceSettings { version: REGISTER_STORE_VERSION, ..ServiceSettings::default() });
+        let silent_replicas = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+        let addresses = silent_replicas.iter().map(|socket| socket.local_addr().unwrap());
+        let [signing_key, transport_key] = [20, 21].map(|seed| SecretKey::from_seed(&[seed; 32]));
+        let timeout = Duration::from_millis(10);
+        let config = ClientConfig { timeout, ..ClientConfig::new(Arc::new(genesis), signing_key, transport_key, addresses) };
+        let home = tempfile::tempdir().unwrap();
+        let session = Session {
+            client: Client::connect(config).unwrap(),
+            timeout,
+            home: home.path().to_owned(),
+            keyring: &KeyFiles,
+            names: Names::default(),
+            removals: Removals::in_home(home.path()),
+            progress: Box::new(|_| {}),
+            warn: Box::new(|_| {}),
+            warns_early: false,
+        };
+        let found = session.registered(Digest::ZERO).await;
+        assert!(matches!(found, Err(ClusterError::Client(ClientError::NoQuorum { connected: 0, .. }))), "{found:?}");
     }
 }

@@ -23,7 +23,7 @@ impl Session {
         let all = Pending::fetch(self).await?;
         match all.unsigned_proposal(id) {
             Ok(proposal) => self.approve_among(all, &proposal, force, signed_by).await,
-            Err(error) => Ok(self.registered(id).await.ok_or(error)?),
+            Err(error) => Ok(self.registered(id).await?.ok_or(error)?),
         }
     }
 
@@ -84,7 +84,7 @@ impl Session {
         all.policy = CurrentPolicy::fetch_for(&change, self).await?;
         if let Some(Err(error)) = all.policy.as_ref().map(|policy| policy.describe_change(&change, &signers)) {
             // Another operator may just have given the last approval.
-            return Ok(self.registered(change.digest()).await.ok_or(error)?);
+            return Ok(self.registered(change.digest()).await?.ok_or(error)?);
         }
         if !all.changes.contains_key(&change.digest()) && Liars::matter_to(&change.amendment) {
             all.liars = Liars::fetch(&self.client, self.timeout).await;
