@@ -84,11 +84,27 @@ fn outlier(observed: &Observation, sequence: SequenceNumber, claims: &Claims, id
         name_replicas(majority.iter().copied())
     );
     let action = format!(
-        "{}, and check that replica {id} runs the same version. Correct the cause. Then stop that replica, run pbftd repair --replay, \
-         and start it again. See docs/operate/divergence.md",
+        "{}{}, and check that replica {id} runs the same version. Correct the cause. Then stop that replica, run pbftd repair \
+         --replay, and start it again. See docs/operate/divergence.md",
+        possible_split(observed, claims, majority).unwrap_or_default(),
         search_advice(observed, sequence)
     );
     Finding::warning("BatchesDiffer", Some(id.0), message, action)
+}
+
+/// No relay carries the digests. If the relayed replicas differ from the majority too, repairing only the outlier may not suffice.
+fn possible_split(observed: &Observation, claims: &Claims, majority: &[ReplicaId]) -> Option<String> {
+    let mut uncompared = observed.relayed();
+    uncompared.retain(|replica| !claims.contains_key(replica));
+    let may_differ = claims.len().saturating_sub(majority.len()).saturating_add(uncompared.len());
+    if may_differ <= observed.genesis.max_faulty() {
+        return None;
+    }
+    Some(format!(
+        "First run pbft doctor at a site that connects to {}, whose batches this client cannot compare: if more replicas differ, \
+         all may need the repair. ",
+        name_replicas(uncompared)
+    ))
 }
 
 fn differing_parts(claims: &Claims) -> &'static str {
@@ -113,7 +129,7 @@ fn search_advice(observed: &Observation, sequence: SequenceNumber) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::fixture::healthy;
+    use super::super::fixture::{healthy, relaying};
     use super::*;
 
     /// The messages if each replica claims these writes for the batches 1, 2 and so on.
@@ -137,6 +153,21 @@ mod tests {
         let expected = "replica 0 reports other writes than replicas 1, 2 and 3, first for batch 2";
         assert_eq!(messages(&[&[1, 8, 9], &[1, 2, 3], &[1, 2, 3], &[1, 2, 3]]), [expected]);
         assert_eq!(messages(&[&[1, 9], &[1, 2], &[1], &[1]]), [""; 0]);
+    }
+
+    #[test]
+    fn an_outlier_is_not_blamed_alone_while_a_relayed_replica_may_differ_too() {
+        let action = |mut observed: Observation| {
+            for (id, writes) in [(0, 1), (1, 1), (2, 9)] {
+                observed.batches.insert(ReplicaId(id), vec![BatchDigests { sequence: SequenceNumber(1), results: 0, writes }]);
+            }
+            find(&observed).remove(0).action
+        };
+        let usual = action(healthy());
+        assert!(usual.starts_with("Look in the service"), "{usual}");
+        let caution = "First run pbft doctor at a site that connects to replica 3, whose batches this client cannot compare: if \
+                       more replicas differ, all may need the repair.";
+        assert_eq!(action(relaying(&[3])), format!("{caution} {usual}"));
     }
 
     #[test]
