@@ -182,6 +182,9 @@ fn prefix(bytes: &[u8], length: usize) -> &[u8] {
 }
 
 #[cfg(test)]
+mod property_tests;
+
+#[cfg(test)]
 pub mod tests {
     use super::*;
 
@@ -190,7 +193,7 @@ pub mod tests {
     const INVALID: &[u8] = b"\x83\x41\x04/run\x84";
     const REPAIRED: &[u8] = b"\x83\x41\x01-\x84";
 
-    fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
+    pub fn frame(kind: u8, flags: u8, stream: u8, payload: &[u8]) -> Vec<u8> {
         [&(payload.len() as u32).to_be_bytes()[1..], &[kind, flags, 0, 0, 0, stream], payload].concat()
     }
 
