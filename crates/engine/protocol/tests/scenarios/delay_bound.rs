@@ -187,6 +187,30 @@ fn r18_a_slow_executor_excuses_no_wait() {
 }
 
 #[test]
+fn r19_a_request_behind_costly_batches_waits_for_the_patience_and_one_window() {
+    let mut liar = Liar::new();
+    for node in &mut liar.cluster.nodes {
+        node.executor.stalled = true;
+    }
+    for _ in 0..100 {
+        let costly = liar.cluster.request(1, "costly");
+        liar.propose(vec![costly]);
+    }
+    let waiting = liar.queue(1, 1);
+    liar.propose(waiting);
+    assert_eq!(liar.tenths_in_office(1_000, |_, _| {}), 10);
+
+    let mut cluster = liar.cluster;
+    cluster.run_until(100, |cluster| cluster.entered(1..4, 1));
+    for id in 1..4 {
+        cluster.nodes[id as usize].executor.stalled = false;
+        cluster.execute_waiting(id);
+    }
+    cluster.run(500);
+    assert_eq!([1, 2, 3].map(|id| cluster.requests_executed(id)), [8 + 1; 3]);
+}
+
+#[test]
 fn r18_a_primary_that_pads_its_batches_loses_office_when_its_term_ends() {
     let seconds = [2, 3].map(|version| {
         let mut liar = Liar::on_slow_links(version);

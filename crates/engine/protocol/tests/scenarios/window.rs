@@ -133,3 +133,19 @@ fn r24_missing_bodies_are_requested_in_the_order_of_execution() {
     cluster.run_until(200, |cluster| cluster.all_executed(8));
     assert_eq!(requested, cluster.nodes[3].executor.executed.repeat(2));
 }
+
+#[test]
+fn r19_a_backup_that_a_primary_has_left_out_fetches_only_one_window_before_the_next_request() {
+    let mut cluster = cluster_with_stalled(4, []);
+    cluster.crash(3);
+    propose(&mut cluster, 1..=16, 3_900, &[]);
+    // As on a slow link, no body arrives before the view ends.
+    cluster.drop_messages(|_, _, message| matches!(message, Message::Body(_)));
+    cluster.restart(3);
+    cluster.run_until(1_000, |cluster| cluster.entered(1..4, 1));
+
+    cluster.clear_filter();
+    cluster.submit_to_all("next");
+    cluster.run(1_000);
+    assert_eq!([1, 2, 3].map(|id| cluster.requests_executed(id)), [4 * 2 + 1; 3]);
+}
