@@ -56,57 +56,59 @@ type request struct {
 }
 
 type result struct {
-	Ok      *string `json:"ok,omitempty"`
-	Refused *string `json:"refused,omitempty"`
+	// The result if ok is set, and otherwise the refusal.
+	text string
+	ok   bool
+	// The call came in a read, but wrote or used the time.
+	notRead bool
 }
 
+// done is valid until the next message, which reuses the memory of writes.
 type done struct {
-	Results  []*result `json:"results,omitempty"`
-	Writes   entries   `json:"writes,omitempty"`
-	TooLarge bool      `json:"too_large,omitempty"`
+	results  []result
+	writes   []write
+	tooLarge bool
 }
 
-func runCalls(stored *stored, service Service, request *request, read bool) done {
+func runCalls(state *State, service Service, request *request, read bool) done {
+	stored, writes := state.stored, &state.writes
+	writes.reset()
 	if request.Forget {
-		stored.forget()
+		stored.cache.forget()
 	}
 	for i := range request.Calls {
 		request.Calls[i].Version = request.Version
 		request.Calls[i].time = request.Time
 	}
 	if service.Prefetch != nil {
-		var keys []string
-		for _, call := range request.Calls {
-			keys = append(keys, hintedKeys(service.Prefetch, call)...)
+		// The hint gets a copy of each call, so that it cannot change a result.
+		var copied Call
+		for _, copied = range request.Calls {
+			stored.want(hintedKeys(service.Prefetch, &copied))
 		}
-		stored.prefetch(keys)
+		stored.fetchWanted()
 	}
 
-	state := &State{stored: stored, earlier: entries{}}
-	results := make([]*result, len(request.Calls))
-	size := 0
+	results := make([]result, len(request.Calls))
+	resultBytes := 0
 	for i := range request.Calls {
 		call := &request.Calls[i]
 		text, ok := runCall(service.Execute, state, call)
-		switch {
-		case read && (len(state.own) > 0 || call.askedTime):
-			// The result stays null.
-		case ok:
-			results[i] = &result{Ok: &text}
-			size += len(text) + state.keepWrites()
-		default:
-			results[i] = &result{Refused: &text}
-			size += len(text)
+		if read && (writes.callHasWritten() || call.askedTime) {
+			results[i] = result{notRead: true}
+		} else {
+			results[i] = result{text: text, ok: ok}
 		}
-		state.dropWrites()
-		if size > maxDoneBytes || len(state.earlier) > maxWrites {
-			return done{TooLarge: true}
+		writes.endCall(results[i].ok)
+		resultBytes += len(results[i].text)
+		if resultBytes+writes.bytes > maxDoneBytes || len(writes.list) > maxWrites {
+			return done{tooLarge: true}
 		}
 	}
-	for key, value := range state.earlier {
-		stored.remember(key, value)
+	for _, write := range writes.list {
+		stored.cache.put(write.key, write.value)
 	}
-	return done{Results: results, Writes: state.earlier}
+	return done{results: results, writes: writes.list}
 }
 
 // runCall returns the call's result and true, or its refusal and false.
@@ -142,8 +144,8 @@ func refusalOf(err error) Refused {
 	return failed
 }
 
-// hintedKeys ignores a panic, because the keys are only a hint. It copies the call, so that the hint cannot change a result.
-func hintedKeys(prefetch func(*Call) []string, call Call) []string {
+// hintedKeys ignores a panic, because the keys are only a hint.
+func hintedKeys(prefetch func(*Call) []string, call *Call) []string {
 	defer func() { _ = recover() }()
-	return prefetch(&call)
+	return prefetch(call)
 }

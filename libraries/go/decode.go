@@ -49,3 +49,45 @@ func plainCalls(list string) ([]Call, bool) {
 	}
 	return nil, false
 }
+
+// decodeValues avoids encoding/json where it can, because that would allocate for each value.
+func decodeValues(line string) []optional {
+	if values, plain := plainValues(line); plain {
+		return values
+	}
+	var answer struct{ Values []*string }
+	decode(line, &answer)
+	values := make([]optional, len(answer.Values))
+	for i, text := range answer.Values {
+		if text != nil {
+			values[i] = optional{text: *text, exists: true}
+		}
+	}
+	return values
+}
+
+// plainValues returns false unless the line has only the values, and no spaces between tokens or escapes.
+func plainValues(line string) ([]optional, bool) {
+	const head = `{"values":[`
+	if !strings.HasPrefix(line, head) || strings.Contains(line, `\`) {
+		return nil, false
+	}
+	list := line[len(head):]
+	var values []optional
+	for {
+		var value optional
+		switch {
+		case strings.HasPrefix(list, `"`):
+			value.text, list, value.exists = strings.Cut(list[1:], `"`)
+		case strings.HasPrefix(list, "null"):
+			list = list[len("null"):]
+		default:
+			return nil, false
+		}
+		values = append(values, value)
+		if !strings.HasPrefix(list, ",") {
+			return values, list == "]}\n"
+		}
+		list = list[1:]
+	}
+}

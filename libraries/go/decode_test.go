@@ -2,6 +2,7 @@ package pbft
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 )
 
@@ -21,6 +22,23 @@ func TestTheShortcutDecodesAsEncodingJSONDoes(t *testing.T) {
 		decode(line, &expected)
 		if found := decodeWork(line + "\n"); !reflect.DeepEqual(found, expected) {
 			t.Errorf("%s gave %+v and %+v", line, found.Execute, found.Read)
+		}
+	}
+}
+
+func TestTheShortcutDecodesValuesAsEncodingJSONDoes(t *testing.T) {
+	for _, line := range []string{
+		`{"values":["7",null,"","null","é,]}"]}`,
+		`{"values":[null]}`,
+		`{"values":["a\"b","\\"]}`,
+		`{"values":["a", null]}`,
+		`{"values":["a"],"new":["b"]}`,
+		`{"new":1,"values":["a"]}`,
+		`{"values":[]}`,
+	} {
+		expected := decodeValues(strings.Replace(line, "{", "{ ", 1))
+		if found := decodeValues(line + "\n"); !reflect.DeepEqual(found, expected) {
+			t.Errorf("%s gave %+v", line, found)
 		}
 	}
 }

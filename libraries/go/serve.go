@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime"
+	"syscall"
 )
 
 const protocol = 1
@@ -28,7 +30,9 @@ type Service struct {
 // Serve answers the replica that started this process, and exits when the replica does.
 // From now on, os.Stdout is standard error, and os.Stdin is empty.
 func Serve(service Service) {
-	replica := newPipes(os.Stdin, os.Stdout)
+	// Collecting the original file would close the descriptor.
+	defer runtime.KeepAlive(os.Stdin)
+	replica := newPipes(polledInput(), os.Stdout)
 	os.Stdout = os.Stderr
 	// If the open fails, the nil file fails every read, which protects the dialogue just as well.
 	os.Stdin, _ = os.Open(os.DevNull)
@@ -37,35 +41,58 @@ func Serve(service Service) {
 		service.Version = 1
 	}
 	replica.send(map[string]any{"hello": map[string]any{"protocol": protocol, "service": service.Name, "version": service.Version}})
-	stored := newStored(replica)
+	state := newState(replica)
 	for {
 		message := decodeWork(replica.receive())
 		switch {
 		case message.Execute != nil:
-			replica.send(map[string]done{"done": runCalls(stored, service, message.Execute, false)})
+			replica.sendDone(runCalls(state, service, message.Execute, false))
 		case message.Read != nil:
-			replica.send(map[string]done{"done": runCalls(stored, service, message.Read, true)})
+			replica.sendDone(runCalls(state, service, message.Read, true))
 		default:
 			leave(errors.New("expected execute or read"))
 		}
 	}
 }
 
+// polledInput returns standard input, and makes a pipe wait in Go's poller.
+// During a blocking read, the runtime's monitor thread would wake about 50 times whenever the input pauses.
+func polledInput() *os.File {
+	info, err := os.Stdin.Stat()
+	if err != nil || info.Mode()&os.ModeNamedPipe == 0 {
+		return os.Stdin
+	}
+	if os.Stdin.Fd() != uintptr(syscall.Stdin) || syscall.SetNonblock(syscall.Stdin, true) != nil {
+		return os.Stdin
+	}
+	return os.NewFile(uintptr(syscall.Stdin), os.Stdin.Name())
+}
+
 // pipes is the replica at the other end of standard input and output.
 type pipes struct {
 	// Unlike a bufio.Scanner, a Reader does not limit the length of a line.
-	input  *bufio.Reader
-	output *json.Encoder
+	input   *bufio.Reader
+	output  io.Writer
+	encoder *json.Encoder
+	// The buffer of sendDone.
+	line []byte
 }
 
 func newPipes(input io.Reader, output io.Writer) *pipes {
 	encoder := json.NewEncoder(output)
 	encoder.SetEscapeHTML(false)
-	return &pipes{input: bufio.NewReaderSize(input, 1<<16), output: encoder}
+	return &pipes{input: bufio.NewReaderSize(input, 1<<16), output: output, encoder: encoder}
 }
 
 func (p *pipes) send(message any) {
-	if err := p.output.Encode(message); err != nil {
+	if err := p.encoder.Encode(message); err != nil {
+		leave(err)
+	}
+}
+
+func (p *pipes) sendDone(outcome done) {
+	p.line = append(appendDone(p.line[:0], outcome), '\n')
+	if _, err := p.output.Write(p.line); err != nil {
 		leave(err)
 	}
 }
@@ -84,11 +111,9 @@ func decode(line string, message any) {
 	}
 }
 
-func (p *pipes) values(keys []string) []*string {
-	var answer struct{ Values []*string }
+func (p *pipes) values(keys []string) []optional {
 	p.send(map[string][]string{"get": keys})
-	decode(p.receive(), &answer)
-	return answer.Values
+	return decodeValues(p.receive())
 }
 
 func (p *pipes) entries(query rangeQuery) page {

@@ -1,20 +1,15 @@
 package pbft
 
-import (
-	"strings"
-	"unicode/utf8"
-)
+import "unicode/utf8"
 
 const (
 	// No cluster allows a longer key.
 	maxKeyBytes   = 1 << 20
 	maxKeysPerGet = 1024
 	// Keeps a full get within the limit of a line.
-	maxPrefetchedKey   = 4096
-	firstPage          = 16
-	largestPage        = 1024
-	cacheBytes         = 64 << 20
-	cacheEntryOverhead = 96
+	maxPrefetchedKey = 4096
+	firstPage        = 16
+	largestPage      = 1024
 )
 
 type rangeQuery struct {
@@ -30,77 +25,63 @@ type page struct {
 
 // replica answers the protocol's get and range.
 type replica interface {
-	values(keys []string) []*string
+	values(keys []string) []optional
 	entries(query rangeQuery) page
 }
 
-// stored holds the replica's entries, behind a cache that is emptied when it is full.
+// stored holds the replica's entries, behind a cache.
 type stored struct {
-	replica     replica
-	cache       entries
-	cachedBytes int
+	replica replica
+	cache   *cache
+	// The hinted keys that are yet to be fetched, as a list and as a set.
+	wanted   []string
+	isWanted map[string]bool
 }
 
 func newStored(replica replica) *stored {
-	return &stored{replica: replica, cache: entries{}}
+	return &stored{replica: replica, cache: newCache(), isWanted: map[string]bool{}}
 }
 
-func (s *stored) forget() {
-	s.cache = entries{}
-	s.cachedBytes = 0
-}
-
-// remember copies its strings, because a short substring would keep a client's whole operation in memory.
-func (s *stored) remember(key string, value *string) {
-	if old, present := s.cache[key]; present {
-		s.cachedBytes -= length(old)
-	} else {
-		s.cachedBytes += len(key) + cacheEntryOverhead
-	}
-	if value != nil {
-		copied := strings.Clone(*value)
-		value = &copied
-	}
-	s.cachedBytes += length(value)
-	s.cache[strings.Clone(key)] = value
-	if s.cachedBytes > cacheBytes {
-		s.forget()
-	}
-}
-
-func (s *stored) get(key string) *string {
-	if value, cached := s.cache[key]; cached {
+func (s *stored) get(key string) optional {
+	if value, cached := s.cache.get(key); cached {
 		return value
 	}
 	checkText(key)
 	if key == "" || len(key) > maxKeyBytes {
-		return nil
+		return optional{}
 	}
 	value := s.replica.values([]string{key})[0]
-	s.remember(key, value)
+	s.cache.put(key, value)
 	return value
 }
 
-func (s *stored) prefetch(keys []string) {
-	var missing []string
-	named := map[string]bool{}
+// want adds the keys that are not cached to the next get, and sends it when it is full.
+func (s *stored) want(keys []string) {
 	for _, key := range keys {
-		_, cached := s.cache[key]
-		if !cached && !named[key] && key != "" && len(key) <= maxPrefetchedKey && utf8.ValidString(key) {
-			named[key] = true
-			missing = append(missing, key)
+		if key == "" || len(key) > maxPrefetchedKey || s.cache.find(key) != nil || s.isWanted[key] || !utf8.ValidString(key) {
+			continue
+		}
+		s.isWanted[key] = true
+		s.wanted = append(s.wanted, key)
+		if len(s.wanted) == maxKeysPerGet {
+			s.fetchWanted()
 		}
 	}
-	for start := 0; start < len(missing); start += maxKeysPerGet {
-		group := missing[start:]
-		if len(group) > maxKeysPerGet {
-			group = group[:maxKeysPerGet]
-		}
-		// Keys that a short answer leaves out are fetched when they are used.
-		for i, value := range s.replica.values(group) {
-			s.remember(group[i], value)
-		}
+}
+
+func (s *stored) fetchWanted() {
+	if len(s.wanted) == 0 {
+		return
 	}
+	// Keys that a short answer leaves out are fetched when they are used.
+	for i, value := range s.replica.values(s.wanted) {
+		s.cache.put(s.wanted[i], value)
+	}
+	for i, key := range s.wanted {
+		delete(s.isWanted, key)
+		s.wanted[i] = ""
+	}
+	s.wanted = s.wanted[:0]
 }
 
 // scan returns false if visit has stopped it.

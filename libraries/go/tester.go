@@ -32,34 +32,32 @@ func (t *Tester) Read(client, operation string) (string, error) {
 
 func (t *Tester) run(request request, read bool) (string, error) {
 	request.Version = t.Version
-	done := runCalls(newStored(memory(t.State)), Service{Execute: t.execute}, &request, read)
+	done := runCalls(newState(memory(t.State)), Service{Execute: t.execute}, &request, read)
 	switch {
-	case done.TooLarge:
+	case done.tooLarge:
 		return "", Refused("the result and the writes are too large")
-	case done.Results[0] == nil:
+	case done.results[0].notRead:
 		return "", Refused("the operation is not a read")
-	case done.Results[0].Refused != nil:
-		return "", Refused(*done.Results[0].Refused)
+	case !done.results[0].ok:
+		return "", Refused(done.results[0].text)
 	}
-	for key, value := range done.Writes {
-		if value == nil {
-			delete(t.State, key)
+	for _, write := range done.writes {
+		if write.value.exists {
+			t.State[write.key] = write.value.text
 		} else {
-			t.State[key] = *value
+			delete(t.State, write.key)
 		}
 	}
-	return *done.Results[0].Ok, nil
+	return done.results[0].text, nil
 }
 
 // memory stands in for the replica.
 type memory map[string]string
 
-func (m memory) values(keys []string) []*string {
-	values := make([]*string, len(keys))
+func (m memory) values(keys []string) []optional {
+	values := make([]optional, len(keys))
 	for i, key := range keys {
-		if value, present := m[key]; present {
-			values[i] = &value
-		}
+		values[i].text, values[i].exists = m[key]
 	}
 	return values
 }

@@ -1,10 +1,13 @@
 """The same tests for both libraries and all ledgers, as processes beside a mock of the replica."""
 
 import json
+import os
 import random
 import re
+import sys
 import tempfile
 import unittest
+from pathlib import Path
 
 from mock_replica import CHECKOUT, TIME, Replica, go_program, python_program
 
@@ -46,6 +49,17 @@ class Library(WithReplica):
         results = [*ok(""), {"refused": "no"}, FAILED, FAILED, FAILED, *ok("1,absent")]
         self.assertEqual(done, {"results": results, "writes": {"a": "1"}})
         self.assertIn("local detail", self.replica.logged())
+
+    def test_repeated_writes_of_a_refused_call_are_undone(self) -> None:
+        refused = "set a 22;set b 3;delete a;set b 4;set a 5;refuse"
+        done = self.replica.execute("set a 0", "set a 1", refused, refused, "get a;get b", "set b 6")
+        self.assertEqual((done["results"][4:], done["writes"]), (ok("1,absent", ""), {"a": "1", "b": "6"}))
+
+    def test_any_character_survives_the_dialogue(self) -> None:
+        text = "".join(chr(code) for code in [*range(256), 0x2028, 0x10000] if chr(code) not in " ;")
+        done = self.replica.execute(f"set {text} {text};get {text}")
+        self.assertEqual(done, {"results": ok(f",{text}"), "writes": {text: text}})
+        self.assertEqual(self.replica.read(f"get {text}", forget=True), {"results": ok(text)})
 
     def test_invalid_text_is_refused(self):
         operations = [f"set a 1;invalid {place}" for place in ("key", "value", "bound", "reason")]
@@ -173,6 +187,11 @@ class PythonLibrary(Library, unittest.TestCase):
 
 class GoLibrary(Library, unittest.TestCase):
     path = "libraries/tests/go"
+
+    @unittest.skipUnless(sys.platform == "linux", "needs /proc")
+    def test_it_waits_for_input_without_blocking_a_thread(self) -> None:
+        fields = Path(f"/proc/{self.replica.process.pid}/fdinfo/0").read_text().split()
+        self.assertTrue(int(fields[fields.index("flags:") + 1], 8) & os.O_NONBLOCK)
 
     def test_hinted_keys_are_fetched_together(self):
         self.replica.state = {"a": "1", "c": "3"}
