@@ -5,12 +5,12 @@
 
 use pbft_crypto::Digest;
 use pbft_fuzz_targets::cluster::cluster;
-use pbft_fuzz_targets::epochs::chain;
+use pbft_fuzz_targets::epochs::{chain, change_of_organisation};
 use pbft_fuzz_targets::{hand_offs, program_lines, proposals, receipts};
 use pbft_message::{
     Blob, Blobs, ChunkPiece, ClientMessage, ClusterAction, ClusterOperation, Epoch, Evidence, FetchState, Hello, Message,
-    NULL_DIGEST, Outcome, Pace, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, StatePart,
-    StateReply, Status, TimeoutCause, TimeoutReport, View, ViewChange, batch_digest, codec,
+    NULL_DIGEST, Outcome, Pace, ReplicaId, ReplicaMessage, Reply, RequestRefusal, Role, SequenceNumber, Signed, SignedChange,
+    StatePart, StateReply, Status, TimeoutCause, TimeoutReport, View, ViewChange, batch_digest, codec,
 };
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_services::kv::{Command, Compare, Expected, KeyRange, KvResult, Operation, Put, Range, RangeEnd, Relation, Step, Target};
@@ -170,6 +170,7 @@ fn others() -> Vec<Vec<u8>> {
     let hand_off = chain().hand_offs().first().unwrap();
     let causes = vec![TimeoutCause::SlowDisk(700), TimeoutCause::ViewChanges(1)];
     let report = TimeoutReport { timeout: 5_600, base_timeout: 500, max_timeout: 4_000, sync_time: 0, causes };
+    let unsigned = SignedChange { change: change_of_organisation(), approvals: vec![] };
     let encoded: Vec<Vec<u8>> = vec![
         bytes(&ClientMessage::Request(request)),
         bytes(&ClientMessage::RequestStatus { query: 1, client, timestamp }),
@@ -190,6 +191,7 @@ fn others() -> Vec<Vec<u8>> {
         ClusterOperation::Apply { action: ClusterAction::Change(Box::new(hand_off.change.clone())), ready: vec![] }.encode(),
         bytes(&receipts::genuine(Epoch(0))),
         bytes(&ReplicaMessage::Timeout { query: 1, report }),
+        ClusterOperation::Apply { action: ClusterAction::Change(Box::new(unsigned)), ready: vec![] }.encode(),
     ];
     encoded
 }

@@ -4,8 +4,8 @@ use crate::cluster::{CHECKPOINT_INTERVAL, cluster, key};
 use crate::input::Input;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Amendment, Chain, Checkpoint, CheckpointState, ClientEntry, ClientId, Domain, Epoch, HandOff, ReplicaEntry, ReplicaId,
-    SequenceNumber, SignedChange, Signer, StableCertificate, View,
+    Address, Amendment, Chain, Change, Checkpoint, CheckpointState, ClientEntry, ClientId, Domain, Epoch, HandOff, JoiningReplica,
+    OrganisationChange, ReplicaEntry, ReplicaId, SequenceNumber, SignedChange, Signer, StableCertificate, View,
 };
 use std::sync::LazyLock;
 
@@ -30,6 +30,23 @@ static CHAIN: LazyLock<Chain> = LazyLock::new(|| {
 /// The chain, built on first use. It adds an operator, replaces replica 3, and sets the quota.
 pub fn chain() -> &'static Chain {
     &CHAIN
+}
+
+/// A valid change of epoch 0 that replaces an organisation. Nobody has signed it.
+pub fn change_of_organisation() -> Change {
+    let entry = |number| ClientEntry { signing_key: ClientId(key(number).public()), transport_key: key(number + 1).public() };
+    let keys = ReplicaEntry { signing_key: key(4).public(), transport_key: key(104).public() };
+    let change = OrganisationChange {
+        leaving_replica: Some(ReplicaId(3)),
+        joining_replica: Some(JoiningReplica { keys, address: Address::Configured(ReplicaId(3)) }),
+        add_operators: vec![entry(402)],
+        remove_operators: vec![entry(400).signing_key],
+        threshold: 1,
+        add_clients: vec![entry(410)],
+        revoke_clients: vec![entry(200).signing_key],
+        ..OrganisationChange::default()
+    };
+    Chain::new(cluster().genesis.clone()).head().propose(Amendment::Organisation(Box::new(change)))
 }
 
 /// The numbers of the operators' keys. All of them must sign a change.

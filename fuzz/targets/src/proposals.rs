@@ -1,7 +1,7 @@
 //! Fuzzes proposal files (R22): no text causes a panic, accepted files survive a round trip, and an edit voids the signatures.
 
 use crate::cluster::{cluster, key};
-use crate::epochs::{assert_genuine, chain, operators};
+use crate::epochs::{assert_genuine, chain, change_of_organisation, operators};
 use pbft_changes::{Proposal, Subject};
 use pbft_message::{Approval, Chain, Epoch, Genesis, SequenceNumber, Succession};
 use std::sync::LazyLock;
@@ -36,7 +36,7 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// A file with all signatures for each signed subject.
+/// A file with all signatures for each signed subject, and an unsigned change of an organisation.
 pub fn seeds() -> Vec<Vec<u8>> {
     let file = |subject: &Subject| {
         let (_, epoch, _) = subject.target();
@@ -44,5 +44,6 @@ pub fn seeds() -> Vec<Vec<u8>> {
         proposal.approvals = operators(epoch).iter().map(|number| Approval::sign(&subject.digest(), &key(*number))).collect();
         proposal.text().expect("a proposal serialises").into_bytes()
     };
-    SIGNED.iter().map(file).collect()
+    let unsigned = Proposal::new(Subject::Change(change_of_organisation()), &Chain::new(cluster().genesis.clone()));
+    SIGNED.iter().map(file).chain([unsigned.text().expect("a proposal serialises").into_bytes()]).collect()
 }

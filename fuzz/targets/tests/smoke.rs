@@ -3,7 +3,9 @@
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
+use pbft_changes::{Proposal, Subject};
 use pbft_fuzz_targets as targets;
+use pbft_message::{ClusterAction, ClusterOperation, SignedChange};
 use pbft_random::Rng;
 use std::fs;
 use std::path::Path;
@@ -125,6 +127,17 @@ fn an_edited_proposal_is_never_approved() {
 #[test]
 fn a_forged_receipt_never_verifies() {
     smoke("receipts", 700);
+}
+
+#[test]
+fn the_corpus_has_a_change_of_an_organisation_as_an_operation_and_as_a_proposal() {
+    let _one = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let change = targets::epochs::change_of_organisation();
+    let action = ClusterAction::Change(Box::new(SignedChange { change: change.clone(), approvals: Vec::new() }));
+    assert!(corpus("decode").contains(&ClusterOperation::Apply { action, ready: Vec::new() }.encode()));
+    let subject = Subject::Change(change);
+    let has_subject = |file: &Vec<u8>| Proposal::parse(&String::from_utf8_lossy(file)).is_ok_and(|found| found.subject == subject);
+    assert!(corpus("proposals").iter().any(has_subject));
 }
 
 #[test]

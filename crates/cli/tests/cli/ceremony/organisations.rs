@@ -129,3 +129,25 @@ fn r22_doctor_reports_an_evicted_liar_until_its_organisation_is_expelled() {
     assert_shut_out(&shell, "delta");
     shell.succeed("put shared/price 1 --home epsilon/client");
 }
+
+#[test]
+#[ignore = "a long scenario"]
+fn r22_the_approvers_of_an_expulsion_see_the_clients_that_are_on_no_card() {
+    let (mut network, shell) = start_with(" --open");
+    let add_client = |name: &str| {
+        shell.write("keys.toml", shell.line(&format!("keygen --output {name} --join delta/client")).text());
+        shell.succeed("client add keys.toml --home delta/operator");
+        signing_key(&shell, name)
+    };
+    let [known, unknown] = ["known", "unknown"].map(add_client);
+    network.kill(3);
+    let id = post(&shell, &format!("organisation expel delta --keep-replica --key {known} --post"));
+    let warnings = shell.succeed(&format!("proposal show {id} --home beta/operator"))["warnings"].to_string();
+    assert_eq!([&known, &unknown].map(|key| warnings.contains(key.as_str())), [false, true], "{warnings}");
+
+    assert!(!approve(&shell, &id, "beta"));
+    let late = add_client("late");
+    let last = shell.succeed(&format!("proposal approve {id} --home gamma/operator"));
+    assert_eq!(last["applied"], true);
+    assert_contains(last["warnings"].to_string(), &late);
+}

@@ -90,6 +90,15 @@ impl Amendment {
         }
     }
 
+    /// The new keys, followed by those of the clients that a change of an organisation adds without a policy.
+    pub fn claimed_keys(&self) -> Vec<PublicKey> {
+        let mut keys = self.new_keys();
+        for client in self.organisation().into_iter().flat_map(|change| &change.add_clients) {
+            keys.extend([client.signing_key.0, client.transport_key]);
+        }
+        keys
+    }
+
     /// The replica whose keys leave the cluster.
     pub fn leaver(&self) -> Option<ReplicaId> {
         match self {

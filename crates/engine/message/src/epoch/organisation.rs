@@ -44,6 +44,11 @@ pub struct JoiningReplica {
 }
 
 impl OrganisationChange {
+    /// Whether an operator leaves that can add, revoke and re-key clients alone until then, because there is no policy.
+    pub fn expels_without_policy(&self) -> bool {
+        self.policy_revision == 0 && self.policy_edits.is_empty() && !self.remove_operators.is_empty()
+    }
+
     /// Checks that the policy is still the one for which the change was written.
     pub const fn check_revision(&self, current: u64) -> Result<(), ChangeError> {
         if self.policy_revision != current {

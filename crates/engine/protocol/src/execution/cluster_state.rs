@@ -9,8 +9,8 @@ use super::safeguards::Safeguards;
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Approval, Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, SequenceNumber,
-    SignatureList, SignedChange, StableCertificate, View, codec,
+    Approval, Chain, Change, ChangeError, CheckpointState, ClientId, ClusterAction, Configuration, HandOff, OrganisationChange,
+    SequenceNumber, SignatureList, SignedChange, StableCertificate, View, codec,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -104,6 +104,10 @@ impl ClusterState {
                 self.standing(signed.change.digest(), &signed.approvals)?;
                 if self.stored.pending.is_some() {
                     return Err(ChangeError::Pending);
+                }
+                // The operator that leaves could give a client one of the new keys. Execution takes them back.
+                if signed.change.amendment.organisation().is_some_and(OrganisationChange::expels_without_policy) {
+                    return Ok(Some(next));
                 }
                 match signed.change.amendment.new_keys().into_iter().find(|key| is_in_table(table, *key)) {
                     Some(key) => Err(ChangeError::KeyInUse(key)),

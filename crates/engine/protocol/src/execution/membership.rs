@@ -3,7 +3,10 @@
 use super::client_table::{ClientTable, client_status, is_in_table};
 use super::cluster_state::ClusterState;
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult};
+use pbft_message::{
+    ClientEntry, ClientId, ClientRole, ClientStatus, MembershipError, MembershipOperation, MembershipResult, OrganisationChange,
+};
+use std::collections::BTreeSet;
 
 /// The maximum number of clients in one page of a listing.
 const MAX_LISTED: usize = 100;
@@ -86,6 +89,47 @@ pub fn updated(
     Ok(table)
 }
 
+/// The table after a change that expels an operator from a cluster without a policy. `claimed` are all keys that the change gives out.
+///
+/// That operator can change the table alone, so no such change may cause a refusal. A client that holds a claimed key is suspended,
+/// and the limit on clients does not apply (R22).
+pub fn after_expulsion(
+    table: &ClientTable,
+    cluster: &ClusterState,
+    change: &OrganisationChange,
+    claimed: &[PublicKey],
+) -> Result<ClientTable, MembershipError> {
+    let revocations = change.revoke_clients.iter().map(|client| MembershipOperation::Revoke { client: *client }).collect();
+    let mut table = updated(table, cluster, revocations, Roles::Kept)?;
+    let mut keys = BTreeSet::new();
+    for key in claimed.iter().copied() {
+        key.check().map_err(|_| MembershipError::BadKey(key))?;
+        if !keys.insert(key) || is_reserved(cluster, key) {
+            return Err(MembershipError::KeyInUse(key));
+        }
+    }
+    let entries: Vec<(ClientId, ClientStatus)> = table.entries().map(|(client, entry)| (*client, entry.status)).collect();
+    for (holder, status) in entries {
+        let Some(key) = status.transport_key().into_iter().chain([holder.0]).find(|key| keys.contains(key)) else { continue };
+        match status {
+            ClientStatus::Client { .. } => table.suspend(holder),
+            ClientStatus::Operator { .. } if change.remove_operators.contains(&holder) => table.revoke(holder),
+            ClientStatus::Operator { .. } => return Err(MembershipError::KeyInUse(key)),
+            ClientStatus::Revoked => {}
+        }
+    }
+    for client in &change.add_clients {
+        let status = ClientStatus::Client { transport_key: client.transport_key, role: ClientRole::Write };
+        // A client that is revoked for good stays so, because its old requests could run again.
+        if table.status(client.signing_key).is_none() {
+            table.put(client.signing_key, status);
+        } else if table.is_suspended(client.signing_key) {
+            table.set_status(client.signing_key, status);
+        }
+    }
+    Ok(table)
+}
+
 fn add(table: &mut ClientTable, cluster: &ClusterState, client: &ClientEntry, role: ClientRole) -> Result<(), MembershipError> {
     let ClientEntry { signing_key, transport_key } = *client;
     match client_status(table, signing_key) {
@@ -153,8 +197,13 @@ fn list(table: &ClientTable, after: Option<ClientId>, budget: usize) -> Membersh
 /// Whether a replica, client or operator uses this key, or is about to. All signing and transport keys must be distinct, and a
 /// replica's keys are never reused.
 fn is_used(table: &ClientTable, cluster: &ClusterState, key: PublicKey) -> bool {
+    is_reserved(cluster, key) || is_in_table(table, key)
+}
+
+/// Whether a replica has ever had this key, or the pending change gives it out.
+fn is_reserved(cluster: &ClusterState, key: PublicKey) -> bool {
     let replicas = cluster.configuration().history().flat_map(|configuration| &configuration.amended().replicas);
     let joining = cluster.pending().into_iter().flat_map(|change| change.amendment.new_keys());
     let mut others = replicas.flat_map(|entry| [entry.signing_key, entry.transport_key]).chain(joining);
-    others.any(|other| other == key) || is_in_table(table, key)
+    others.any(|other| other == key)
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used, clippy::panic)]
 
 mod copied_backup;
+mod organisation;
 mod recovery;
 mod replay;
 mod state_transfer;

@@ -51,7 +51,7 @@ fn checkpoint(id: u8, salt: u8) -> Record {
     Record::Checkpoint(authenticator().signer(vote.replica, key(id)).sign(vote).into_inner())
 }
 
-fn back_up(journal: &MemoryDisk, salt: u8) -> Result<SnapshotReader<MemoryDisk>, BackupError> {
+pub fn back_up(journal: &MemoryDisk, salt: u8) -> Result<SnapshotReader<MemoryDisk>, BackupError> {
     let mut disk = MemoryDisk::default();
     Backup::extract((journal.clone(), journal.clone()), Salted(salt), &authenticator())?.write(&mut disk, "backup")?;
     Ok(SnapshotReader::open(disk, "backup")?)

@@ -176,7 +176,9 @@ impl Planner<'_> {
         let joining = request.newcomer.as_ref().and_then(|card| card.member(Role::Client)).map(ClientEntry::from);
         let Some(policy) = self.policy else {
             change.revoke_clients = leaving;
-            change.add_clients.extend(joining.filter(|client| !self.is_client(client.signing_key)));
+            // The operator that leaves may have added this client with another transport key or role.
+            let is_contested = change.expels_without_policy();
+            change.add_clients.extend(joining.filter(|client| is_contested || !self.is_client(client.signing_key)));
             return Ok(());
         };
         let mut edits = policy.expulsion_edits(&retired, &leaving);

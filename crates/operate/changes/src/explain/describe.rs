@@ -11,8 +11,8 @@ use pbft_ceremony::summary::size_text;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{
-    Amendment, Chain, Change, ClientId, Configuration, Genesis, ORGANISATIONS_PROTOCOL, Parameters, PolicyChange, ReplicaEntry,
-    ReplicaId, ServiceParameters, Succession,
+    Amendment, Chain, Change, ClientId, Configuration, Genesis, ORGANISATIONS_PROTOCOL, OrganisationChange, Parameters,
+    PolicyChange, ReplicaEntry, ReplicaId, ServiceParameters, Succession,
 };
 use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat, is_store};
 use serde::Serialize;
@@ -170,10 +170,10 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
         "clients and gateways before release 0.1.5 cannot follow this change, and get no more answers: first upgrade them"
             .to_owned()
     });
-    let expels = organisation.is_some_and(|change| change.policy_revision == 0 && !change.remove_operators.is_empty());
+    let expels = organisation.is_some_and(OrganisationChange::expels_without_policy);
     let strangers = expels.then(|| {
-        "this cluster has no accounts, so the operator that leaves can have added further clients alone: afterwards, check pbft \
-         client list, and revoke those that nobody claims"
+        "this cluster has no accounts, so the operator that leaves can add clients alone until it has left: afterwards, check \
+         pbft client list, and revoke those that nobody claims"
             .to_owned()
     });
     Description {

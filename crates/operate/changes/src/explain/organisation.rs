@@ -1,10 +1,61 @@
 //! Says what is left to do after an organisation has left or joined, because no change of the cluster can do it.
 
+use pbft_ceremony::Names;
 use pbft_files::size;
+use pbft_message::{Amendment, ClientId, ClientStatus};
 use pbft_services::kv::{Account, AccountEdit, PolicyEdit, SealedRange, Transition};
 
 /// A smaller quota is only what rounding has left over.
 const USEFUL_QUOTA_BYTES: u64 = 1 << 10;
+/// The most clients that one warning names.
+const MAX_NAMED: usize = 100;
+
+/// The warnings for an expulsion from a cluster without accounts, which does not record who has added a client.
+///
+/// `table` is `None` if the clients could not be listed.
+pub fn client_warnings(amendment: &Amendment, table: Option<&[(ClientId, ClientStatus)]>, names: &Names) -> Vec<String> {
+    let Some(change) = amendment.organisation().filter(|change| change.expels_without_policy()) else { return Vec::new() };
+    let Some(table) = table else {
+        return vec!["the clients that stay could not be listed: run pbft client list with an operator's home".to_owned()];
+    };
+    let leavers: Vec<String> = change.remove_operators.iter().filter_map(|operator| names.of_key(operator.0)).collect();
+    let claimed = amendment.claimed_keys();
+    let (mut unowned, mut displaced, mut revoked) = (Vec::new(), Vec::new(), Vec::new());
+    for &(client, status) in table {
+        let is_joining = change.add_clients.iter().any(|entry| entry.signing_key == client);
+        if is_joining && status == ClientStatus::Revoked {
+            revoked.push(client);
+        }
+        let ClientStatus::Client { transport_key, .. } = status else { continue };
+        if is_joining || change.revoke_clients.contains(&client) {
+            continue;
+        }
+        if claimed.contains(&client.0) || claimed.contains(&transport_key) {
+            displaced.push(client);
+        } else if names.of_key(client.0).is_none_or(|owner| leavers.contains(&owner)) {
+            unowned.push(client);
+        }
+    }
+    let warnings = [
+        naming(
+            "these clients keep their access, and may belong to the organisation that leaves. Revoke each that nobody claims, \
+             with --key in a new proposal or with pbft client revoke",
+            &unowned,
+        ),
+        naming("these clients hold a key of the newcomer, and lose their access", &displaced),
+        naming("the newcomer's client has been revoked. If it stays so, give it new keys and run pbft client add", &revoked),
+    ];
+    warnings.into_iter().flatten().collect()
+}
+
+/// A warning that ends with these clients, if there are any.
+fn naming(text: &str, clients: &[ClientId]) -> Option<String> {
+    let mut named: Vec<String> = clients.iter().take(MAX_NAMED).map(ClientId::to_string).collect();
+    if clients.len() > MAX_NAMED {
+        named.push(format!("and {} more, which pbft client list shows", clients.len().saturating_sub(MAX_NAMED)));
+    }
+    (!named.is_empty()).then(|| format!("{text}: {}", named.join(", ")))
+}
 
 /// The warnings for the edits in a change of an organisation.
 pub fn follow_ups(transition: &Transition<'_>) -> Vec<String> {

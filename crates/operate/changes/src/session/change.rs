@@ -9,6 +9,7 @@ use crate::amend::repeat::{Intent, Stage, newest_change};
 use crate::error::ClusterError;
 use crate::explain::describe::Description;
 use crate::explain::liars::Liars;
+use crate::explain::organisation::client_warnings;
 use crate::explain::signers::Signers;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_message::{Approval, Chain, Change, PostedChange, SignedChange};
@@ -36,6 +37,8 @@ impl Session {
             let liars = Liars::fetch(&self.client, self.timeout).await;
             liars.explain(&mut description, &change.amendment, current, &signers.names);
         }
+        let clients = self.clients_for(&change).await;
+        description.warnings.extend(client_warnings(&change.amendment, clients.as_deref(), &signers.names));
         if !writes_file {
             return self.approve_change(change, &[], chain, description, force).await;
         }
@@ -75,12 +78,20 @@ impl Session {
         &self,
         signed: SignedChange,
         chain: &Chain,
-        description: Description,
+        mut description: Description,
         force: bool,
     ) -> Result<Outcome, ClusterError> {
         let change = signed.change.clone();
         self.removals.record(&change, Stage::Sent);
-        let (state, made) = match submit_change(&self.client, signed, force, self.timeout, &self.progress).await? {
+        let made_by = submit_change(&self.client, signed, force, self.timeout, &self.progress).await?;
+        // Only this list is final: until now, the operator that has left could add clients.
+        let clients = self.clients_for(&change).await;
+        for warning in client_warnings(&change.amendment, clients.as_deref(), &self.names) {
+            if !description.warnings.contains(&warning) {
+                description.warnings.push(warning);
+            }
+        }
+        let (state, made) = match made_by {
             MadeBy::ThisAttempt => (State::Applied, Some(change)),
             MadeBy::EarlierAttempt => (State::AlreadyDone, None),
         };

@@ -5,7 +5,7 @@ use super::submit::submit_action;
 use crate::amend::id_prefix::{ClientArgument, find_by_prefix};
 use crate::error::{ClusterError, Error};
 use pbft_message::{
-    ChangeError, ClientEntry, ClientId, ClientRole, ClientStatus, ClusterAction, ClusterOperation, MembershipError,
+    Change, ChangeError, ClientEntry, ClientId, ClientRole, ClientStatus, ClusterAction, ClusterOperation, MembershipError,
     MembershipOperation, MembershipResult, codec,
 };
 use std::str::FromStr;
@@ -152,6 +152,17 @@ impl Session {
             }
         }
         Ok(clients)
+    }
+
+    /// The table of clients, if the approvers of `change` must see it and this client can list it.
+    pub(super) async fn clients_for(&self, change: &Change) -> Option<Page> {
+        let own = self.client.id();
+        let expulsion = change.amendment.organisation().filter(|change| change.expels_without_policy())?;
+        // An operator that leaves may have been disconnected already.
+        if !self.client.chain().head().is_operator(own) || expulsion.remove_operators.contains(&own) {
+            return None;
+        }
+        Some(Box::pin(self.client_pages()).await.ok()?.concat())
     }
 
     pub(super) async fn client_pages(&self) -> Result<Vec<Page>, ClusterError> {

@@ -6,13 +6,14 @@ use crate::amend::repeat::newest_change;
 use crate::error::{ClusterError, Error};
 use crate::explain::describe::Description;
 use crate::explain::liars::Liars;
+use crate::explain::organisation::client_warnings;
 use crate::explain::review::Review;
 use crate::explain::signers::Signers;
 use crate::proposal::file::operators_of;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::Names;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, Change, PendingChange, PostedChange};
+use pbft_message::{Chain, Change, ClientId, ClientStatus, PendingChange, PostedChange};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -24,6 +25,8 @@ pub struct Pending {
     pub(super) policy: Option<CurrentPolicy>,
     /// Empty if no proposal changes the replicas.
     pub(super) liars: Liars,
+    /// `None` if no proposal needs the table of clients, or if it could not be listed.
+    pub(super) clients: Option<Vec<(ClientId, ClientStatus)>>,
 }
 
 impl Pending {
@@ -41,11 +44,19 @@ impl Pending {
             .values()
             .any(|pending| matches!(&pending.change, PostedChange::Configuration(change) if Liars::matter_to(&change.amendment)));
         let liars = if changes_replicas { Liars::fetch(&session.client, session.timeout).await } else { Liars::default() };
-        Ok(Self { chain, changes, policy, liars })
+        let mut clients = None;
+        for pending in changes.values() {
+            if let PostedChange::Configuration(change) = &pending.change
+                && clients.is_none()
+            {
+                clients = session.clients_for(change).await;
+            }
+        }
+        Ok(Self { chain, changes, policy, liars, clients })
     }
 
     pub(super) fn none(chain: Chain) -> Self {
-        Self { chain, changes: BTreeMap::new(), policy: None, liars: Liars::default() }
+        Self { chain, changes: BTreeMap::new(), policy: None, liars: Liars::default(), clients: None }
     }
 
     /// The proposals' ids, in ascending order.
@@ -105,6 +116,7 @@ impl Pending {
         });
         if let Subject::Change(change) = subject {
             self.liars.explain(&mut description, &change.amendment, self.chain.head(), &signers.names);
+            description.warnings.extend(client_warnings(&change.amendment, self.clients.as_deref(), &signers.names));
             description.warnings.extend(self.displaced_eviction(change, &signers.names));
         }
         description

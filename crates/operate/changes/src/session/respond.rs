@@ -89,6 +89,9 @@ impl Session {
         if !all.changes.contains_key(&change.digest()) && Liars::matter_to(&change.amendment) {
             all.liars = Liars::fetch(&self.client, self.timeout).await;
         }
+        if all.clients.is_none() {
+            all.clients = self.clients_for(&change).await;
+        }
         let description = all.describe(&proposal.subject, &signers);
         let description = description.with_owners_word(&proposal.subject, &signers.operators, all.chain.head(), &signers.names);
         self.approve_change(change, &proposal.approvals, &all.chain, description, force).await

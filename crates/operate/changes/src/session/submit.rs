@@ -84,10 +84,7 @@ async fn attempt_change(
     let next = current.apply_signed(&signed)?;
     let amendment = signed.change.amendment.clone();
     let action = ClusterAction::Change(Box::new(signed));
-    // After epoch 0 every replica has a build with epochs, so only new parameters, versions and quotas can leave one behind.
-    let needs_all = !force
-        && (current.epoch().0 == 0
-            || matches!(amendment, Amendment::Parameters(_) | Amendment::Versions { .. } | Amendment::Quota { .. }));
+    let needs_all = !force && may_leave_behind(&amendment, current.epoch());
     progress("asking the replicas whether they are ready");
     let ready = collect_ready(client, &action, time, async |answers: &Answers| {
         check_running(client, answers, &current, &next, time).await?;
@@ -103,6 +100,17 @@ async fn attempt_change(
     progress("the change is ordered; waiting for the hand-off");
     client.wait_for_epoch(next.epoch(), time).await.ok_or(Error::HandOffPending)?;
     Ok(())
+}
+
+/// Whether a replica that has not signed READY may be unable to follow an amendment.
+fn may_leave_behind(amendment: &Amendment, epoch: Epoch) -> bool {
+    match amendment {
+        Amendment::Parameters(_) | Amendment::Versions { .. } | Amendment::Quota { .. } => true,
+        // Every build of its protocol version can follow it, and the replica of an expelled organisation must have no veto.
+        Amendment::Organisation(_) => false,
+        // After epoch 0 every replica has a build with epochs.
+        _ => epoch.0 == 0,
+    }
 }
 
 /// Carries out an action other than a change, once all replicas are known to have a build for it.
@@ -236,6 +244,13 @@ mod tests {
             let answers = Answers::from([(ReplicaId(3), Err(ChangeError::NextKeyUnusable { problem: String::new(), proof }))]);
             assert_eq!(objection_to_rotation(&answers, &action).is_some(), counts);
         }
+    }
+
+    #[test]
+    fn r22_an_expulsion_does_not_wait_for_a_replica_that_the_organisation_keeps() {
+        assert!(!may_leave_behind(&Amendment::Organisation(Box::default()), Epoch(0)));
+        let removal = Amendment::RemoveReplica { replica: ReplicaId(3) };
+        assert_eq!([0, 1].map(|epoch| may_leave_behind(&removal, Epoch(epoch))), [true, false]);
     }
 
     #[test]

@@ -67,9 +67,10 @@ impl<S: Service> BatchExecutor<S> {
         self.reporters().map(|reporter| (reporter, RequestWindow::new(self.genesis.parameters.requests_in_flight)))
     }
 
-    /// Gives a replica its entry in the client table, if it has none.
+    /// Gives a replica its entry in the client table, if it has none. It replaces that of a client which an expelled operator
+    /// had added under the same key (R22).
     pub(super) fn admit_reporter(&mut self, client: ClientId) {
-        if self.is_reporter(client) && self.clients.status(client).is_none() {
+        if self.is_reporter(client) && !self.clients.is_replica(client) {
             self.clients.put(client, ClientStatus::Client { transport_key: client.0, role: ClientRole::Read });
         }
     }

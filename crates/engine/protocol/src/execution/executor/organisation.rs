@@ -2,9 +2,12 @@
 
 use super::BatchExecutor;
 use super::policy_clients::PolicyClients;
-use crate::execution::membership::Roles;
+use crate::execution::membership::{Roles, after_expulsion};
 use crate::service::{Clients, Context, Service};
-use pbft_message::{AccessEvent, Change, ClientId, ClientRole, MembershipOperation, PolicyRefusal};
+use pbft_crypto::PublicKey;
+use pbft_message::{
+    AccessEvent, Change, ClientId, ClientRole, MembershipError, MembershipOperation, OrganisationChange, PolicyRefusal,
+};
 
 impl<S: Service> BatchExecutor<S> {
     /// Applies what a checked change does to the clients and the policy, and has the service record the change.
@@ -29,6 +32,19 @@ impl<S: Service> BatchExecutor<S> {
             return self.edit_policy(context, &organisation.policy_edits, event, joining);
         }
 
+        if organisation.expels_without_policy() {
+            self.clients = after_expulsion(&self.clients, &self.cluster, organisation, &change.amendment.claimed_keys())?;
+        } else {
+            self.apply_lists(organisation, joining)?;
+        }
+        self.clients_changed = true;
+        self.report(context.client, AccessEvent::Revocation(organisation.revoke_clients.clone()));
+        self.report(context.client, event);
+        Ok(())
+    }
+
+    /// Revokes and adds the listed clients, all or none. No client may get one of the `joining` keys.
+    fn apply_lists(&mut self, organisation: &OrganisationChange, joining: Vec<PublicKey>) -> Result<(), MembershipError> {
         let mut operations = Vec::new();
         for client in &organisation.revoke_clients {
             operations.push(MembershipOperation::Revoke { client: *client });
@@ -38,10 +54,6 @@ impl<S: Service> BatchExecutor<S> {
         }
         let mut clients =
             PolicyClients { table: &mut self.clients, cluster: &self.cluster, roles: Roles::Kept, strict_policy: None, joining };
-        clients.update(operations)?;
-        self.clients_changed = true;
-        self.report(context.client, AccessEvent::Revocation(organisation.revoke_clients.clone()));
-        self.report(context.client, event);
-        Ok(())
+        clients.update(operations)
     }
 }

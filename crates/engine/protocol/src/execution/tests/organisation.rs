@@ -1,8 +1,9 @@
 //! Tests that a change of an organisation takes effect whole or not at all, in a service without a policy (R22).
 
 use super::fixture::*;
-use super::safeguards::{fixture, signed, submit};
+use super::safeguards::{fixture, send, signed, submit};
 use pbft_message::*;
+use std::collections::BTreeMap;
 
 /// Replica 3, operator 12 and client 3 make way for new keys, among them operator 13 and client 4.
 fn replacement() -> OrganisationChange {
@@ -83,4 +84,70 @@ fn r22_an_invalid_change_of_an_organisation_gets_no_ready_and_runs_as_an_ordinar
         assert_eq!(authorised(&fixture), [0, 1, 2, 3, 10, 11, 12]);
         assert_eq!(fixture.executor.end_of_epoch(), None);
     }
+}
+
+/// A cluster in which `operator` has run these operations alone. One more client fills its table.
+fn prepared_by(operator: u64, operations: &[MembershipOperation]) -> Fixture {
+    let mut fixture = Fixture::with(|genesis| {
+        genesis.operators = [10, 11, 12].map(entry).into();
+        genesis.service = ServiceParameters::default();
+        genesis.parameters.max_clients = 8;
+        genesis.set_protocol_version(ORGANISATIONS_PROTOCOL);
+    });
+    for operation in operations {
+        assert_eq!(MembershipResult::decode(&send(&mut fixture, operator, operation.encode())), Ok(MembershipResult::Done));
+    }
+    fixture
+}
+
+fn add(client: ClientEntry) -> MembershipOperation {
+    MembershipOperation::Add { client, role: ClientRole::Read }
+}
+
+/// Makes the replacement, and enters the next epoch from a snapshot.
+fn replaced(mut fixture: Fixture) -> Fixture {
+    let action = action(&fixture, replacement());
+    fixture.executor.check_action(&action).unwrap();
+    assert_eq!(submit(&mut fixture, action), ClusterOperation::DONE);
+    let mut restored = fixture.restored();
+    restored.executor.enter_epoch(Epoch(1));
+    assert_eq!(restored.executor.configuration().replica_with(key(500).public()), Some(ReplicaId(3)));
+    restored
+}
+
+#[test]
+fn r22_the_operator_that_leaves_cannot_block_its_replacement_by_taking_keys_or_filling_the_table() {
+    let mut cases = vec![vec![add(entry(30))], vec![add(entry(13)), MembershipOperation::Revoke { client: client(13) }]];
+    for taken in Amendment::Organisation(Box::new(replacement())).claimed_keys() {
+        cases.push(vec![add(ClientEntry { signing_key: ClientId(taken), ..entry(5) })]);
+        cases.push(vec![add(ClientEntry { transport_key: taken, ..entry(5) })]);
+        cases.push(vec![MembershipOperation::Rotate { client: ClientEntry { transport_key: taken, ..entry(12) } }]);
+    }
+    assert_eq!(cases.len(), 20);
+    for operations in cases {
+        let fixture = replaced(prepared_by(12, &operations));
+        let mut found = fixture.executor.authorised();
+        found.remove(&client(30));
+        let expected = [0, 1, 2, 4, 10, 11, 13].map(|number| (client(number), entry(number).transport_key));
+        assert_eq!(found, BTreeMap::from(expected), "{operations:?}");
+        let writer = ClientStatus::Client { transport_key: entry(4).transport_key, role: ClientRole::Write };
+        assert!(fixture.executor.clients().any(|listed| listed == (client(4), writer)), "{operations:?}");
+    }
+}
+
+#[test]
+fn r22_a_new_client_that_was_revoked_for_good_stays_revoked_and_does_not_block_a_replacement() {
+    let fixture = replaced(prepared_by(12, &[add(entry(4)), MembershipOperation::Revoke { client: client(4) }]));
+    assert_eq!(authorised(&fixture), [0, 1, 2, 10, 11, 13]);
+}
+
+#[test]
+fn r22_a_replacement_takes_no_key_from_an_operator_that_stays() {
+    let transport_key = key(501).public();
+    let mut fixture = prepared_by(11, &[MembershipOperation::Rotate { client: ClientEntry { transport_key, ..entry(11) } }]);
+    let action = action(&fixture, replacement());
+    let refusal = PolicyRefusal::Client(MembershipError::KeyInUse(transport_key));
+    assert_eq!(ClusterOperation::decode_refusal(&submit(&mut fixture, action)), Some(refusal));
+    assert_eq!(authorised(&fixture), [0, 1, 2, 3, 10, 11, 12]);
+    assert_eq!(fixture.executor.end_of_epoch(), None);
 }

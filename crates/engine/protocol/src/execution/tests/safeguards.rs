@@ -14,7 +14,7 @@ pub fn fixture(protocol: u16) -> Fixture {
     })
 }
 
-fn send(fixture: &mut Fixture, sender: u64, operation: Vec<u8>) -> Vec<u8> {
+pub fn send(fixture: &mut Fixture, sender: u64, operation: Vec<u8>) -> Vec<u8> {
     let timestamp = fixture.executor.executed().next().0;
     let request = request_of(&fixture.genesis, sender, timestamp, Blobs::new(&[operation]));
     let Outcome::Executed(results) = &fixture.batch(vec![request]).replies[0].outcome else { panic!("not executed") };

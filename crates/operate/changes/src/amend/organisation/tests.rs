@@ -3,11 +3,11 @@
 #![allow(clippy::arithmetic_side_effects)]
 
 use super::*;
-use crate::explain::organisation::follow_ups;
+use crate::explain::organisation::{client_warnings, follow_ups};
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::{CardError, PublicKeys};
 use pbft_crypto::SecretKey;
-use pbft_message::{Genesis, ORGANISATIONS_PROTOCOL, Parameters, ServiceParameters, ServiceSettings};
+use pbft_message::{ClientRole, ClientStatus, Genesis, ORGANISATIONS_PROTOCOL, Parameters, ServiceParameters, ServiceSettings};
 use pbft_services::kv::{Founders, Interval, NEWEST_STORE_VERSION, SealedRange, SecretId, Transition};
 use std::sync::Arc;
 
@@ -166,4 +166,31 @@ fn r38_an_expulsion_names_each_range_whose_secret_the_organisation_may_hold() {
     let warnings = follow_ups(&Transition { before: &before, after: &cluster.edited(&edits), edits: &edits });
     let named: Vec<&str> = warnings.iter().map(|warning| warning.split('"').nth(1).unwrap()).collect();
     assert_eq!(named, ["beta/", "gamma/", "shared/"]);
+}
+
+#[test]
+fn r22_approvers_see_each_client_that_an_expulsion_leaves_without_an_owner_or_displaces() {
+    let cluster = Cluster { policy: None, ..Cluster::new() };
+    let request = Leaver { clients: vec![id(SHOP, Role::Client)], ..leaver("beta") };
+    let change = cluster.plan(Some(request), Some(card("epsilon", EPSILON))).unwrap();
+    let amendment = Amendment::Organisation(Box::new(change));
+    let names = Names::from_iter([(id(0, Role::Client).0, "alpha".to_owned())]);
+    let client = |number, transport_key| (id(number, Role::Client), ClientStatus::Client { transport_key, role: ClientRole::Read });
+    let mut table = Vec::from([0, 1, SHOP, 10].map(|number| client(number, keys(number, Role::Client).transport_key)));
+    table.push(client(11, keys(EPSILON, Role::Replica).transport_key));
+    table.extend([12, EPSILON].map(|number| (id(number, Role::Client), ClientStatus::Revoked)));
+
+    let warnings = client_warnings(&amendment, Some(&table), &names);
+    let named = |warning: &String| (0..13).filter(|number| warning.contains(&id(*number, Role::Client).to_string())).collect();
+    assert_eq!(warnings.iter().map(named).collect::<Vec<Vec<usize>>>(), [[10], [11], [EPSILON]]);
+    assert!(client_warnings(&amendment, Some(&table[..3]), &names).is_empty());
+    assert!(client_warnings(&amendment, None, &names)[0].contains("could not be listed"));
+}
+
+#[test]
+fn r22_a_replacement_sets_the_keys_of_a_new_client_that_is_authorised_already() {
+    let cluster = Cluster { policy: None, ..Cluster::new() };
+    let request = Leaver { keeps_replica: true, ..leaver("beta") };
+    let change = cluster.plan(Some(request), Some(card("gamma", 2))).unwrap();
+    assert_eq!(change.add_clients, [ClientEntry::from(keys(2, Role::Client))]);
 }

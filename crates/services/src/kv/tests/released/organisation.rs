@@ -4,8 +4,8 @@ use super::recorder::{OPERATOR, Recorder, entry, genesis};
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
 use pbft_message::{
-    Amendment, ClusterOperation, FAST_PATH_PROTOCOL, MembershipError, ORGANISATIONS_PROTOCOL, OrganisationChange, PolicyRefusal,
-    codec,
+    Address, Amendment, ClientRole, ClusterOperation, FAST_PATH_PROTOCOL, JoiningReplica, MembershipError, MembershipOperation,
+    ORGANISATIONS_PROTOCOL, OrganisationChange, PolicyRefusal, ReplicaEntry, ReplicaId, codec,
 };
 
 const QUOTA: u64 = 1 << 30;
@@ -119,4 +119,29 @@ fn r22_a_refused_change_of_an_organisation_leaves_the_policy_and_the_epoch_as_th
     let mut recorder = consortium(FAST_PATH_PROTOCOL);
     let early = amendment(&mut recorder, None);
     assert_eq!(assert_unchanged(&mut recorder, early), None);
+}
+
+#[test]
+fn r25_a_replica_reports_its_clock_although_the_expelled_operator_had_made_its_key_a_client() {
+    let mut genesis = genesis(NEWEST_STORE_VERSION, QUOTA);
+    genesis.set_protocol_version(ORGANISATIONS_PROTOCOL);
+    let mut recorder = Recorder::new(genesis, Sizes::STANDARD);
+    let newcomer = entry(30);
+    recorder.run(OPERATOR, &[MembershipOperation::Add { client: newcomer.clone(), role: ClientRole::Write }.encode()]);
+    assert!(is_authorised(&recorder, 30));
+
+    let keys = ReplicaEntry { signing_key: newcomer.signing_key.0, transport_key: newcomer.transport_key };
+    recorder.amend(Amendment::Organisation(Box::new(OrganisationChange {
+        leaving_replica: Some(ReplicaId(3)),
+        joining_replica: Some(JoiningReplica { keys, address: Address::Configured(ReplicaId(3)) }),
+        add_operators: vec![entry(11)],
+        remove_operators: vec![entry(OPERATOR).signing_key],
+        threshold: 1,
+        ..OrganisationChange::default()
+    })));
+    let report = recorder.executor.clock_report(newcomer.signing_key, recorder.time);
+    let timestamp = report.timestamp;
+    recorder.execute(30, report);
+    assert_eq!(recorder.executor.last_clock_report(newcomer.signing_key), Some(timestamp));
+    assert!(!is_authorised(&recorder, 30));
 }

@@ -164,7 +164,7 @@ impl Recorder {
         results
     }
 
-    fn execute(&mut self, sender: u8, request: Request) -> Outcome {
+    pub fn execute(&mut self, sender: u8, request: Request) -> Outcome {
         let signed = self.authenticator.sign_request(request, &secret(sender));
         let verified = self.authenticator.verify_requests(vec![signed]).remove(0).unwrap();
         let body = Some(Batch::of_verified(self.time, vec![verified]));
