@@ -5,6 +5,7 @@ mod epochs;
 mod pace;
 mod pacing;
 mod receipts;
+mod relay_state;
 mod relays;
 mod reservations;
 
@@ -23,7 +24,7 @@ use pbft_crypto::PublicKey;
 use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, RELAY_WIRE, ReplicaId, ReplicaMessage, Timestamp, codec};
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
-use relays::Relays;
+use relay_state::Relays;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
 use std::sync::Arc;

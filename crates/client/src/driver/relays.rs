@@ -2,39 +2,16 @@
 
 use super::Driver;
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientMessage, RelayedAnswer, RelayedQuery, ReplicaId, ReplicaMessage};
-use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{BuildHasher, RandomState};
+use pbft_message::{ClientMessage, RelayedAnswer, ReplicaId, ReplicaMessage};
+use std::collections::BTreeSet;
+use std::hash::BuildHasher;
 use std::time::Duration;
 
-/// The time that the first connections get before any probe is sent.
-const FIRST_PROBE_DELAY: Duration = Duration::from_millis(500);
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// A replica counts as reached for this long after the sending of the last probe that it answered.
 const PROBE_VALIDITY: Duration = Duration::from_secs(5);
 /// A probe's query id is this number plus the time of its sending in milliseconds. The handles' ids stay below it.
 const FIRST_PROBE_ID: u64 = 1 << 63;
-
-/// The state of the probes, which find out whether relays complete a quorum.
-pub(super) struct Relays {
-    /// A keyed hash that only this client knows. It yields the challenges and the choice of relays.
-    secret: RandomState,
-    next_probe: Duration,
-    /// The sending time of the last probe that each replica has answered.
-    answered_probes: BTreeMap<PublicKey, Duration>,
-}
-
-impl Default for Relays {
-    fn default() -> Self {
-        Self { secret: RandomState::new(), next_probe: FIRST_PROBE_DELAY, answered_probes: BTreeMap::new() }
-    }
-}
-
-impl Relays {
-    fn wrap(&self, query: u64, message: &ClientMessage) -> Option<RelayedQuery> {
-        RelayedQuery::new(self.secret.hash_one(query), message)
-    }
-}
 
 impl Driver {
     /// Sends a query through relays to each replica that is not connected and has not answered.

@@ -38,6 +38,7 @@ mod receipt;
 mod recovery;
 mod refusal;
 mod relay;
+mod relay_signing;
 mod report;
 mod request;
 mod signature_cache;
