@@ -43,7 +43,7 @@ mod transport;
 mod version;
 mod watch;
 
-pub use budgets::MIN_MEMORY_BYTES;
+pub use budgets::{DEFAULT_MEMORY_BYTES, MIN_MEMORY_BYTES};
 pub use compaction::AutoCompaction;
 pub use etcd_client::EtcdClient;
 pub use limits::{MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS};

@@ -4,7 +4,7 @@ use clap::ValueEnum;
 use pbft_client::Client;
 use pbft_command::failure::Failure;
 use pbft_files::{duration, size};
-use pbft_gateway::{AutoCompaction, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, MIN_MEMORY_BYTES};
+use pbft_gateway::{AutoCompaction, DEFAULT_MEMORY_BYTES, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, MIN_MEMORY_BYTES};
 use pbft_kv::Store;
 use pbft_process::ExitCode;
 use pbft_services::kv::{is_store, max_command_value_bytes};
@@ -27,8 +27,11 @@ pub struct Tuning {
     ))]
     #[arg(long, env = "PBFT_GATEWAY_MAX_REQUEST_BYTES", value_name = "BYTES", value_parser = parse_size)]
     max_request_bytes: Option<usize>,
-    /// The bound on memory, such as 512MiB, from which the limits on connections, calls and watchers derive. The default is 4GiB.
-    /// A lower limit of the container or the machine takes its place.
+    #[arg(help = format!(
+        "The bound on memory, such as 512MiB, from which the limits on connections, calls and watchers derive. The default is {}. \
+         A lower limit of the container or the machine takes its place",
+        size::display(DEFAULT_MEMORY_BYTES as u64)
+    ))]
     #[arg(long, env = "PBFT_GATEWAY_MAX_MEMORY", value_name = "BYTES", value_parser = parse_memory)]
     max_memory: Option<usize>,
     /// Whether --auto-compaction-retention is a time or a number of revisions.
