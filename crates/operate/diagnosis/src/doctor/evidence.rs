@@ -19,7 +19,8 @@ pub fn find(observed: &Observation) -> Vec<Finding> {
             proofs.first().map_or("", String::as_str)
         );
         let action = "Contact its operator: the replica is Byzantine, or its disk was rolled back. Save the proofs with \
-                      pbft evidence list, which also says how to evict it";
+                      pbft evidence list. Then expel its organisation as that command says, or evict only the replica with \
+                      pbft member replace";
         Finding::critical("Evidence", Some(id.0), message, observed.advise_change(action))
     };
     observed.proven_faulty().into_iter().map(finding).chain(observed.earlier_liars.iter().map(earlier_liar)).collect()
