@@ -326,10 +326,14 @@ impl Network {
         replica
     }
 
+    pub fn log(&self, replica: usize) -> String {
+        self.cluster.log(id(replica))
+    }
+
     /// Waits for a replica to exit, and returns its exit code and its log.
     pub fn wait_for_exit(&mut self, replica: usize) -> (Option<i32>, String) {
         let status = eventually("the replica to exit", || self.cluster.process(id(replica))?.exit_status());
-        (status.code(), self.cluster.log(id(replica)))
+        (status.code(), self.log(replica))
     }
 
     /// Runs a command line in the network's folder, by default as client 0.

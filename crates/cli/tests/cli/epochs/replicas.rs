@@ -226,8 +226,10 @@ fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
     new_replica(&network, "stranger");
     fs::copy(network.folder().join("other/genesis.toml"), network.folder().join("stranger/genesis.toml")).unwrap();
     let stranger = network.start_home("stranger");
-    let (code, log) = network.wait_for_exit(stranger);
-    assert_eq!((code, log.contains("genesis.toml is the cluster's")), (Some(3), true), "{log}");
+    // Servers with other keys may only have taken over the addresses, so the stranger waits.
+    let cause = "the server there has another key, so the address or genesis.toml may be wrong";
+    eventually("the stranger to name the cause", || network.log(stranger).contains(cause).then_some(()));
+    network.kill(stranger);
 
     network.kill(2);
     network.refuse(&format!("member replace 3 --with new.toml --force --timeout 5s {AS_OPERATOR}"), "WouldLoseQuorum");

@@ -197,7 +197,7 @@ fn r19_a_request_behind_costly_batches_waits_for_the_patience_and_one_window() {
         liar.propose(vec![costly]);
     }
     let waiting = liar.queue(1, 1);
-    liar.propose(waiting);
+    liar.propose(waiting.clone());
     assert_eq!(liar.tenths_in_office(1_000, |_, _| {}), 10);
 
     let mut cluster = liar.cluster;
@@ -207,7 +207,8 @@ fn r19_a_request_behind_costly_batches_waits_for_the_patience_and_one_window() {
         cluster.execute_waiting(id);
     }
     cluster.run(500);
-    assert_eq!([1, 2, 3].map(|id| cluster.requests_executed(id)), [8 + 1; 3]);
+    // The next primary orders the parked requests too, but gives each client a turn.
+    assert_eq!([1, 2, 3].map(|id| cluster.executed_before(id, &waiting[0])), [Some(8); 3]);
 }
 
 #[test]

@@ -142,10 +142,12 @@ fn r19_a_backup_that_a_primary_has_left_out_fetches_only_one_window_before_the_n
     // As on a slow link, no body arrives before the view ends.
     cluster.drop_messages(|_, _, message| matches!(message, Message::Body(_)));
     cluster.restart(3);
+    cluster.submit_as(2, 1..4, "next");
+    let next = cluster.requests.last().unwrap().clone();
     cluster.run_until(1_000, |cluster| cluster.entered(1..4, 1));
 
     cluster.clear_filter();
-    cluster.submit_to_all("next");
     cluster.run(1_000);
-    assert_eq!([1, 2, 3].map(|id| cluster.requests_executed(id)), [4 * 2 + 1; 3]);
+    // The next primary orders the parked requests too, but gives each client a turn.
+    assert_eq!([1, 2, 3].map(|id| cluster.executed_before(id, &next)), [Some(4 * 2); 3]);
 }

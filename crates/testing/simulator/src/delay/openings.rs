@@ -4,6 +4,8 @@ use super::schedule::{Audience, Content, Move, Rule, Schedule, Trigger};
 
 const FULL_BATCH: Content = Content::Junk { requests: 2, bytes: 2_090_000 };
 const SERVE_ALL: Move = propose(Content::Oldest(256), 1, Audience::All);
+/// The backups count the first wait from the view change, so a liar that wants no strike serves once as soon as it leads.
+const SERVE_AT_ONCE: (Trigger, &[Move]) = (Trigger::InOffice(2), &[SERVE_ALL]);
 
 const fn propose(content: Content, count: u32, to: Audience) -> Move {
     Move::Propose { content, count, skip: 0, to }
@@ -16,7 +18,8 @@ fn schedule<const N: usize>(rules: [(Trigger, &[Move]); N]) -> Schedule {
 
 /// Pads, and serves the clients before the backups would find the view slow.
 pub fn pad_just_in_time() -> Schedule {
-    schedule([(Trigger::Every(40), &[propose(Content::Junk { requests: 1, bytes: 64 << 10 }, 1, Audience::All), SERVE_ALL])])
+    let padding = propose(Content::Junk { requests: 1, bytes: 64 << 10 }, 1, Audience::All);
+    schedule([SERVE_AT_ONCE, (Trigger::Every(35), &[padding, SERVE_ALL])])
 }
 
 /// Serves them at the last moment for that, and has correct replicas skipped if enough others avoid them.
@@ -39,7 +42,8 @@ pub fn leave_behind_and_abstain() -> Schedule {
     let most = Audience::AllBut(1);
     schedule([
         (Trigger::InOffice(1), &[Move::VoteTo(most)]),
-        (Trigger::Every(40), &[propose(Content::Oldest(256), 1, most)]),
+        SERVE_AT_ONCE,
+        (Trigger::Every(35), &[propose(Content::Oldest(256), 1, most)]),
         (Trigger::InOffice(560), &[propose(FULL_BATCH, 16, most)]),
         (Trigger::OutOfOffice(1), &[Move::VoteTo(Audience::Nobody)]),
         (Trigger::Every(3), &[Move::Trickle { to: Audience::All }]),
@@ -59,7 +63,10 @@ pub fn leave_behind_and_censor() -> Schedule {
 /// Leaves costly work and resigns, so that the next primary looks slow.
 fn frame_successor() -> Schedule {
     let leftovers = [propose(Content::Costly, 16, Audience::All), Move::Resign];
-    Schedule { backdates: true, ..schedule([(Trigger::Every(40), &[SERVE_ALL]), (Trigger::InOffice(560), &leftovers)]) }
+    Schedule {
+        backdates: true,
+        ..schedule([SERVE_AT_ONCE, (Trigger::Every(35), &[SERVE_ALL]), (Trigger::InOffice(560), &leftovers)])
+    }
 }
 
 /// Ends each of its views at once with a wish, which earns no strike, so that the following terms are short.

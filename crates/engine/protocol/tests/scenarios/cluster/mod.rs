@@ -547,6 +547,11 @@ impl Cluster {
         self.nodes[id as usize].executor.requests.len()
     }
 
+    /// The number of requests that a replica has executed before this one.
+    pub fn executed_before(&self, id: u32, request: &Request) -> Option<usize> {
+        self.nodes[id as usize].executor.requests.iter().position(|executed| *executed == (request.client, request.timestamp))
+    }
+
     /// Whether every running replica has executed at least `count` requests.
     pub fn all_executed(&self, count: usize) -> bool {
         self.alive().into_iter().all(|id| self.requests_executed(id) >= count)
