@@ -176,13 +176,17 @@ impl<'a> Adversary<'a> {
 
     fn vote(&mut self, world: &mut World, seen: &Signed<Prepare>, pre_prepare: Signature) {
         let Prepare { view, sequence, digest, .. } = **seen;
+        let primary = world.members().primary(view);
         if self.votes.is_first(seen) {
-            let primary = world.members().primary(view);
             for signer in self.signers.iter().filter(|signer| signer.replica() != primary) {
                 let prepare = signer.sign(Prepare { view, sequence, digest, replica: signer.replica() }).into_inner();
                 self.votes.add_prepare(&prepare);
                 deliver(world, signer, &self.votes_to, &Message::Prepare { prepare, pre_prepare });
             }
+        }
+        // The primary's PREPARE serves only the fast path, and would make a certificate invalid.
+        if seen.replica == primary {
+            return;
         }
         self.votes.add_prepare(seen);
         if !self.votes.try_prepare(seen, pre_prepare, world.members().quorum()) {

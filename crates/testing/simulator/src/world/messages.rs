@@ -210,8 +210,9 @@ impl World {
 
     /// Reports a violation if an invalid message came from a correct replica.
     fn expect_valid(&self, from: u32, detail: impl FnOnce() -> String) {
-        let is_faulty = !self.processes[from as usize].correct;
-        self.verdict.expect(is_faulty, Invariant::CorrectMessagesVerify, || format!("process {from}: {}", detail()));
+        // The search for delay means no message to be invalid. One that is would make its liars harmless unnoticed.
+        let may_be_invalid = !self.processes[from as usize].correct && self.adversary_inbox.is_none();
+        self.verdict.expect(may_be_invalid, Invariant::CorrectMessagesVerify, || format!("process {from}: {}", detail()));
     }
 
     /// Routes a verified message to the executor or the consensus core, and returns the core's verdict.
