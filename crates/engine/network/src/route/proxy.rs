@@ -37,7 +37,7 @@ pub enum ProxyError {
 
 const fn status_advice(status: u16) -> &'static str {
     match status {
-        401 | 407 => "give the right password in the route, as http://USER:PASSWORD@HOST:PORT",
+        401 | 407 => "the route's password is missing or wrong; write the proxy as http://USER:PASSWORD@HOST:PORT",
         429 => "it limits the rate of requests from this machine or user",
         400..=499 => "it must allow CONNECT from this machine to that host and port",
         _ => "it cannot reach that host and port",
@@ -152,7 +152,7 @@ mod tests {
     async fn each_refusal_says_what_to_do() {
         let endless = [&b"HTTP/1.1 200 "[..], &[b'x'; MAX_RESPONSE_BYTES]].concat();
         for (response, words) in [
-            (&b"HTTP/1.1 407 Who\r\n\r\n"[..], "status 407: give the right password"),
+            (&b"HTTP/1.1 407 Who\r\n\r\n"[..], "status 407: the route's password is missing or wrong"),
             (b"HTTP/1.1 403 No\r\n\r\n", "status 403: it must allow CONNECT"),
             (b"HTTP/1.1 502 Down\r\n\r\n", "status 502: it cannot reach"),
             (b"SSH-2.0-OpenSSH\r\n", "does not answer in HTTP"),
