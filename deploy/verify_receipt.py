@@ -293,6 +293,8 @@ class Table:
 
 def parse_genesis(text: str) -> Genesis:
     top = Table(tomllib.loads(text), "the top level")
+    if "cluster_format" in top.settings:
+        raise BadSetting("it is a cluster.toml, but this verifier needs the genesis.toml that every home has")
     encoded = string(top.take("name", str, "text").encode())
     encoded += little(top.take("test_network", bool, "true or false"), 1)
 

@@ -25,16 +25,18 @@ pub(crate) const fn is_refusal(problem: DialProblem) -> bool {
     is_permanent(problem) || matches!(problem, DialProblem::NoRoom)
 }
 
-/// Names each cause once, with the replicas that it concerns. `None` if no link is missing.
+/// Names each cause once, with the replicas that it concerns. Refusals come first, because a replica that does not
+/// answer matters less. `None` if no link is missing.
 pub(crate) fn describe(links: &BTreeMap<ReplicaId, MissingLink>, chain: &Chain) -> Option<String> {
-    let mut by_cause: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut by_cause: BTreeMap<(bool, String), Vec<String>> = BTreeMap::new();
     for (replica, link) in links {
         let is_about_the_way = !link.problem.is_some_and(is_refusal);
         let name = if is_about_the_way { format!("{replica} ({})", link.route) } else { replica.to_string() };
         let known = link.detail.clone().filter(|_| is_about_the_way && link.problem != Some(DialProblem::Unresolved));
-        by_cause.entry(known.unwrap_or_else(|| cause(link, chain))).or_default().push(name);
+        let text = known.unwrap_or_else(|| cause(link, chain));
+        by_cause.entry((is_about_the_way, text)).or_default().push(name);
     }
-    let line = |(cause, ids): (&String, &Vec<String>)| {
+    let line = |((_, cause), ids): (&(bool, String), &Vec<String>)| {
         format!("{} {}: {cause}", if ids.len() == 1 { "replica" } else { "replicas" }, ids.join(", "))
     };
     (!by_cause.is_empty()).then(|| by_cause.iter().map(line).collect::<Vec<_>>().join("; "))

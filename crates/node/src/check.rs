@@ -18,7 +18,7 @@ use crate::setup::held_ports::has_open;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::keys::NEXT_KEY_FILES;
-use crate::setup::routes::{overruled_addresses, unused_routes};
+use crate::setup::routes::{overruled_address, unused_routes};
 use crate::setup::runtime::block_on;
 use crate::setup::signer::{check_signer, require_signer};
 use crate::setup::warnings::genesis_warnings;
@@ -90,6 +90,9 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
     let (newest, _) = home.read_membership(chain.clone());
     require_signer(&home.signing_key).map_err(RunError::Signer)?;
     check_lock(&home)?;
+    let replica = newest.head().replica_with(home.signing_key.public());
+    let is_admitted = newest.head().has_listed(home.signing_key.public());
+    let is_removed = is_admitted && replica.is_none();
     let obstacle = match process {
         Process::Running(_) => Some("the replica is running: stop it and check again".to_owned()),
         Process::Stopped => outage.map(|outage| format!("{outage}. A start would wait for them")),
@@ -98,16 +101,14 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
         check_without_data(&home, &newest, &identity, service)?;
         vec![format!("{} was not examined, because {obstacle}", home.data().display())]
     } else {
-        try_recovery(&home, chain, &identity, service)?
+        try_recovery(&home, chain, &identity, service, is_removed)?
     };
     let roster = Roster::new(newest.clone(), home.signing_key.public(), home.config.replica);
     let of_ports = try_ports(&home, &listening_settings(&home, &roster), process)?;
     time_signers(&home, waiting_keys.as_ref().map(|[signing, _]| signing), &newest)?;
 
     let mut warnings = file_warnings(&home, &newest, doubtful_settings, service_warnings)?;
-    let replica = newest.head().replica_with(home.signing_key.public());
-    let is_admitted = newest.head().has_listed(home.signing_key.public());
-    if is_admitted && replica.is_none() {
+    if is_removed {
         warnings.push("this replica is not a member of the newest epoch, so it will stop soon after its start".to_owned());
     }
     if let Some(disk) = disk_space(&home.data()).filter(|disk| disk.free_bytes < MIN_FREE_BYTES) {
@@ -142,8 +143,15 @@ fn check_lock(home: &Home) -> Result<(), HomeError> {
     Ok(FileDisk::check_lock_file(&path)?)
 }
 
-/// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote.
-fn try_recovery(home: &Home, chain: Chain, identity: &Identity, service: Box<dyn Service>) -> Result<Vec<String>, RunError> {
+/// Recovers the replica without the lock that a start needs. Warns of a damaged or missing snapshot, and if it will not vote
+/// although no change has removed it.
+fn try_recovery(
+    home: &Home,
+    chain: Chain,
+    identity: &Identity,
+    service: Box<dyn Service>,
+    is_removed: bool,
+) -> Result<Vec<String>, RunError> {
     let path = home.data();
     let disk = FileDisk::open_unlocked_to_read(&path).map_err(HomeError::Lock)?;
     let disks = (Overlay::new(disk.share()), Overlay::new(disk.share()), Overlay::new(disk));
@@ -154,7 +162,7 @@ fn try_recovery(home: &Home, chain: Chain, identity: &Identity, service: Box<dyn
     }
     let damaged =
         recovered.damaged.map(|error| format!("{error}; the replica will recover from an older state, or from its peers"));
-    let silent = match recovered.replica.non_voting_reason() {
+    let silent = match recovered.replica.non_voting_reason().filter(|_| !is_removed) {
         Some(NonVotingReason::Halted(alarm)) => Some(format!("the replica has halted, and will start without voting: {alarm}")),
         Some(NonVotingReason::Learner) => Some("the replica never votes under its present key: see pbft member restore".to_owned()),
         Some(NonVotingReason::Repairing(_)) => {
@@ -201,7 +209,7 @@ fn file_warnings(
 ) -> Result<Vec<String>, HomeError> {
     let routes = home.routes()?;
     of_config.extend(unused_routes(&routes, &home.config.replicas, chain));
-    of_config.extend(overruled_addresses(&routes, &home.config.replicas, chain));
+    of_config.extend(overruled_address(&routes, home, chain));
     let of_genesis = [genesis_warnings(&home.genesis), of_service].concat();
     let mut warnings = Vec::new();
     for (name, found) in [("config.toml", of_config), ("genesis.toml", of_genesis)] {

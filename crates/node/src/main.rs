@@ -92,7 +92,13 @@ fn check(arguments: &HomeArguments) -> Outcome {
     if predicted.has_external_key {
         print("ssh-agent holds the signing key, and signs quickly enough for a view change")?;
     }
-    let verdict = if predicted.warnings.is_empty() { "is in order" } else { "is valid, but see the warnings" };
+    let verdict = if predicted.is_admitted && predicted.replica.is_none() {
+        "can no longer run a member of this cluster"
+    } else if predicted.warnings.is_empty() {
+        "is in order"
+    } else {
+        "is valid, but see the warnings"
+    };
     print(&format!("{} {verdict}", home.path.display()))?;
     Ok(ExitCode::Yes)
 }

@@ -60,7 +60,7 @@ impl Process {
     }
 }
 
-/// Opens and closes each port. One that another process has gives only a warning, because it may be free by the time of the start.
+/// Opens and closes each port. While the replica runs, a port that another process has gives only a warning.
 pub fn try_ports(home: &Home, settings: &Settings, process: Process) -> Result<Vec<String>, RunError> {
     let mut failures: Vec<(&str, SocketAddr, RunError)> = Vec::new();
     let http = home.config.http_address();
@@ -82,7 +82,7 @@ pub fn try_ports(home: &Home, settings: &Settings, process: Process) -> Result<V
     }
     let mut warnings = Vec::new();
     for (protocol, address, error) in failures {
-        if !error.is_port_in_use() {
+        if process == Process::Stopped || !error.is_port_in_use() {
             return Err(error);
         }
         if !process.holds(protocol, address) {

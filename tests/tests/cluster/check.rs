@@ -125,7 +125,7 @@ fn check_passes_and_leaves_alone_the_homes_that_a_start_would_tidy() {
         let home = stored.copy(valid, "home");
         change(&home);
         let before = listing(&home);
-        stored.assert_exit("pbftd check --home home", 0, "home is");
+        stored.assert_exit("pbftd check --home home --listen 127.0.0.1:0", 0, "home is");
         assert_eq!(listing(&home), before);
     }
 }
@@ -164,7 +164,7 @@ fn check_tells_the_ports_of_the_running_replica_from_those_of_other_processes() 
         assert_eq!(code, 0, "{output}");
         output.contains(&in_use)
     };
-    assert!(warns(), "the replica is stopped");
+    stored.assert_exit("pbftd check --home home", 6, &in_use);
     stored.assert_exit("pbftd start --home home", 6, &in_use);
 
     let _lock = FileDisk::open(&home.join("data")).unwrap();

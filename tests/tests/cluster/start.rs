@@ -293,8 +293,9 @@ async fn an_unreadable_data_directory_is_not_treated_as_a_lost_journal() {
 async fn an_occupied_port_is_refused() {
     let (network, home) = home().await;
     let _occupant = eventually("the port is free", async || std::net::UdpSocket::bind(network.address(replica(0))).ok()).await;
-    assert_exits(&home, &["start"], IO, &["already in use", "listen, listen_clients in config.toml"]).await;
-    assert_exits(&home, &["check"], 0, &["warning", "already in use"]).await;
+    for command in ["start", "check"] {
+        assert_exits(&home, &[command], IO, &["already in use", "listen, listen_clients in config.toml"]).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -103,11 +103,16 @@ fn check_accepts_a_newcomer_once_it_is_admitted_and_warns_of_the_replica_that_it
     network.redirect(&format!("keygen --replica --output new --join net/client-0 --listen {listen}"), "new.toml");
     let check_home = |path: &std::path::Path| check(&Home::load(path).unwrap());
     let newcomer = network.folder().join("new");
-    assert_contains(check_home(&newcomer).unwrap_err().to_string(), "pbft member");
+    let refusal = check_home(&newcomer).unwrap_err().to_string();
+    for words in ["the genesis does not name this key", "pbft organisation admit or replace", "pbft member add or replace"] {
+        assert_contains(&refusal, words);
+    }
     network.succeed("member replace 3 --with new.toml --home net/operator");
     network.wait_for_exit(3);
     assert!(!check_home(&newcomer).unwrap().concat().contains("not a member"));
-    assert_contains(check_home(&network.home(3)).unwrap().concat(), "not a member of the newest epoch");
+    let of_removed = check_home(&network.home(3)).unwrap().concat();
+    assert_contains(&of_removed, "not a member of the newest epoch");
+    assert!(!of_removed.contains("member restore"), "{of_removed}");
 }
 
 #[test]

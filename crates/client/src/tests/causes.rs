@@ -1,9 +1,10 @@
 //! The client finds and names the cause of a failure: a connection limit, another cluster, or its clock.
 
 use super::cluster::{Cluster, LONG, client_keys, genesis, secret, wait_until};
+use crate::dial_problems::{MissingLink, describe};
 use crate::{Client, ClientConfig, ClientError, ReceiptError};
-use pbft_message::{ClientMessage, Genesis, ReplicaMessage, RequestRefusal, Timestamp};
-use pbft_network::{DialProblem, Settings};
+use pbft_message::{Chain, ClientMessage, Genesis, ReplicaId, ReplicaMessage, RequestRefusal, Timestamp};
+use pbft_network::{DialProblem, Route, Settings};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,6 +35,15 @@ async fn the_connection_limit_is_named_and_the_client_waits_for_a_free_connectio
     assert!(explanation.contains("the connection limit is reached"), "{explanation}");
     others.pop().unwrap().close().await;
     client.wait_for_quorum(LONG).await.unwrap();
+}
+
+#[test]
+fn a_refusal_is_named_before_a_replica_that_does_not_answer() {
+    let link = |problem| MissingLink { route: Route::udp("a:1"), problem: Some(problem), detail: None };
+    let links = BTreeMap::from([(ReplicaId(0), link(DialProblem::Unreachable)), (ReplicaId(1), link(DialProblem::Refused))]);
+    let text = describe(&links, &Chain::new(genesis(256))).unwrap();
+    assert!(text.starts_with("replica 1: this client's transport key is unknown or revoked"), "{text}");
+    assert!(text.contains("; replica 0 (a:1 over UDP): no answer"), "{text}");
 }
 
 #[tokio::test]

@@ -196,7 +196,8 @@ const fn mistake(problem: DialProblem) -> Option<&'static str> {
             "the replicas belong to another cluster, so this home has the wrong genesis.toml; compare with pbft genesis show"
         }
         DialProblem::Refused => {
-            "the replicas do not know its keys. Run pbft member add or replace first, or use the home that was made for it"
+            "the replicas do not know its keys. Admit it first, with pbft organisation admit or replace, or with \
+             pbft member add or replace. If it is a member already, use the home that was made for it"
         }
         // The server has not proven a member's key. It may only have taken over the address of a replica that is down.
         DialProblem::WrongKey | DialProblem::Version => return None,

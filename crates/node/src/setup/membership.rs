@@ -86,10 +86,7 @@ impl Home {
 
     /// The error for keys that no known epoch lists.
     pub(crate) fn not_a_member(&self, cause: &str) -> HomeError {
-        let reason = format!(
-            "this is not the key that the genesis names for replica {}, and no known change has admitted it: {cause}",
-            self.config.replica
-        );
+        let reason = format!("the genesis does not name this key, and no known change has admitted it: {cause}");
         HomeError::Config { path: key_path(&self.path, "signing.key"), reason }
     }
 }

@@ -95,7 +95,8 @@ fn parse_size(text: &str) -> Result<usize, String> {
 fn parse_memory(text: &str) -> Result<usize, String> {
     let bytes = size::parse(text)?;
     if bytes < MIN_MEMORY_BYTES {
-        return Err(format!("the gateway needs at least {}", size::display(MIN_MEMORY_BYTES as u64)));
+        let [given, least] = [bytes, MIN_MEMORY_BYTES].map(|bytes| size::display(bytes as u64));
+        return Err(format!("that is {given}, but the gateway needs at least {least}"));
     }
     Ok(bytes)
 }
@@ -116,7 +117,8 @@ mod tests {
 
     #[test]
     fn a_bound_on_memory_that_the_gateway_cannot_keep_is_refused() {
-        assert_eq!(["128MiB", "512"].map(parse_memory), [Ok(128 << 20), Err("the gateway needs at least 128 MiB".to_owned())]);
+        let refusal = "that is 512 bytes, but the gateway needs at least 128 MiB".to_owned();
+        assert_eq!(["128MiB", "512"].map(parse_memory), [Ok(128 << 20), Err(refusal)]);
     }
 
     #[test]

@@ -58,6 +58,19 @@ fn a_member_whose_address_a_change_announced_moves_without_an_edit_at_the_other_
 }
 
 #[test]
+fn check_advises_no_route_to_the_address_of_a_replaced_member() {
+    let mut network = Network::start(None);
+    let listen = free_ports(1).unwrap()[0];
+    network.redirect(&format!("keygen --replica --output new --join net/client-0 --listen {listen}"), "new.toml");
+    network.succeed(&format!("member replace 3 --with new.toml --address {listen} {AS_OPERATOR}"));
+    network.wait_for_exit(3);
+    for home in [network.folder().join("new"), network.home(0), network.home(3)] {
+        let warnings = check(&pbft_node::Home::load(&home).unwrap()).unwrap().concat();
+        assert!(!warnings.contains("[[routes]]"), "{warnings}");
+    }
+}
+
+#[test]
 #[ignore = "a long scenario"]
 fn r19_a_replica_is_restored_while_the_quorum_needs_a_member_that_only_dials_out() {
     let mut network = Network::start(None);

@@ -220,7 +220,7 @@ fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
 
     let early = network.start_home("new");
     let (code, log) = network.wait_for_exit(early);
-    assert_eq!((code, log.contains("Run pbft member add or replace first")), (Some(3), true), "{log}");
+    assert_eq!((code, log.contains("Admit it first")), (Some(3), true), "{log}");
 
     network.succeed("testnet --replicas 4 --output other");
     new_replica(&network, "stranger");

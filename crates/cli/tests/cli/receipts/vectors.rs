@@ -278,6 +278,15 @@ fn r27_the_python_verifier_says_what_a_receipt_proves() {
 }
 
 #[test]
+fn the_python_verifier_asks_for_the_genesis_when_it_gets_a_cluster_file() {
+    let scratch = tempfile::tempdir().unwrap();
+    let cluster_file = scratch.path().join("cluster.toml");
+    fs::write(&cluster_file, "cluster_format = 1").unwrap();
+    let (_, text) = python_verifier(&[path(&folder().join("valid-put.receipt")), "--genesis", path(&cluster_file)]);
+    assert_contains(text, "it is a cluster.toml, but this verifier needs the genesis.toml");
+}
+
+#[test]
 fn r27_both_verifiers_follow_organisations_that_join_and_leave() {
     let joining = |number| Some(JoiningReplica { keys: replica(number), address: announced() });
     let empty = OrganisationChange { threshold: 2, ..OrganisationChange::default() };
