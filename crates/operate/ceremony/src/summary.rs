@@ -7,10 +7,10 @@ use crate::names::Names;
 use crate::profile::Profile;
 use crate::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::{Configuration, Genesis, Parameters, ReplicaId, ServiceParameters};
-use pbft_services::kv::{Account, Policy};
+use pbft_message::{Configuration, Genesis, Parameters, ReplicaId, ServiceParameters, codec};
+use pbft_services::kv::{Account, AccountEdit, Policy, PolicyEdit};
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The facts that an organisation checks before it adopts a cluster file. The texts are not escaped for a terminal.
 #[derive(Debug, Serialize)]
@@ -36,7 +36,7 @@ pub struct Member {
     pub role: Role,
     /// The id of a current replica.
     pub replica: Option<ReplicaId>,
-    /// Whether the genesis or a hand-off lists the key. Neither lists the clients that were added later.
+    /// Whether the genesis or a hand-off lists the key. A later client is listed only if it joined with its organisation.
     pub listed: bool,
     /// The address at which the others reach a replica.
     pub address: Option<String>,
@@ -57,10 +57,15 @@ impl Summary {
             |card: &Card| card.member(Role::Replica).is_some_and(|keys| file.founder_with(keys.signing_key).is_some());
         let inherited = file.genesis().initial_state().and_then(|_| file.cards.iter().position(has_founder)).unwrap_or(0);
         let on_cards = file.cards.iter().skip(inherited).flat_map(|card| card.keys.clone());
-        let unlisted = on_cards.filter(|(_, keys)| !current.has_listed(keys.signing_key));
+        let clients = handed_off_clients(file);
+        let is_revoked = |key: PublicKey| clients.get(&key) == Some(&false);
+        let unlisted = on_cards.filter(|(_, keys)| !current.has_listed(keys.signing_key) && !is_revoked(keys.signing_key));
         let distinct = file.members().chain(unlisted).filter(|(_, keys)| seen.insert(keys.signing_key));
         let names = Names::of_file(file);
-        let members: Vec<Member> = distinct.map(|(role, keys)| Member::of(file, &names, role, keys)).collect();
+        let mut members: Vec<Member> = distinct.map(|(role, keys)| Member::of(file, &names, role, keys)).collect();
+        for member in &mut members {
+            member.listed |= clients.contains_key(&member.keys.signing_key);
+        }
         let mut warnings = warnings(current.amended(), built_in_services);
         warnings.extend(members.iter().filter_map(|member| member.warning(file)));
         let mut named = BTreeSet::new();
@@ -111,6 +116,24 @@ impl Member {
     }
 }
 
+/// The clients that changes of organisations have admitted (`true`) or revoked (`false`).
+fn handed_off_clients(file: &ClusterFile) -> BTreeMap<PublicKey, bool> {
+    let mut clients = BTreeMap::new();
+    for hand_off in file.chain.hand_offs() {
+        let change = &hand_off.change.change;
+        let Some(organisation) = change.amendment.organisation() else { continue };
+        clients.extend(organisation.add_clients.iter().map(|entry| (entry.signing_key.0, true)));
+        clients.extend(organisation.revoke_clients.iter().map(|client| (client.0, false)));
+        let edits: Vec<PolicyEdit> = codec::decode(&organisation.policy_edits).unwrap_or_default();
+        clients.extend(edits.iter().filter_map(|edit| match edit {
+            PolicyEdit::Account(_, AccountEdit::AddKey { keys, .. }) => Some((keys.signing_key.0, true)),
+            PolicyEdit::Account(_, AccountEdit::RevokeKey(client)) => Some((client.0, false)),
+            _ => None,
+        }));
+    }
+    clients
+}
+
 fn describe(file: &ClusterFile) -> Vec<String> {
     let (current, genesis) = (file.chain.head(), file.chain.head().amended());
     let store = describe_settings(current.service_version(), enforced_quota(genesis, current.service_settings()));
@@ -137,7 +160,11 @@ fn describe(file: &ClusterFile) -> Vec<String> {
         lines.push(format!("Unless a policy that they have signed says otherwise, clients {rights}."));
         lines.push(format!("The store has {store}. {protocol}"));
     }
-    lines.extend(accounts);
+    if file.chain.epoch().0 == 0 {
+        lines.extend(accounts);
+    } else if !accounts.is_empty() {
+        lines.push("Its accounts may have changed since it was founded: see pbft account list.".to_owned());
+    }
     lines.push(match file.chain.epoch().0 {
         0 if genesis.initial_state().is_some() => "It is a SUCCESSOR, and starts with the data of a lost cluster.".to_owned(),
         0 => "The admitted replicas and operators are its founders.".to_owned(),

@@ -150,6 +150,12 @@ pub enum Error {
          run pbft ceremony adopt. {UNCHANGED}"
     )]
     CardNotAdopted(String),
+    /// The card of this organisation has a key that the cluster has had before.
+    #[error(
+        "this card of {0} has a key that is or was in use in this cluster, and keys are never reused: have {0} run pbft ceremony \
+         card {0} with --output NEW-DIR, then combine and adopt the new card. {UNCHANGED}"
+    )]
+    CardUsed(String),
     /// This organisation is to replace itself.
     #[error("{0} cannot replace itself: to give it new keys, use pbft member replace, pbft operator and pbft account")]
     ReplacesItself(String),
@@ -437,6 +443,7 @@ impl CodedError for Error {
             Self::HandOffPending => (ExitCode::Unknown, "HandOffPending"),
             Self::Refused(error) => refused(error.name()),
             Self::Membership(error) => refused(membership_error_name(error)),
+            Self::CardUsed(_) => refused("KeyInUse"),
             Self::UnknownOperator(_) => refused("NotAnOperator"),
             Self::UnknownReplica(_) | Self::KeyReplaced { .. } | Self::KeyRemoved(..) => refused("UnknownReplica"),
             Self::AlreadyRemoved { .. } => refused("AlreadyRemoved"),

@@ -40,5 +40,5 @@ pub use session::current_policy::{CurrentPolicy, PolicyRequest};
 pub use session::outcome::{Outcome, Posted, State, Version};
 pub use session::pending::Pending;
 pub use session::rotation::Rotation;
-pub use session::secret_reuse::past_seals;
+pub use session::secret_reuse::{overdue_secrets, past_seals};
 pub use session::submit::{MadeBy, submit_change};

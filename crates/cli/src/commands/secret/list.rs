@@ -1,7 +1,7 @@
 //! `pbft secret list`: compares the policy's sealed ranges with the secrets in a home, and with those that their values need.
 
 use crate::commands::kv::{require_data_access, require_store, sealed_range_json, store_failure};
-use pbft_changes::past_seals;
+use pbft_changes::{overdue_secrets, past_seals};
 use pbft_command::client_home::ClientOptions;
 use pbft_command::output::{print_table, print_text, print_warning};
 use pbft_kv::{Census, Error, Secret, Store};
@@ -22,10 +22,10 @@ pub fn run(options: &ClientOptions) -> ExitCode {
     let fetched = options.run(|cluster| async move {
         require_store(&cluster.genesis)?;
         let store = Store::new(cluster.client);
-        let both = async { Ok((fetch(&store).await?, count_unsealed(&store).await?)) };
-        both.await.map_err(|error| store_failure(&store, error))
+        let all = async { Ok((fetch(&store).await?, count_unsealed(&store).await?, overdue_secrets(&store).await?)) };
+        all.await.map_err(|error| store_failure(&store, error))
     });
-    let ((ranges, listed), unsealed) = match fetched {
+    let ((ranges, listed), unsealed, warnings) = match fetched {
         Ok(fetched) => fetched,
         Err(failure) => return options.format.fail(&failure),
     };
@@ -33,12 +33,13 @@ pub fn run(options: &ClientOptions) -> ExitCode {
     let sealed: Vec<Value> = listed.iter().map(Listed::json).collect();
     let held_ids: Vec<String> = held.iter().map(SecretId::to_string).collect();
     let needs: BTreeMap<String, u64> = unsealed.iter().map(|(id, count)| (id.to_string(), *count)).collect();
-    let output = json!({ "ok": true, "sealed": sealed, "held": held_ids, "unsealed_values": needs });
+    let output = json!({ "ok": true, "sealed": sealed, "held": held_ids, "unsealed_values": needs, "warnings": warnings });
     options.format.end(Ok((output, ExitCode::Yes)), |_| {
         show(&listed, &held);
         for (id, count) in &unsealed {
             print_text(&format!("{count} value(s) in ranges that are no longer sealed still need the secret {id}."));
         }
+        warnings.iter().for_each(|warning| print_warning(warning));
     })
 }
 

@@ -45,7 +45,11 @@ fn r22_one_proposal_replaces_an_organisation_and_names_the_secrets_to_change() {
             assert_contains(shown["effects"].to_string(), &format!("{} ({name})", signing_key(&shell, &format!("{name}/{role}"))));
         }
     }
-    assert_contains(shown["warnings"].to_string(), r#"the secret of the keys that begin with \"shared/deals/\" must change"#);
+    let must_change = r#"the secret of the keys that begin with \"shared/deals/\" must change"#;
+    assert_contains(shown["warnings"][0].to_string(), must_change);
+    for misleading in ["part of its", "undoes a suspension", "not signed by delta", "and delta; signed", "has no card"] {
+        assert!(!shown.to_string().contains(misleading), "{misleading}: {shown}");
+    }
 
     // The third operator's key stays offline.
     assert!(!approve(&shell, &id, "beta"));
@@ -54,7 +58,10 @@ fn r22_one_proposal_replaces_an_organisation_and_names_the_secrets_to_change() {
     let signed = shell.succeed("proposal sign replace.toml --home gamma/operator");
     assert_contains(signed["warnings"].to_string(), "must change");
     assert_eq!(shell.succeed("proposal submit replace.toml --home alpha/client")["applied"], true);
-    assert_eq!(shell.succeed(&replace)["already_done"], true);
+    let repeated = shell.succeed(&replace);
+    assert_eq!(repeated["already_done"], true);
+    assert_contains(repeated["warnings"].to_string(), must_change);
+    assert_contains(shell.succeed("secret list --home beta/client")["warnings"].to_string(), must_change);
 
     network.start_home("epsilon/replica");
     for key in ["epsilon/key", "shared/price"] {
@@ -65,6 +72,36 @@ fn r22_one_proposal_replaces_an_organisation_and_names_the_secrets_to_change() {
     let replicas = shell.succeed("member list")["replicas"].clone();
     assert_eq!(json!([0, 1, 2, 3].map(|id| &replicas[id]["organisation"])), json!(["alpha", "beta", "gamma", "epsilon"]));
     post(&shell, "change quota 4GiB --post --home epsilon/operator");
+
+    let summary = shell.line(&format!("ceremony combine {CARD} --join beta/operator"));
+    for outdated in ["The account delta starts", "if admitted"] {
+        assert!(!summary.text().contains(outdated), "{summary:?}");
+    }
+}
+
+#[test]
+#[ignore = "a long scenario"]
+fn r22_an_expelled_organisation_returns_with_a_new_card() {
+    let (_network, shell) = start();
+    let secret = shell.succeed("secret create --home delta/client")["secret"].as_str().unwrap().to_owned();
+    let id = post(&shell, &format!("account seal shared/deals/ --secret {secret} --contact delta --post"));
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
+    let id = post(&shell, "organisation expel delta --keep-replica --threshold 3 --post");
+    assert!(!approve(&shell, &id, "beta"));
+    let last = shell.line(&format!("proposal approve {id} --home gamma/operator"));
+    assert_eq!(last.stderr.matches("must change").count(), 2, "before and after the change: {last:?}");
+
+    assert_contains(shell.fail("organisation admit delta/delta.card --post", 4, "KeyInUse"), "--output NEW-DIR");
+    shell.succeed("ceremony card delta --roles operator,client --output delta-2");
+    shell.succeed("ceremony combine delta-2/delta.card --join alpha/operator");
+    for name in ["alpha", "delta-2"] {
+        shell.succeed(&adopt(&shell, "cluster.toml", name));
+    }
+    let id = post(&shell, "organisation admit delta-2/delta.card --post");
+    let approval = shell.succeed(&format!("proposal approve {id} --home beta/operator"));
+    assert_contains(approval["warnings"].to_string(), "run pbft ceremony adopt cluster.toml DIR");
+    assert!(approve(&shell, &id, "gamma"));
+    shell.succeed("put delta/key 1 --home delta-2/client");
 }
 
 #[test]

@@ -94,7 +94,13 @@ impl Planner<'_> {
         let staying = current.amended().operators.len().saturating_sub(change.remove_operators.len());
         let operators = staying.saturating_add(change.add_operators.len());
         change.threshold = request.threshold.unwrap_or_else(|| kept_threshold(current, operators));
-        Ok(Intent::Make(Amendment::Organisation(Box::new(change))))
+        let amendment = Amendment::Organisation(Box::new(change));
+        if let Some(card) = &request.newcomer
+            && amendment.new_keys().into_iter().any(|key| current.has_listed(key))
+        {
+            return Err(Error::CardUsed(card.name.clone()));
+        }
+        Ok(Intent::Make(amendment))
     }
 
     fn check_names(&self, request: &OrganisationRequest) -> Result<(), Error> {

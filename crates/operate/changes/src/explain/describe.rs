@@ -1,6 +1,7 @@
 //! Says in plain words what a proposal does.
 
 use super::amendment_text::{client_lines, place};
+use super::organisation::missing_card;
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
 use crate::error::Error;
@@ -60,6 +61,7 @@ impl Description {
     }
 
     /// Says whether a replica's own organisation vouches for the keys that replace it, unless a card has those keys.
+    /// A whole organisation that joins needs a card.
     pub(crate) fn with_owners_word(
         mut self,
         subject: &Subject,
@@ -68,6 +70,7 @@ impl Description {
         names: &Names,
     ) -> Self {
         let Subject::Change(change) = subject else { return self };
+        self.warnings.extend(missing_card(change, names));
         let Amendment::ReplaceReplica { replica, keys, .. } = &change.amendment else { return self };
         let Some(owner) = names.of_replica(current.amended(), *replica) else { return self };
         if names.of_key(keys.signing_key).is_some() {

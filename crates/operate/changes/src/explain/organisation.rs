@@ -1,14 +1,34 @@
 //! Says what is left to do after an organisation has left or joined, because no change of the cluster can do it.
 
+use super::policy_text::edits_of;
 use pbft_ceremony::Names;
 use pbft_files::size;
-use pbft_message::{Amendment, ClientId, ClientStatus};
-use pbft_services::kv::{Account, AccountEdit, PolicyEdit, SealedRange, Transition};
+use pbft_message::{Amendment, Change, ClientId, ClientStatus, PolicyChange};
+use pbft_services::kv::{Account, AccountEdit, Policy, PolicyEdit, SealedRange, SecretId, Transition};
 
 /// A smaller quota is only what rounding has left over.
 const USEFUL_QUOTA_BYTES: u64 = 1 << 10;
 /// The most clients that one warning names.
 const MAX_NAMED: usize = 100;
+/// The start of each warning about a secret that must change.
+pub const EXPOSED_SECRET: &str = "the organisation that leaves may hold the secret";
+
+/// The warning for a reader whose home has not adopted the card of an organisation that joins.
+pub fn missing_card(change: &Change, names: &Names) -> Option<String> {
+    let organisation = change.amendment.organisation()?;
+    let mut keys = Vec::from_iter(organisation.joining_replica.iter().map(|replica| replica.keys.signing_key));
+    keys.extend(organisation.add_operators.iter().chain(&organisation.add_clients).map(|entry| entry.signing_key.0));
+    let edits = PolicyChange::within(change).and_then(|policy| edits_of(&policy).ok());
+    for edit in edits.unwrap_or_default() {
+        if let PolicyEdit::Account(_, AccountEdit::AddKey { keys: added, .. }) = edit {
+            keys.push(added.signing_key.0);
+        }
+    }
+    let warning = "this home has no card for the newcomer's keys, so it cannot tell whose they are: get the new cluster.toml \
+                   from the proposer, and run pbft ceremony adopt cluster.toml DIR. Until then, the others refuse any cluster \
+                   file that this home combines";
+    keys.iter().any(|key| names.of_key(*key).is_none()).then(|| warning.to_owned())
+}
 
 /// The warnings for an expulsion from a cluster without accounts, which does not record who has added a client.
 ///
@@ -62,7 +82,7 @@ pub fn follow_ups(transition: &Transition<'_>) -> Vec<String> {
     let mut warnings = Vec::new();
     for SealedRange { keys, secret, .. } in exposed_seals(transition) {
         warnings.push(format!(
-            "the organisation that leaves may hold the secret {secret}, so the secret of {keys} must change. Afterwards, run \
+            "{EXPOSED_SECRET} {secret}, so the secret of {keys} must change. Afterwards, run \
              pbft secret create and pbft secret share, then pbft account seal and pbft secret reseal for that range"
         ));
     }
@@ -79,6 +99,27 @@ pub fn follow_ups(transition: &Transition<'_>) -> Vec<String> {
         }
     }
     warnings
+}
+
+/// The secrets that accounts may have held when they lost all rights. `changes` are the edits since `policy`, oldest first.
+pub fn exposed_secrets(mut policy: Policy, changes: &[Vec<PolicyEdit>]) -> Vec<SecretId> {
+    let mut secrets = Vec::new();
+    for edits in changes {
+        let before = policy.clone();
+        for edit in edits {
+            // An edit can fail here, because the register lacks the changes from before store version 5.
+            policy = policy.edited(std::slice::from_ref(edit), u64::MAX, usize::MAX).unwrap_or(policy);
+        }
+        for edit in edits {
+            if let PolicyEdit::Account(name, AccountEdit::RevokeAll) = edit
+                && policy.account(name).is_some_and(|account| account.read.intervals().is_empty())
+            {
+                let transition = Transition { before: &before, after: &policy, edits: std::slice::from_ref(edit) };
+                secrets.extend(exposed_seals(&transition).iter().map(|range| range.secret));
+            }
+        }
+    }
+    secrets
 }
 
 /// The sealed ranges that a leaving account could use or was the contact of, and all others that have one of their secrets.

@@ -24,6 +24,12 @@ impl Effect<'_> {
         !self.affected.is_empty() && self.affected.iter().all(|account| signers.consent_of(account) == Consent::Signed)
     }
 
+    /// Stops expecting the signatures of these organisations.
+    pub fn excuse(&mut self, organisations: &[String], signers: &Signers) {
+        let is_excused = |account: &Account| signers.owner_of(account).is_some_and(|owner| organisations.contains(&owner));
+        self.affected.retain(|account| !is_excused(account) || signers.consent_of(account) == Consent::Signed);
+    }
+
     /// The effect, and who of those affected has signed.
     pub fn describe(&self, signers: &Signers) -> String {
         let mut text = self.text.clone();
@@ -126,11 +132,12 @@ impl<'a> Comparison<'a, '_> {
         if earlier.may_compact && !account.may_compact {
             losses.push("the right to compact".to_owned());
         }
+        let share = |left: u64| if left == 0 { "all" } else { "part" };
         if account.quota_bytes < earlier.quota_bytes {
-            losses.push(format!("part of its quota of {}", size::display(earlier.quota_bytes)));
+            losses.push(format!("{} of its quota of {}", share(account.quota_bytes), size::display(earlier.quota_bytes)));
         }
         if account.max_leases < earlier.max_leases {
-            losses.push(format!("part of its {} leases", earlier.max_leases));
+            losses.push(format!("{} of its {} leases", share(account.max_leases), earlier.max_leases));
         }
         let gone = earlier.keys.iter().filter(|key| find_key(account, key.client).is_none());
         losses.extend(gone.map(|key| format!("client {}", key.client)));
@@ -187,9 +194,14 @@ impl<'a> Comparison<'a, '_> {
             let admits_more = self.after.is_append_only(new) && !self.before.is_append_only(old);
             admits_more || new.threshold < *threshold || new.accounts.iter().any(|name| !accounts.contains(name))
         };
-        if self.after.guards.iter().any(|new| own.overlaps(&new.keys) && is_weaker(new)) {
-            self.add(format!("this weakens the guard on {keys}, which at present needs {threshold} of {accounts:?}"), affected);
-        }
+        let Some(new) = self.after.guards.iter().find(|new| own.overlaps(&new.keys) && is_weaker(new)) else { return };
+        let has_same_rule = new.keys == *keys && new.threshold == *threshold && new.accounts.len() == accounts.len();
+        let text = if has_same_rule && self.after.is_append_only(new) == self.before.is_append_only(old) {
+            format!("the guard on {keys} then needs {threshold} of {:?}, instead of {threshold} of {accounts:?}", new.accounts)
+        } else {
+            format!("this weakens the guard on {keys}, which at present needs {threshold} of {accounts:?}")
+        };
+        self.add(text, affected);
     }
 
     /// Finds the accounts that a guard newly restricts, and a guard that protects nothing.

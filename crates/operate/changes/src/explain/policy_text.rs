@@ -3,7 +3,7 @@
 use crate::error::Error;
 use pbft_files::size;
 use pbft_message::{PolicyChange, codec};
-use pbft_services::kv::{AccountEdit, Guard, PolicyEdit, SealedRange};
+use pbft_services::kv::{AccountEdit, Guard, Policy, PolicyEdit, SealedRange};
 
 pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Error> {
     codec::decode(&change.edits).map_err(|_| Error::DamagedEdits)
@@ -21,6 +21,21 @@ pub fn edit_text(edit: &PolicyEdit) -> String {
         PolicyEdit::Seal(range) => format!("Have clients seal {}.", sealed_text(range)),
         PolicyEdit::Unseal(keys) => format!("Stop sealing {keys}."),
         other => format!("{other:?}"),
+    }
+}
+
+/// An edit that admits an organisation. A client that no account lists has none to leave, and is not suspended.
+pub fn newcomer_edit_text(edit: &PolicyEdit, before: &Policy) -> String {
+    match edit {
+        PolicyEdit::Account(name, AccountEdit::AddKey { keys, user: None })
+            if before.account_listing(keys.signing_key).is_none() =>
+        {
+            format!(
+                "Let client {}, with transport key {}, act for {name:?}, with all of its rights.",
+                keys.signing_key, keys.transport_key
+            )
+        }
+        _ => edit_text(edit),
     }
 }
 

@@ -26,7 +26,7 @@ pub fn for_signer(edits: &[PolicyEdit], revision: u64, configuration: &Configura
     let before = first_policy(configuration);
     let mut warnings = match before.edited(edits, u64::MAX, usize::MAX) {
         Ok(after) if revision == before.revision => {
-            assess(&Transition { before: &before, after: &after, edits }, configuration, &Signers::default()).warnings
+            assess(&Transition { before: &before, after: &after, edits }, configuration, &Signers::default(), &[]).warnings
         }
         _ => edits.iter().filter_map(of_edit).chain([UNKNOWN_POLICY.to_owned()]).collect(),
     };
@@ -45,11 +45,13 @@ pub struct Assessment {
     pub warnings: Vec<String>,
 }
 
-pub fn assess(transition: &Transition<'_>, configuration: &Configuration, signers: &Signers) -> Assessment {
+/// `leavers` are the organisations that the same change expels.
+pub fn assess(transition: &Transition<'_>, configuration: &Configuration, signers: &Signers, leavers: &[String]) -> Assessment {
     let Transition { before, after, .. } = *transition;
     let mut agreed = Vec::new();
     let mut warnings: Vec<String> = after.accounts.iter().filter_map(|account| of_account(after, account)).collect();
-    for effect in effects_between(before, after, signers) {
+    for mut effect in effects_between(before, after, signers) {
+        effect.excuse(leavers, signers);
         let list = if effect.is_agreed(signers) { &mut agreed } else { &mut warnings };
         list.push(effect.describe(signers));
     }

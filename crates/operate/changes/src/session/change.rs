@@ -4,15 +4,16 @@ use super::approve::Approved;
 use super::context::{Route, Session};
 use super::current_policy::CurrentPolicy;
 use super::outcome::{Outcome, State};
+use super::secret_reuse::overdue_secrets;
 use super::submit::{MadeBy, submit_change};
 use crate::amend::repeat::{Intent, Stage, newest_change};
 use crate::error::ClusterError;
 use crate::explain::describe::Description;
 use crate::explain::liars::Liars;
-use crate::explain::organisation::client_warnings;
+use crate::explain::organisation::{EXPOSED_SECRET, client_warnings};
 use crate::explain::signers::Signers;
 use crate::proposal::format::{Proposal, Subject};
-use pbft_message::{Approval, Chain, Change, PostedChange, SignedChange};
+use pbft_message::{Approval, Chain, Change, PolicyChange, PostedChange, SignedChange};
 use std::path::Path;
 
 impl Session {
@@ -21,7 +22,7 @@ impl Session {
         let current = chain.head();
         let change = match intent {
             Intent::Make(amendment) => current.propose(amendment),
-            Intent::Done(change) => return Ok(Outcome::of_repeat(change, chain, &self.names)?),
+            Intent::Done(change) => return self.repeat_change(change, chain).await,
         };
         current.apply(&change)?.check_hazards()?;
         let writes_file = self.writes_file(route, chain);
@@ -52,6 +53,17 @@ impl Session {
         Ok(Outcome::of_change(State::Written(file.to_owned()), description, chain, &self.names))
     }
 
+    /// The outcome of a call that repeats `change`. For an organisation, it names the secrets that have still not changed.
+    pub(super) async fn repeat_change(&self, change: Change, chain: &Chain) -> Result<Outcome, ClusterError> {
+        let has_edits = PolicyChange::within(&change).is_some();
+        let mut outcome = Outcome::of_repeat(change, chain, &self.names)?;
+        if has_edits {
+            // A failure to read the register must not hide that the change is done.
+            outcome.description.warnings = Box::pin(overdue_secrets(&self.store())).await.unwrap_or_default();
+        }
+        Ok(outcome)
+    }
+
     /// Approves a change to the newest epoch of `chain`, and submits it if it then has enough signatures.
     pub(super) async fn approve_change(
         &self,
@@ -61,9 +73,16 @@ impl Session {
         mut description: Description,
         force: bool,
     ) -> Result<Outcome, ClusterError> {
+        let secrets = Vec::from_iter(description.warnings.iter().filter(|warning| warning.starts_with(EXPOSED_SECRET)).cloned());
         self.announce_warnings(&mut description);
         match self.add_approval(PostedChange::Configuration(change.clone()), offline).await {
-            Ok(Approved::Fully(approvals)) => self.make_change(SignedChange { change, approvals }, chain, description, force).await,
+            Ok(Approved::Fully(approvals)) => {
+                // The secrets are due now, so the outcome names them again.
+                if self.warns_early {
+                    description.warnings = secrets;
+                }
+                self.make_change(SignedChange { change, approvals }, chain, description, force).await
+            }
             Ok(Approved::Partly(posted)) => Ok(Outcome::of_change(State::Posted(posted), description, chain, &self.names)),
             // Another operator gave the last approval meanwhile.
             Err(_) if newest_change(&self.client.chain(), |made| *made == change).is_some() => {

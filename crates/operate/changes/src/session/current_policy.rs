@@ -7,13 +7,13 @@ use super::secret_reuse::{self, seals_in};
 use crate::error::{ClusterError, Error};
 use crate::explain::describe::Description;
 use crate::explain::organisation::follow_ups;
-use crate::explain::policy_text::{edit_text, edits_of};
+use crate::explain::policy_text::{edit_text, edits_of, newcomer_edit_text};
 use crate::explain::policy_warnings::{Assessment, assess};
 use crate::explain::signers::Signers;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::Names;
 use pbft_ceremony::summary::first_policy;
-use pbft_message::{Chain, Change, Configuration, PolicyChange, codec};
+use pbft_message::{Chain, Change, Configuration, OrganisationChange, PolicyChange, codec};
 use pbft_services::kv::{ACCESS_STORE_VERSION, Policy, PolicyEdit, SealedRange, Transition, check_is_store, is_store};
 use std::path::Path;
 
@@ -128,9 +128,10 @@ impl CurrentPolicy {
         }
         let Some(carried) = PolicyChange::within(change) else { return Ok(description) };
         let edits = edits_of(&carried)?;
-        description.append(self.check(&edits, signers)?);
+        description.append(self.check_within(change.amendment.organisation(), &edits, signers)?);
         let next = self.edited(&edits)?;
-        description.warnings.extend(follow_ups(&Transition { before: &self.policy, after: &next, edits: &edits }));
+        // These come first, because they call for action after the change.
+        description.warnings.splice(..0, follow_ups(&Transition { before: &self.policy, after: &next, edits: &edits }));
         Ok(description)
     }
 
@@ -142,6 +143,16 @@ impl CurrentPolicy {
 
     /// Checks edits as the replicas will, and describes them.
     pub(super) fn check(&self, edits: &[PolicyEdit], signers: &Signers) -> Result<Description, Error> {
+        self.check_within(None, edits, signers)
+    }
+
+    /// Like [`Self::check`], for edits that a change of an organisation may carry.
+    fn check_within(
+        &self,
+        organisation: Option<&OrganisationChange>,
+        edits: &[PolicyEdit],
+        signers: &Signers,
+    ) -> Result<Description, Error> {
         let configuration = self.chain.head();
         let (members, settings) = (configuration.amended(), configuration.service_settings());
         let needed_version = edits.iter().map(PolicyEdit::first_store_version).max().unwrap_or(ACCESS_STORE_VERSION);
@@ -153,9 +164,13 @@ impl CurrentPolicy {
         }
         let next = self.edited(edits)?;
         let transition = Transition { before: &self.policy, after: &next, edits };
-        let Assessment { agreed, mut warnings } = assess(&transition, configuration, signers);
+        let removed = organisation.iter().flat_map(|change| &change.remove_operators);
+        let leavers: Vec<String> = removed.filter_map(|operator| signers.names.of_key(operator.0)).collect();
+        let Assessment { agreed, mut warnings } = assess(&transition, configuration, signers, &leavers);
         warnings.extend(self.logins.check(&transition, configuration).map_err(Error::LosesLogin)?);
-        let effects = edits.iter().map(edit_text).chain(agreed.iter().map(|effect| format!("Agreed: {effect}."))).collect();
+        let text =
+            |edit: &PolicyEdit| if organisation.is_some() { newcomer_edit_text(edit, &self.policy) } else { edit_text(edit) };
+        let effects = edits.iter().map(text).chain(agreed.iter().map(|effect| format!("Agreed: {effect}."))).collect();
         Ok(Description { effects, warnings })
     }
 }

@@ -77,7 +77,7 @@ impl Session {
         };
         let known = self.current_chain().await?;
         if newest_change(&known, |made| *made == change).is_some() {
-            return Ok(Outcome::of_repeat(change, &known, &self.names)?);
+            return self.repeat_change(change, &known).await;
         }
         all.chain = proposal.chain(&known, &self.warn)?;
         Description::of(&proposal.subject, &all.chain)?;

@@ -1,18 +1,44 @@
-//! Refuses to seal a range with a secret that others may hold for another purpose (R38).
+//! Refuses to seal a range with a secret that others may hold for another purpose, and finds the secrets that must change (R38).
 
 use crate::error::Error;
+use crate::explain::organisation::exposed_secrets;
+use pbft_ceremony::summary::first_policy;
 use pbft_kv::Store;
-use pbft_services::kv::{ApprovedAction, PolicyEdit, RegisterQuery, RegisterScope, SealedRange};
+use pbft_services::kv::{ApprovedAction, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, SealedRange};
 
 /// All seals that the cluster's policy has had, oldest first.
 pub async fn past_seals(store: &Store) -> Result<Vec<SealedRange>, pbft_kv::Error> {
-    let mut seals = Vec::new();
+    Ok(past_edits(store).await?.iter().flat_map(|edits| seals_in(edits)).cloned().collect())
+}
+
+/// A warning for each sealed range that still has a secret from before the expulsion of an account that could use it.
+pub async fn overdue_secrets(store: &Store) -> Result<Vec<String>, pbft_kv::Error> {
+    let chain = store.client().chain();
+    if chain.head().service_version() < REGISTER_STORE_VERSION {
+        return Ok(Vec::new());
+    }
+    let changes = past_edits(store).await?;
+    let exposed = exposed_secrets(first_policy(chain.head()), &changes);
+    let ranges = store.sealed_ranges().await?;
+    let mut warnings = Vec::new();
+    for SealedRange { keys, secret, .. } in ranges.all().iter().filter(|range| exposed.contains(&range.secret)) {
+        warnings.push(format!(
+            "an account that has lost all rights may hold the secret {secret}, so the secret of {keys} must change: run \
+             pbft secret create and pbft secret share, then pbft account seal and pbft secret reseal for that range"
+        ));
+    }
+    Ok(warnings)
+}
+
+/// The edits of each change of the policy in the register, oldest first.
+async fn past_edits(store: &Store) -> Result<Vec<Vec<PolicyEdit>>, pbft_kv::Error> {
+    let mut changes = Vec::new();
     for entry in store.register(RegisterQuery::new(RegisterScope::Cluster)).await? {
         if let ApprovedAction::Policy(record) = entry.action {
-            seals.extend(seals_in(&record.edits).cloned());
+            changes.push(record.edits);
         }
     }
-    Ok(seals)
+    Ok(changes)
 }
 
 pub fn seals_in(edits: &[PolicyEdit]) -> impl Iterator<Item = &SealedRange> {

@@ -3,7 +3,7 @@
 #![allow(clippy::arithmetic_side_effects)]
 
 use super::*;
-use crate::explain::organisation::{client_warnings, follow_ups};
+use crate::explain::organisation::{client_warnings, exposed_secrets, follow_ups};
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::{CardError, PublicKeys};
 use pbft_crypto::SecretKey;
@@ -166,6 +166,10 @@ fn r38_an_expulsion_names_each_range_whose_secret_the_organisation_may_hold() {
     let warnings = follow_ups(&Transition { before: &before, after: &cluster.edited(&edits), edits: &edits });
     let named: Vec<&str> = warnings.iter().map(|warning| warning.split('"').nth(1).unwrap()).collect();
     assert_eq!(named, ["beta/", "gamma/", "shared/"]);
+
+    let exposed = |changes: &[Vec<PolicyEdit>]| exposed_secrets(Cluster::new().policy.unwrap(), changes);
+    assert_eq!(exposed(&[seals.to_vec(), edits.clone()]), [2, 3, 3].map(|secret| SecretId([secret; 16])));
+    assert!(exposed(&[edits, seals.to_vec()]).is_empty());
 }
 
 #[test]

@@ -81,7 +81,8 @@ fn a_change_at_the_cost_of_an_account_is_a_warning_until_its_owner_signs() {
         ),
         (vec![add_key("alpha", STRANGER)], format!(r#"client {stranger}, which is on no card, can then act as "alpha""#)),
         (vec![edit("alpha", AccountEdit::RevokeKey(own))], format!(r#""alpha" loses client {own}, and then has no client"#)),
-        (vec![edit("alpha", AccountEdit::Quota(0))], r#""alpha" loses part of its quota of 2 KiB"#.to_owned()),
+        (vec![edit("alpha", AccountEdit::Quota(0))], r#""alpha" loses all of its quota of 2 KiB"#.to_owned()),
+        (vec![edit("alpha", AccountEdit::Quota(1))], r#""alpha" loses part of its quota of 2 KiB"#.to_owned()),
         (
             vec![edit("alpha", AccountEdit::Revoke(Right::Write, Interval::prefix("alpha/")))],
             r#""alpha" loses the right to write the keys that begin with "alpha/""#.to_owned(),
@@ -133,4 +134,12 @@ fn a_new_account_with_keys_of_its_own_gets_no_warning() {
     let mut edits = vec![edit("shop", AccountEdit::Create), add_key("shop", STRANGER), edit("alpha", AccountEdit::Quota(4096))];
     edits.extend(RIGHTS.map(|right| edit("shop", AccountEdit::Grant(right, Interval::prefix("shop/")))));
     assert_eq!(warnings(&edits, &[]), [""; 0]);
+}
+
+#[test]
+fn a_guard_that_swaps_an_account_is_not_called_weaker() {
+    let edits = [edit("shop", AccountEdit::Create), PolicyEdit::Guard(guard("shared/", 2, &["alpha", "shop"]))];
+    let expected =
+        r#"the guard on the keys that begin with "shared/" then needs 2 of ["alpha", "shop"], instead of 2 of ["alpha", "delta"]"#;
+    assert_eq!(warnings(&edits, &[ALPHA])[0], format!("{expected}; not signed by delta; signed by alpha"));
 }
