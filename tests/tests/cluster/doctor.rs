@@ -30,8 +30,9 @@ pub async fn diagnosis(home: &Path) -> Value {
     let text = String::from_utf8(output.stdout).unwrap();
     let diagnosis: Value =
         serde_json::from_str(&text).unwrap_or_else(|error| panic!("{error}: {text} {}", String::from_utf8_lossy(&output.stderr)));
-    // A busy machine raises timeouts, which is only a note.
-    let is_healthy = diagnosis["findings"].as_array().unwrap().iter().all(|finding| finding["code"] == "TimeoutRaised");
+    // These are only notes: a busy machine raises timeouts, and a member may only dial out.
+    let is_note = |finding: &Value| finding["code"] == "TimeoutRaised" || finding["code"] == "Relayed";
+    let is_healthy = diagnosis["findings"].as_array().unwrap().iter().all(is_note);
     assert_eq!(output.status.code(), Some(i32::from(!is_healthy)), "{diagnosis}");
     assert_eq!(diagnosis["severity"] == "ok", is_healthy, "{diagnosis}");
     diagnosis
