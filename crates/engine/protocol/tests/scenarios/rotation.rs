@@ -17,6 +17,16 @@ fn r10_an_idle_cluster_does_not_rotate() {
 }
 
 #[test]
+fn r10_the_term_of_a_large_cluster_lasts_a_patience_for_each_backup() {
+    let seconds = [7, 8, 10].map(|replicas| {
+        let mut cluster = Cluster::new(replicas);
+        cluster.submit_to_all("starts the term");
+        cluster.millis_until(11_000, |cluster| cluster.views().iter().all(|view| *view == 1)) / 1_000
+    });
+    assert_eq!(seconds, [6, 7, 9]);
+}
+
+#[test]
 fn r10_a_busy_cluster_gives_each_replica_its_turn_and_reports_no_trouble() {
     let mut cluster = Cluster::with_exact_terms(4);
     assert_eq!(cluster.turns(), [(0, 60), (1, 60), (2, 60), (3, 60), (0, 60)]);

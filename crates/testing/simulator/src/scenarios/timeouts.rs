@@ -7,7 +7,7 @@ use pbft_message::{Epoch, Message, TimeoutCause};
 use pbft_protocol::agreement::Replica;
 use std::time::Duration;
 
-/// The longest term, in patiences.
+/// The longest term of a small cluster, in patiences.
 const LONGEST_TERM: u32 = 6;
 /// This many patiences without strain undo one doubling.
 const CALM_PERIOD: u32 = 8;
@@ -35,7 +35,7 @@ impl World {
 
     /// The longest term, without its wait for a checkpoint.
     pub fn term(&self) -> Duration {
-        self.patience() * LONGEST_TERM
+        self.patience() * LONGEST_TERM.max(self.plan.replicas - 1)
     }
 
     /// The time after which the backups leave a primary that sends heartbeats, but lets some work wait.

@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-/// The longest term, in patiences.
+/// The longest term of a small cluster, in patiences.
 const LONGEST_TERM: u32 = 6;
 /// A term that is over waits for a stable checkpoint, for at most its length divided by this. Little is then proposed again.
 const GRACE_DIVISOR: u32 = 8;
@@ -255,7 +255,9 @@ impl Pacemaker {
 
     /// The term starts with the view's first work, so an idle cluster does not rotate.
     fn end_of_term(&mut self, context: &Context, work: Work) -> Option<Duration> {
-        let longest = multiple(context.patience(), LONGEST_TERM);
+        // A change of view costs more in a large cluster, so its terms last a patience for each backup.
+        let backups = u32::try_from(context.members().replica_count().saturating_sub(1)).unwrap_or(u32::MAX);
+        let longest = multiple(context.patience(), LONGEST_TERM.max(backups));
         let term = self.term.unwrap_or(longest).clamp(context.patience(), longest);
         let end = self.turn.work_began?.saturating_add(term);
         if context.now.monotonic < end {
