@@ -161,15 +161,17 @@ mod tests {
     const COVERING_SEEDS: &[u64] = &[1124, 1145, 1150, 1169, 1190, 1192, 1244, 4556];
     /// This has a test of its own.
     const RAREST: Situation = Situation::TransferRemovalFails;
-    /// These depend on the exact timing of a run, and no seed is known for them.
-    const UNCOVERED: [Situation; 6] = [
+    /// These are frequent only among changes of the membership.
+    const DURING_CHANGES: [Situation; 4] = [
         Situation::ViewChangeWhileEpochEnds,
         Situation::CrashBeforeHandOffIsDurable,
         Situation::CrashBeforeFirstVote,
         Situation::RequestAboveNewLimit,
-        Situation::WatchWithinRevision,
-        Situation::LearnerSkipsEpoch,
     ];
+    /// This is frequent only in the store's workload.
+    const IN_THE_STORE: Situation = Situation::WatchWithinRevision;
+    /// This depends on the exact timing of a run, and no seed is known for it.
+    const UNCOVERED: Situation = Situation::LearnerSkipsEpoch;
 
     /// Runs seeds that must pass, and together reach all of `wanted`.
     fn expect_reached(workload: Workload, seeds: &[u64], wanted: &[Situation]) {
@@ -184,9 +186,20 @@ mod tests {
 
     #[test]
     fn r21_r22_r25_r26_r27_r28_r29_r33_the_invariants_hold_in_risky_situations() {
-        let is_covered = |situation: &Situation| *situation != RAREST && !UNCOVERED.contains(situation);
+        let is_covered =
+            |situation: &Situation| ![RAREST, IN_THE_STORE, UNCOVERED].contains(situation) && !DURING_CHANGES.contains(situation);
         let wanted: Vec<Situation> = Situation::ALL.iter().copied().filter(is_covered).collect();
         expect_reached(Workload::Any, COVERING_SEEDS, &wanted);
+    }
+
+    #[test]
+    fn r22_the_invariants_hold_in_the_risky_moments_of_a_change() {
+        expect_reached(Workload::Membership, &[14, 28, 67, 70], &DURING_CHANGES);
+    }
+
+    #[test]
+    fn r25_a_page_of_events_may_end_within_a_revision() {
+        expect_reached(Workload::Store, &[12], &[IN_THE_STORE]);
     }
 
     #[test]
