@@ -4,7 +4,7 @@
 //! also halt if a peer's recovery response showed it a vote that the strategy had invented (R16).
 
 use crate::support::{Context, ViewTracker};
-use pbft_message::{Message, RecoveryResponse, View, Votes};
+use pbft_message::{Message, Pace, RecoveryResponse, View, Votes};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
 
 /// Drops evidence against the strategy's own replica and its suspicion of itself, and empties the recovery responses that it receives.
@@ -29,7 +29,7 @@ pub fn without_self_harm(context: &Context, mut lie: Outbound) -> Outbound {
             Outgoing::Replica(to, _) if *to == own => false,
             Outgoing::Replica(_, Message::Evidence(evidence)) => evidence.accused().0 != own,
             Outgoing::Replica(_, Message::Suspect { .. }) => !leads,
-            Outgoing::Replica(_, Message::Pace(pace)) if leads && pace.suspects => {
+            Outgoing::Replica(_, Message::Pace(pace)) if pace.suspects && (leads || ends_own_view(&context, pace)) => {
                 pace.wish = None;
                 pace.suspects = false;
                 true
@@ -39,4 +39,9 @@ pub fn without_self_harm(context: &Context, mut lie: Outbound) -> Outbound {
         outgoing.extend(emptied.map(|response| Outgoing::Replica(own, Message::Witness(Box::new(response)))));
         outgoing
     })
+}
+
+/// A replica that has convicted itself wishes to leave its view at once, before any other message shows that it leads.
+fn ends_own_view(context: &Context, pace: &Pace) -> bool {
+    pace.wish.is_some_and(|wish| context.is_primary(View(wish.0.saturating_sub(1))))
 }

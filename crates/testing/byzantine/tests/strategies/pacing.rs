@@ -99,6 +99,8 @@ fn r10_a_liar_does_not_ask_to_end_its_own_view_for_its_lie() {
     assert_eq!(liar.sends_to(id(1), &Message::Suspect { view: View(0) }), []);
     liar.sends(id(1), &status(1, 0));
     assert_eq!(liar.sends_to(id(1), &suspicion), [suspicion]);
+    let before_its_view_change = Message::Pace(Pace { wish: Some(View(5)), suspects: true, ..Pace::default() });
+    assert_eq!(liar.sends_to(id(1), &before_its_view_change), [heartbeat()]);
 }
 
 #[test]
