@@ -65,7 +65,7 @@ struct Sim {
     #[arg(value_parser = clap::value_parser!(u64).range(1..))]
     twins: Option<u64>,
     /// Run this many seeds in which the operators always make several changes, starting at --seed-start. Replicas are added,
-    /// removed, replaced and given new keys, amid all faults and strategies.
+    /// removed, replaced and given new keys, amid all faults and strategies. Every fourth seed changes whole organisations.
     #[arg(long, value_name = "COUNT", conflicts_with_all = ["seed", "seeds", "twins", "replicas", "byzantine", "faults", "requests"])]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=u64::MAX / 2))]
     membership: Option<u64>,

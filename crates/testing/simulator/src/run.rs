@@ -168,6 +168,13 @@ mod tests {
         Situation::CrashBeforeFirstVote,
         Situation::RequestAboveNewLimit,
     ];
+    /// Only every fourth seed of the workload `Membership` can reach these.
+    const OF_ORGANISATIONS: [Situation; 4] = [
+        Situation::OrganisationAdmitted,
+        Situation::OrganisationExpelled,
+        Situation::OrganisationReplaced,
+        Situation::OrganisationRefused,
+    ];
     /// This is frequent only in the store's workload.
     const IN_THE_STORE: Situation = Situation::WatchWithinRevision;
     /// This depends on the exact timing of a run, and no seed is known for it.
@@ -186,15 +193,31 @@ mod tests {
 
     #[test]
     fn r21_r22_r25_r26_r27_r28_r29_r33_the_invariants_hold_in_risky_situations() {
-        let is_covered =
-            |situation: &Situation| ![RAREST, IN_THE_STORE, UNCOVERED].contains(situation) && !DURING_CHANGES.contains(situation);
-        let wanted: Vec<Situation> = Situation::ALL.iter().copied().filter(is_covered).collect();
+        let elsewhere = [&[RAREST, IN_THE_STORE, UNCOVERED][..], &DURING_CHANGES, &OF_ORGANISATIONS].concat();
+        let wanted: Vec<Situation> = Situation::ALL.iter().copied().filter(|situation| !elsewhere.contains(situation)).collect();
         expect_reached(Workload::Any, COVERING_SEEDS, &wanted);
     }
 
     #[test]
     fn r22_the_invariants_hold_in_the_risky_moments_of_a_change() {
         expect_reached(Workload::Membership, &[14, 28, 67, 70], &DURING_CHANGES);
+    }
+
+    #[test]
+    fn r22_an_organisation_changes_whole_or_not_at_all_despite_restarts_and_state_transfers() {
+        let mut missing = BTreeSet::from(OF_ORGANISATIONS);
+        missing.extend([Situation::RestartInLaterEpoch, Situation::StateFetchedInLaterEpoch]);
+        for seed in (1..120).step_by(4) {
+            let (outcome, reached) = run_with_situations(Workload::Membership, seed);
+            assert_eq!(outcome.violation, None, "seed {seed}");
+            if OF_ORGANISATIONS.iter().any(|situation| reached.contains(situation)) {
+                missing = &missing - &reached;
+            }
+            if missing.is_empty() {
+                return;
+            }
+        }
+        panic!("no seed reaches {missing:?}");
     }
 
     #[test]

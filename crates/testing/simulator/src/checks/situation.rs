@@ -92,6 +92,10 @@ situations! {
     FalsePostings, "a liar repeats or alters postings";
     FoundersPolicyChanged, "the operators change a policy that began with founders' accounts";
     ChangeOfMembersWithLearner, "the replicas change while one that stays is a learner";
+    OrganisationAdmitted, "an organisation joins";
+    OrganisationExpelled, "an organisation leaves";
+    OrganisationReplaced, "an organisation takes the place of another";
+    OrganisationRefused, "a change of an organisation fails at one of its clients";
 }
 
 /// The situations that a run has reached. All clones share them.

@@ -18,6 +18,8 @@ pub struct Operators {
     /// The number of submissions without an answer.
     pub in_flight: u64,
     pub(super) postings: Postings,
+    /// The clients of the organisations that were proposed for admission. The next expulsion revokes them.
+    pub(super) newcomers_clients: Vec<ClientId>,
     /// The number of replicas in the genesis.
     founders: u32,
     next_key: u32,
@@ -38,6 +40,7 @@ impl Operators {
             changes_left: plan.activities.changes,
             in_flight: 0,
             postings: Postings::default(),
+            newcomers_clients: Vec::new(),
             founders: plan.replicas,
             next_key: FIRST_NEW_KEY,
         }

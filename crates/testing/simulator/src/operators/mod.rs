@@ -3,6 +3,7 @@
 mod forgeries;
 mod invalid;
 mod keys;
+mod organisations;
 mod policy;
 mod postings;
 
@@ -12,12 +13,12 @@ pub use policy::draw_policy_edits;
 use crate::checks::Situation;
 use crate::clients::Purpose;
 use crate::genesis::{client_entry, replica_entry, replica_key};
-use crate::plan::{APPROVERS, SMALL_QUOTAS};
+use crate::plan::SMALL_QUOTAS;
 use crate::world::World;
 use crate::world::event::Event;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Address, Amendment, Blob, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, Parameters,
+    Address, Amendment, Blob, ClientId, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ORGANISATIONS_PROTOCOL, Parameters,
     ReplicaId, SignatureList,
 };
 use pbft_services::kv::NEWEST_STORE_VERSION;
@@ -75,7 +76,10 @@ impl World {
 
     /// Draws a change and submits it if a quorum is ready for it.
     fn propose(&mut self, current: &Configuration) -> bool {
-        let amendment = self.draw_amendment(current);
+        let mut amendment = self.draw_amendment(current);
+        if self.plan.activities.has_organisations && current.protocol_version() >= ORGANISATIONS_PROTOCOL {
+            amendment = self.extend_to_organisation(current, amendment);
+        }
         let signed = self.operators.sign(current, amendment);
         let (change, action) = (signed.change.clone(), ClusterAction::Change(Box::new(signed)));
         let is_ready = |key: PublicKey| {
@@ -132,13 +136,17 @@ impl World {
                 Amendment::Quota { bytes: if self.rng.percent(60) { self.rng.pick(&SMALL_QUOTAS) } else { DEFAULT_QUOTA_BYTES } }
             }
             3 => {
-                // The operator that sends requests is listed first, and stays.
-                let remove = vec![current.amended().operators[self.plan.operators as usize].signing_key];
-                let threshold = self.rng.between(1, APPROVERS.len() as u64) as u32;
+                let remove = vec![self.oldest_approver(current)];
+                let threshold = self.rng.between(1, self.operators.all_keys(current).len() as u64) as u32;
                 Amendment::Operators { add: vec![client_entry(self.operators.new_key())], remove, threshold }
             }
             _ => self.draw_change_of_members(current),
         }
+    }
+
+    /// The operator that sends requests is listed before all approvers, and never leaves.
+    fn oldest_approver(&self, current: &Configuration) -> ClientId {
+        current.amended().operators[self.plan.operators as usize].signing_key
     }
 
     fn draw_parameters(&mut self, current: &Parameters) -> Parameters {

@@ -15,7 +15,7 @@ pub const SMALL_QUOTAS: [u64; 3] = [1 << 10, 2 << 10, 4 << 10];
 pub enum Workload {
     /// No certain activity.
     Any,
-    /// Several changes, with reads and receipts.
+    /// Several changes, with reads and receipts. Every fourth seed, from 1 on, changes whole organisations.
     Membership,
     /// Watches, leases and locks for a long time.
     Store,
@@ -35,6 +35,8 @@ pub struct Activities {
     pub protocol: u16,
     /// The number of changes that the operators make (R22).
     pub changes: u64,
+    /// Whether a replica joins or leaves together with an operator and clients, as an organisation.
+    pub has_organisations: bool,
     /// Whether clients also read without ordering (R21) and ask for receipts (R27).
     pub has_queries: bool,
     /// Whether clients coalesce their operations.
@@ -62,6 +64,7 @@ impl Activities {
         has_program: false,
         protocol: NEWEST_PROTOCOL,
         changes: 0,
+        has_organisations: false,
         has_queries: false,
         coalesces: false,
         gateways: 0,

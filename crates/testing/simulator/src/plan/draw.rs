@@ -31,6 +31,7 @@ impl Plan {
             add_accounts(&mut plan);
             plan.activities.has_founders = rng.percent(30);
         }
+        plan.activities.has_organisations = workload == Workload::Membership && seed % 4 == 1;
         add_learner(&mut plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000F), options);
         plan.rotten_chunks = draw_rotten_chunks(&plan, &mut Rng::new(seed ^ 0x5EED_0F9B_F700_000D), options);
         plan

@@ -87,6 +87,7 @@ impl World {
             }
             Err(error) => return self.execution_failed(process, &error),
         }
+        self.check_organisations(process);
         self.announce_end_of_epoch(process);
         self.answer_queries(process);
         self.report_clock(process);

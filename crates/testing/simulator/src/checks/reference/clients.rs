@@ -2,12 +2,13 @@
 
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult, ReplicaEntry,
+    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult, OrganisationChange, ReplicaEntry,
 };
 use pbft_services::kv::{AccountEdit, Operation, PolicyEdit, Step};
 use std::collections::BTreeMap;
 
 /// The status of every client and operator.
+#[derive(Clone)]
 pub struct Clients {
     replicas: Vec<ReplicaEntry>,
     max_clients: usize,
@@ -44,6 +45,29 @@ impl Clients {
         self.statuses.extend(remove.iter().map(|operator| (*operator, ClientStatus::Revoked)));
         self.statuses
             .extend(add.iter().map(|entry| (entry.signing_key, ClientStatus::Operator { transport_key: entry.transport_key })));
+    }
+
+    /// The transport key of each client and operator that is not revoked.
+    pub fn authorised(&self) -> BTreeMap<ClientId, PublicKey> {
+        self.statuses.iter().filter_map(|(client, status)| Some((*client, status.transport_key()?))).collect()
+    }
+
+    /// The clients once a change of an organisation has executed. Simulated organisations join with unused keys (R22).
+    pub fn after(&self, change: &OrganisationChange) -> Result<Self, MembershipError> {
+        let mut next = self.clone();
+        for client in &change.revoke_clients {
+            let status = next.statuses.get_mut(client).ok_or(MembershipError::Unknown(*client))?;
+            *status = ClientStatus::Revoked;
+        }
+        for client in &change.add_clients {
+            // An operator that leaves could have filled the table, so the limit does not apply.
+            if change.remove_operators.is_empty() && next.statuses.len() >= self.max_clients {
+                return Err(MembershipError::TooManyClients { maximum: self.max_clients as u64 });
+            }
+            let status = ClientStatus::Client { transport_key: client.transport_key, role: ClientRole::Write };
+            next.statuses.insert(client.signing_key, status);
+        }
+        Ok(next)
     }
 
     /// Admits or readmits the clients that a change of the policy adds.

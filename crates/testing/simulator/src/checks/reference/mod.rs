@@ -4,6 +4,7 @@ mod answers;
 mod clients;
 mod clock;
 mod ledger;
+mod organisations;
 mod policy;
 
 use super::invariant::Invariant;
@@ -15,10 +16,10 @@ use crate::service::CLOCK_OPERATION;
 use clients::Clients;
 use clock::Reports;
 use ledger::LedgerModel;
-use pbft_crypto::Digest;
+use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     Amendment, Approval, Batch, Blob, Change, ClientId, ClusterAction, ClusterOperation, Configuration, Domain, Epoch,
-    MembershipError, MembershipResult, Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
+    MembershipError, MembershipResult, PolicyRefusal, Request, RequestRefusal, SequenceNumber, Signed, Timestamp,
 };
 use pbft_protocol::service::Context;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,8 @@ pub struct ReferenceModel {
     /// The last sequence number of each epoch that has one, and the digest of its change.
     ends: Vec<(SequenceNumber, Digest)>,
     clients: Clients,
+    /// The clients and operators after each sequence number. The last one of an epoch is also listed under the next epoch.
+    authorised: BTreeMap<(Epoch, SequenceNumber), BTreeMap<ClientId, PublicKey>>,
     reports: Reports,
     windows: BTreeMap<ClientId, BTreeSet<Timestamp>>,
     executed: BTreeMap<RequestId, Executed>,
@@ -76,6 +79,7 @@ pub struct Executed {
 impl ReferenceModel {
     pub fn new(configuration: Arc<Configuration>, verdict: Verdict, situations: Situations) -> Self {
         let store = Oracle::new(&configuration, verdict.clone(), situations.clone());
+        let clients = Clients::new(configuration.genesis());
         Self {
             domain: *configuration.domain(),
             outcomes: vec![(0, store.model.revision())],
@@ -84,7 +88,8 @@ impl ReferenceModel {
             ledger: configuration.genesis().service.program.then(|| LedgerModel::new(verdict.clone())),
             valid_changes: BTreeMap::new(),
             calls: BTreeMap::new(),
-            clients: Clients::new(configuration.genesis()),
+            authorised: [((Epoch(0), SequenceNumber::GENESIS), clients.authorised())].into(),
+            clients,
             configuration,
             pending: None,
             ends: Vec::new(),
@@ -147,8 +152,10 @@ impl ReferenceModel {
         }
         self.outcomes.push((time, self.store.model.revision()));
         self.rights.push(self.store.model.access.clone());
+        self.record_authorised();
         if let Some(change) = self.pending.take_if(|_| self.ends.last().is_some_and(|(end, _)| *end == sequence)) {
             self.complete_change(&change);
+            self.record_authorised();
         }
     }
 
@@ -199,7 +206,10 @@ impl ReferenceModel {
         }
         let max_result_bytes = self.configuration.amended().service.max_result_bytes;
         let context = Context { client: request.client, time, sequence, max_result_bytes };
-        if self.begin_change(&context, request) || self.suspend(&context, request) {
+        if let Some(result) = self.begin_change(&context, request) {
+            return vec![result];
+        }
+        if self.suspend(&context, request) {
             return vec![ClusterOperation::DONE.into()];
         }
         if let Some(result) = self.change_policy(&context, request) {
@@ -220,22 +230,28 @@ impl ReferenceModel {
         results.map(Blob::from).collect()
     }
 
-    /// Starts to end the epoch, if the request is a valid change of this epoch and no other came first.
-    fn begin_change(&mut self, context: &Context, request: &Request) -> bool {
+    /// The result of a request, if it is a valid change of this epoch and no other came first. Unless that is a refusal, the epoch
+    /// starts to end.
+    fn begin_change(&mut self, context: &Context, request: &Request) -> Option<Blob> {
         let operations = request.operations.parts();
-        let [operation] = operations.as_slice() else { return false };
+        let [operation] = operations.as_slice() else { return None };
         let change = self.valid_changes.get(operation).filter(|change| change.epoch == self.epoch() && self.pending.is_none());
-        let Some(change) = change else {
+        let Some(change) = change.cloned() else {
             self.situations.reach_if(ClusterOperation::decode(operation).is_some(), Situation::InvalidChange);
-            return false;
+            return None;
         };
+        if let Some(organisation) = change.amendment.organisation()
+            && let Err(error) = self.begin_change_of_organisation(organisation)
+        {
+            return Some(ClusterOperation::encode_refusal(&PolicyRefusal::Client(error)).into());
+        }
         let end = context.sequence.0.next_multiple_of(self.configuration.amended().parameters.checkpoint_interval);
         self.ends.push((SequenceNumber(end), change.digest()));
-        self.pending = Some(change.clone());
+        self.pending = Some(change);
         if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(operation) {
             self.store.record_change(context, &signed.change, sorted_signers(&signed.approvals));
         }
-        true
+        Some(ClusterOperation::DONE.into())
     }
 
     fn complete_change(&mut self, change: &Change) {
@@ -244,8 +260,10 @@ impl ReferenceModel {
         let protocols = (self.configuration.protocol_version(), next.protocol_version());
         self.situations.reach_if(matches!(protocols, (1, 2..)), Situation::FastPathSwitchedOn);
         self.situations.reach_if(matches!(protocols, (2, 3..)), Situation::RotationSwitchedOn);
-        if let Amendment::Operators { add, remove, .. } = &change.amendment {
-            self.clients.change_operators(add, remove);
+        match &change.amendment {
+            Amendment::Operators { add, remove, .. } => self.clients.change_operators(add, remove),
+            Amendment::Organisation(change) => self.clients.change_operators(&change.add_operators, &change.remove_operators),
+            _ => {}
         }
         self.store.configure(next.service_settings());
         self.configuration = Arc::new(next);
