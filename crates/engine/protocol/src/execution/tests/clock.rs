@@ -162,3 +162,17 @@ fn r26_an_operator_may_not_ask_for_the_services_data() {
     let executor = executor(None);
     assert_eq!([4, 1].map(|number| executor.may_query(entry(number).transport_key, b"events")), [false, true]);
 }
+
+#[test]
+fn r22_a_replica_reports_although_a_revoked_client_had_its_key() {
+    // The genesis stands in for an expelled operator that gave a client the key of its successor's replica.
+    let clients = vec![ClientEntry { signing_key: replica(1), ..entry(5) }];
+    let genesis = Genesis { operators: vec![entry(4)], clients, ..genesis() };
+    let mut executor = BatchExecutor::new(Arc::new(genesis), Clocks(Some(vec![])));
+    let revoked = submit(&mut executor, 1008, 1, &MembershipOperation::Revoke { client: replica(1) }.encode());
+    assert_eq!(revoked, Outcome::Executed(Blobs::new(&[MembershipResult::Done.encode()])));
+
+    submit(&mut executor, 2, 7, b"clock");
+    assert_eq!(executor.last_clock_report(replica(1)), Some(Timestamp(7)));
+    assert_eq!(Vec::from_iter(executor.clients().map(|(listed, _)| listed)), [client(4)]);
+}
