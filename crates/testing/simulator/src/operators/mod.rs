@@ -18,8 +18,8 @@ use crate::world::World;
 use crate::world::event::Event;
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    Address, Amendment, Blob, ClientId, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL, ORGANISATIONS_PROTOCOL, Parameters,
-    ReplicaId, SignatureList,
+    Address, Amendment, Blob, ClientId, ClusterAction, ClusterOperation, Configuration, DEFAULT_QUOTA_BYTES, NEWEST_PROTOCOL,
+    ORGANISATIONS_PROTOCOL, Parameters, ReplicaId, SignatureList,
 };
 use pbft_services::kv::NEWEST_STORE_VERSION;
 

@@ -112,7 +112,9 @@ impl World {
     /// Checks that the state of a correct process holds exactly those parts of each organisation's change that are due.
     pub(super) fn check_organisations(&self, process: u32) {
         let node = &self.processes[process as usize];
-        let Some(running) = node.running.as_ref().filter(|_| node.correct && self.plan.activities.has_organisations) else { return };
+        let Some(running) = node.running.as_ref().filter(|_| node.correct && self.plan.activities.has_organisations) else {
+            return;
+        };
         let execution = &running.execution;
         self.history.reference.has_authorised(execution.configuration().epoch(), execution.executed(), &execution.authorised());
     }

@@ -2,7 +2,8 @@
 
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult, OrganisationChange, ReplicaEntry,
+    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult,
+    OrganisationChange, ReplicaEntry,
 };
 use pbft_services::kv::{AccountEdit, Operation, PolicyEdit, Step};
 use std::collections::BTreeMap;
