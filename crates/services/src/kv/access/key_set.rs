@@ -50,6 +50,12 @@ impl Interval {
         std::iter::once(&self.start).chain(&self.end)
     }
 
+    /// Whether it holds a key.
+    #[doc(hidden)]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        *self.start <= *key && !self.ends_by(key)
+    }
+
     /// Whether all its keys are below `key`.
     #[doc(hidden)]
     pub fn ends_by(&self, key: &[u8]) -> bool {

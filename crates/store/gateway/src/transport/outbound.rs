@@ -5,7 +5,9 @@ use super::range_spool::RangeSpool;
 use super::send_budget::SendBudget;
 use crate::errors::gateway_error;
 use crate::limits::SMALL_MESSAGE_BYTES;
+use crate::mutex::lock;
 use bytes::Bytes;
+use futures_util::stream::{BoxStream, poll_fn};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Empty, Full, StreamBody};
 use hyper::body::Frame;
@@ -13,7 +15,8 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
 use prometheus_client::metrics::counter::Counter;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, ready};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -21,6 +24,9 @@ use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Status};
+
+/// The size of a message that others may join in a stream's queue, and of all those together.
+const MAX_JOINED_BYTES: usize = SMALL_MESSAGE_BYTES / 2;
 
 /// The body of every response.
 pub type Body = UnsyncBoxBody<Bytes, Infallible>;
@@ -59,6 +65,7 @@ pub fn spooled_response(
     close: CancellationToken,
 ) -> Response<Body> {
     let (sender, items) = mpsc::channel(1);
+    let items = Box::pin(ReceiverStream::new(items));
     let mut response = StreamResponse { items, encoding }.starting_with(Some(Ok(spool.start())));
     if encoding == Encoding::Json {
         response.headers_mut().insert(CONTENT_LENGTH, spool.length().into());
@@ -121,7 +128,7 @@ type Item = Result<Bytes, Status>;
 
 /// The response that carries a stream.
 pub struct StreamResponse {
-    items: mpsc::Receiver<Item>,
+    items: BoxStream<'static, Item>,
     encoding: Encoding,
 }
 
@@ -133,7 +140,7 @@ impl StreamResponse {
 
     /// Waits for the first item. If the stream fails before its first message, the HTTP status says so.
     pub async fn with_status(mut self) -> Response<Body> {
-        match self.items.recv().await {
+        match self.items.next().await {
             Some(Err(status)) if status.code() != Code::Ok => {
                 page_response(http_status(status.code()), self.encoding.content_type(), json_stream_error(&status))
             }
@@ -143,7 +150,7 @@ impl StreamResponse {
 
     fn starting_with(self, first: Option<Item>) -> Response<Body> {
         let Self { items, encoding } = self;
-        let frames = tokio_stream::iter(first).chain(ReceiverStream::new(items)).filter_map(move |item| match (item, encoding) {
+        let frames = tokio_stream::iter(first).chain(items).filter_map(move |item| match (item, encoding) {
             (Ok(message), _) => Some(Frame::data(message)),
             (Err(status), Encoding::Grpc) => Some(Frame::trailers(grpc_trailers(&status))),
             (Err(status), Encoding::Json) => (status.code() != Code::Ok).then(|| Frame::data(json_stream_error(&status).into())),
@@ -152,10 +159,27 @@ impl StreamResponse {
     }
 }
 
-/// The sending half of a stream. It queues one message, which becomes one HTTP chunk.
+/// The encoded messages that have joined the queued one, or `None` if none may.
+type Joined = Arc<Mutex<Option<Vec<u8>>>>;
+
+/// The queued items, each followed by the messages that have joined it.
+fn with_joined(mut items: mpsc::Receiver<Item>, joined: Joined) -> BoxStream<'static, Item> {
+    let groups = poll_fn(move |context| {
+        // The lock keeps a sender from queueing the next item before the messages behind this one are taken.
+        let mut joined = lock(&joined);
+        let first = ready!(items.poll_recv(context));
+        let rest = joined.take().filter(|bytes| !bytes.is_empty()).map(|bytes| Ok(Bytes::from(bytes)));
+        Poll::Ready(first.map(|first| tokio_stream::iter([first].into_iter().chain(rest))))
+    });
+    Box::pin(futures_util::StreamExt::flatten(groups))
+}
+
+/// The sending half of a stream. It queues one message, which becomes one HTTP chunk. Small gRPC messages join a queued one, because
+/// a write for each would cost more than building it.
 #[derive(Clone)]
 pub struct Outbound {
     items: mpsc::Sender<Item>,
+    joined: Joined,
     encoding: Encoding,
     budget: Arc<SendBudget>,
     close: CancellationToken,
@@ -171,7 +195,9 @@ impl Outbound {
         sent_bytes: Counter,
     ) -> (Self, StreamResponse) {
         let (items, receiver) = mpsc::channel(1);
-        (Self { items, encoding, budget, close, sent_bytes }, StreamResponse { items: receiver, encoding })
+        let joined = Joined::default();
+        let response = StreamResponse { items: with_joined(receiver, joined.clone()), encoding };
+        (Self { items, joined, encoding, budget, close, sent_bytes }, response)
     }
 
     pub const fn encoding(&self) -> Encoding {
@@ -181,6 +207,11 @@ impl Outbound {
     /// Waits until the queue is empty. Call it before gathering a large message, so that a stalled stream holds none.
     pub async fn ready(&self) -> Result<(), Status> {
         self.items.reserve().await.map(drop).map_err(|_| client_gone())
+    }
+
+    /// Whether a message of about `size` bytes would join a queued one, and so would not wait.
+    pub fn can_join(&self, size: usize) -> bool {
+        lock(&self.joined).as_ref().is_some_and(|joined| has_room(joined, size))
     }
 
     pub async fn send(&self, message: &impl ResponseMessage) -> Result<(), Status> {
@@ -193,6 +224,12 @@ impl Outbound {
     }
 
     async fn queue(&self, size: usize, encode: impl FnOnce() -> Result<Vec<u8>, Status>) -> Result<(), Status> {
+        if let Some(joined) = lock(&self.joined).as_mut().filter(|joined| has_room(joined, size)) {
+            let bytes = encode()?;
+            self.sent_bytes.inc_by(bytes.len() as u64);
+            joined.extend(bytes);
+            return Ok(());
+        }
         let slot = self.items.reserve().await.map_err(|_| client_gone())?;
         let bytes = if size > SMALL_MESSAGE_BYTES {
             let _turn = self.budget.wait_for_memory().await;
@@ -201,6 +238,9 @@ impl Outbound {
             encode()?.into()
         };
         self.sent_bytes.inc_by(bytes.len() as u64);
+        let mut joined = lock(&self.joined);
+        // Some JSON clients take each chunk for one message.
+        *joined = (self.encoding == Encoding::Grpc && size <= MAX_JOINED_BYTES).then(Vec::new);
         slot.send(Ok(bytes));
         Ok(())
     }
@@ -217,6 +257,10 @@ impl Outbound {
     }
 }
 
+const fn has_room(joined: &[u8], size: usize) -> bool {
+    joined.len().saturating_add(size) <= MAX_JOINED_BYTES
+}
+
 fn client_gone() -> Status {
     Status::cancelled("the client has closed the stream")
 }
@@ -226,6 +270,31 @@ mod tests {
     use super::*;
     use crate::proto::{KeyValue, RangeResponse};
     use tokio::sync::Semaphore;
+
+    #[tokio::test]
+    async fn small_grpc_messages_share_a_frame_and_keep_their_order() {
+        let message = |size| KeyValue { key: vec![1; size].into(), ..KeyValue::default() };
+        let budget = SendBudget::new(1 << 20, Counter::default());
+        let (outbound, response) = Outbound::open(Encoding::Grpc, budget, CancellationToken::new(), Counter::default());
+        for size in [1, 2, 3] {
+            outbound.send(&message(size)).await.unwrap();
+        }
+        assert_eq!((outbound.can_join(100), outbound.can_join(9000)), (true, false));
+        let sending = async move {
+            outbound.send(&message(9000)).await.unwrap();
+            outbound.send(&message(4)).await.unwrap();
+        };
+        let (_, lengths) = tokio::join!(sending, response.items.map(|item| item.unwrap().len()).collect::<Vec<_>>());
+        assert_eq!(lengths, [8, 19, 9008, 11]);
+    }
+
+    #[tokio::test]
+    async fn a_json_message_has_a_chunk_of_its_own() {
+        let budget = SendBudget::new(1 << 20, Counter::default());
+        let (outbound, _response) = Outbound::open(Encoding::Json, budget, CancellationToken::new(), Counter::default());
+        outbound.send(&KeyValue::default()).await.unwrap();
+        assert!(!outbound.can_join(0));
+    }
 
     #[tokio::test]
     async fn a_range_waits_for_a_full_budget_instead_of_disconnecting_another_client() {

@@ -45,7 +45,7 @@ pub async fn serve(store: &Store, state: &Mutex<State>, metrics: &Metrics) {
 
 /// Fetches a page for all keys of a group, from its lowest position and under its oldest rights.
 async fn fetch_for(store: &Store, mut group: Group, end: u64) -> Option<(Group, Result<Page, Obstacle>)> {
-    group.sort_by_key(|lagging| (lagging.rights, lagging.position, lagging.interest.keys.start.clone()));
+    group.sort_by_cached_key(|lagging| (lagging.rights, lagging.position, lagging.interest.keys.start.clone()));
     let &Lagging { position, rights, .. } = group.first()?;
     let selection = Selection::of(group.iter().map(|lagging| lagging.interest.selected()));
     let fetched = fetch(store, selection, position..end, rights).await;

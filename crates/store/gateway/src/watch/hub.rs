@@ -1,8 +1,8 @@
 //! [`Hub`], which follows the cluster while there are watchers, and each stream's [`Subscription`] to it.
 
+use super::batch::Batch;
 use super::index::WatcherId;
 use super::registry::{Interest, Obstacle};
-use super::segment::Batch;
 use super::state::{Progress, State};
 use super::{catch_up, follower};
 use crate::budgets::Budgets;
@@ -89,7 +89,7 @@ impl Subscription {
     pub fn set_rights(&mut self, rights: RightsVersion) {
         self.rights = rights;
         if let Some(mut state) = self.state() {
-            state.registry.streams.entry(self.stream).and_modify(|stream| stream.rights = rights);
+            state.registry.set_rights(self.stream, rights);
         }
     }
 
@@ -119,7 +119,7 @@ impl Subscription {
         }
     }
 
-    /// The first revisions of `wanted`, with at least the watcher's events.
+    /// The watcher's events in the first revisions of `wanted`.
     pub fn read(&self, id: i64, wanted: &Range<u64>) -> Result<Batch, Obstacle> {
         self.state().ok_or(Obstacle::Fetching)?.read(self.watcher(id), wanted, self.rights)
     }
@@ -144,10 +144,10 @@ impl Subscription {
             state.want(point);
             awaits_progress = true;
         }
+        state.registry.set_awaits_progress(self.stream, awaits_progress);
         let end = state.ring.end();
         let mut backlog = Backlog { progress: state.progress(), ..Backlog::default() };
-        let Some(stream) = state.registry.streams.get_mut(&self.stream) else { return backlog };
-        stream.awaits_progress = awaits_progress;
+        let Some(stream) = state.registry.streams.get(&self.stream) else { return backlog };
         for (id, position) in &stream.behind {
             match stream.watchers.get(id).and_then(|tracked| tracked.obstacle.as_ref()) {
                 Some(Obstacle::Fetching) => backlog.is_fetching = true,

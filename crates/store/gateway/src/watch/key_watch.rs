@@ -14,7 +14,6 @@ const ID: i64 = 0;
 /// The events of a range of keys.
 pub struct KeyWatch {
     subscription: Subscription,
-    keys: KeyRange,
 }
 
 impl KeyWatch {
@@ -25,7 +24,7 @@ impl KeyWatch {
         let mut subscription = hub.subscribe();
         subscription.set_rights(rights.version);
         subscription.add(ID, Interest { keys: (&keys).into(), wants_previous: false, start: revision.saturating_add(1) }, revision);
-        Ok(Self { subscription, keys })
+        Ok(Self { subscription })
     }
 
     /// Waits for the next events. After a compaction or a change of rights it returns `None`, and the keys must be read again.
@@ -42,8 +41,7 @@ impl KeyWatch {
                 Err(Obstacle::Failed(status)) => return Err(status),
             };
             self.subscription.advance(ID, batch.end);
-            let events = batch.revisions.iter().flat_map(|revision| &revision.events);
-            let events: Vec<Event> = events.filter(|event| self.keys.contains(&event.key)).cloned().collect();
+            let events: Vec<Event> = batch.events().cloned().collect();
             if !events.is_empty() {
                 return Ok(Some(events));
             }

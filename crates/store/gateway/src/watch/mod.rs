@@ -1,9 +1,11 @@
 //! etcd's Watch service.
 //!
 //! One feed serves all watchers, and carries only their keys. Its `follower` keeps the latest events in a ring, and the `registry`
-//! notes which watchers they concern. Each `stream` pulls its events when its client can take them, so nothing queues up for a slow
-//! client. Events that the ring lacks are fetched in a `catch_up`.
+//! notes which watchers they concern. Each `stream` pulls a `batch` of a watcher's events when its client can take them, so nothing
+//! queues up for a slow client. Events that the ring lacks are fetched in a `catch_up`.
 
+mod batch;
+mod block;
 mod catch_up;
 mod follower;
 mod hub;

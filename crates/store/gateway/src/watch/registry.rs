@@ -45,7 +45,7 @@ pub struct StreamState {
     pub rights: RightsVersion,
     pub wake: Arc<Notify>,
     /// Whether to wake the stream at every step of the feed, because it owes its client a progress response.
-    pub awaits_progress: bool,
+    awaits_progress: bool,
 }
 
 #[derive(Default)]
@@ -54,6 +54,8 @@ pub struct Registry {
     index: Index,
     /// The watchers whose keys the shared feed does not carry yet.
     unfollowed: BTreeSet<WatcherId>,
+    /// The streams that may await progress or have other rights than the feed. A step visits no other stream without events.
+    unsettled: BTreeSet<u64>,
 }
 
 impl Interest {
@@ -77,7 +79,7 @@ impl StreamState {
         }
     }
 
-    pub fn mark_all(&mut self, span: &Range<u64>) {
+    fn mark_all(&mut self, span: &Range<u64>) {
         if self.behind.len() < self.watchers.len() {
             for id in Vec::from_iter(self.watchers.keys().copied()) {
                 self.mark(id, span);
@@ -94,6 +96,7 @@ impl Registry {
         if tracked.followed_from.is_none() {
             self.unfollowed.insert(watcher);
         }
+        self.unsettled.insert(watcher.stream);
         let stream = self.streams.entry(watcher.stream).or_default();
         stream.watchers.insert(watcher.id, tracked);
         stream.mark(watcher.id, &(0..end));
@@ -108,6 +111,7 @@ impl Registry {
         self.unfollowed.remove(&watcher);
         if stream.watchers.is_empty() {
             self.streams.remove(&watcher.stream);
+            self.unsettled.remove(&watcher.stream);
         }
     }
 
@@ -115,8 +119,19 @@ impl Registry {
         self.streams.get_mut(&watcher.stream)?.watchers.get_mut(&watcher.id)
     }
 
-    pub fn is_watched(&self, key: &[u8]) -> bool {
-        self.index.watchers_of(key).next().is_some()
+    pub fn set_rights(&mut self, stream: u64, rights: RightsVersion) {
+        if let Some(state) = self.streams.get_mut(&stream) {
+            state.rights = rights;
+            self.unsettled.insert(stream);
+        }
+    }
+
+    pub fn set_awaits_progress(&mut self, stream: u64, awaits_progress: bool) {
+        let Some(state) = self.streams.get_mut(&stream) else { return };
+        state.awaits_progress = awaits_progress;
+        if awaits_progress {
+            self.unsettled.insert(stream);
+        }
     }
 
     pub fn interests(&self) -> impl Iterator<Item = &Interest> {
@@ -135,15 +150,26 @@ impl Registry {
         added
     }
 
-    /// Marks the watchers that may have events in a `span`, whose `revisions` the feed has selected under `rights`.
-    pub fn mark_concerned(&mut self, span: &Range<u64>, revisions: &[Revision], rights: RightsVersion) {
-        for stream in self.streams.values_mut() {
+    /// Marks all watchers, because the feed has skipped a `span` or has changed its rights.
+    pub fn mark_all(&mut self, span: &Range<u64>) {
+        for (id, stream) in &mut self.streams {
+            stream.mark_all(span);
+            self.unsettled.insert(*id);
+        }
+    }
+
+    /// Marks the watchers that may have events in a `span`, whose `revisions` the feed has selected under `rights`. Returns whether
+    /// every event has a watcher.
+    pub fn mark_concerned(&mut self, span: &Range<u64>, revisions: &[Revision], rights: RightsVersion) -> bool {
+        self.unsettled.retain(|id| {
+            let Some(stream) = self.streams.get_mut(id) else { return false };
             if stream.rights != rights {
                 stream.mark_all(span);
             } else if stream.awaits_progress {
                 stream.wake.notify_one();
             }
-        }
+            stream.rights != rights || stream.awaits_progress
+        });
         let mut mark = |watcher: WatcherId, start: u64| {
             if let Some(stream) = self.streams.get_mut(&watcher.stream) {
                 stream.mark(watcher.id, &(start..span.end));
@@ -152,10 +178,42 @@ impl Registry {
         for watcher in &self.unfollowed {
             mark(*watcher, span.start);
         }
+        let mut are_all_watched = true;
         for event in revisions.iter().flat_map(|revision| &revision.events) {
-            for watcher in self.index.watchers_of(&event.key) {
+            let mut is_watched = false;
+            self.index.for_each_watcher_of(&event.key, |watcher| {
                 mark(watcher, event.revision);
-            }
+                is_watched = true;
+            });
+            are_all_watched &= is_watched;
         }
+        are_all_watched
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_step_visits_only_the_streams_that_await_progress_or_have_other_rights() {
+        let mut registry = Registry::default();
+        for stream in 0..100 {
+            let interest = Arc::new(Interest { keys: Interval::prefix("idle"), wants_previous: false, start: 5 });
+            registry.insert(WatcherId { stream, id: 0 }, Tracked { interest, followed_from: Some(5), obstacle: None }, 5);
+        }
+        let (old, later) = (RightsVersion::default(), RightsVersion { policy: 1, users: 0 });
+        registry.mark_concerned(&(5..6), &[], old);
+        assert!(registry.unsettled.is_empty());
+
+        registry.set_awaits_progress(3, true);
+        registry.set_rights(7, later);
+        registry.mark_concerned(&(6..7), &[], old);
+        assert_eq!(registry.unsettled, BTreeSet::from([3, 7]));
+
+        registry.mark_all(&(7..7));
+        registry.mark_concerned(&(7..8), &[], later);
+        assert_eq!(registry.streams.values().filter(|stream| !stream.behind.is_empty()).count(), 100);
+        assert_eq!(registry.unsettled.len(), 99);
     }
 }

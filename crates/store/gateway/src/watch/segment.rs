@@ -1,8 +1,10 @@
 //! A run of consecutive revisions in memory.
 
-use crate::limits::{ENTRY_OVERHEAD_BYTES, WATCH_RESPONSE_BYTES};
+use super::batch::Batch;
+use super::block::Block;
+use crate::limits::ENTRY_OVERHEAD_BYTES;
 use pbft_invariant::deduct;
-use pbft_services::kv::{Event, Revision, RightsVersion};
+use pbft_services::kv::{Event, Interval, Revision, RightsVersion};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -13,16 +15,9 @@ pub struct Segment {
     span: Range<u64>,
     /// The rights under which the replicas selected the events.
     pub rights: RightsVersion,
-    /// The revisions with their sizes.
-    revisions: VecDeque<(Arc<Revision>, usize)>,
+    /// The revisions, in blocks that are not empty.
+    blocks: VecDeque<Block>,
     bytes: usize,
-}
-
-/// Revisions for about one watch response.
-pub struct Batch {
-    pub revisions: Vec<Arc<Revision>>,
-    /// The first revision that the batch does not cover.
-    pub end: u64,
 }
 
 impl Segment {
@@ -44,38 +39,54 @@ impl Segment {
     /// Adds the revisions with events before `end`.
     pub fn extend(&mut self, revisions: Vec<Revision>, end: u64) {
         self.span.end = end;
+        if revisions.is_empty() {
+            return;
+        }
+        // The added block stays apart until the next call, so the watchers that keep up search only that one.
+        self.join_last_blocks();
+        let mut block = Block::default();
         for revision in revisions {
             let bytes = revision.events.iter().map(event_bytes).sum();
             self.bytes = self.bytes.saturating_add(bytes);
-            self.revisions.push_back((Arc::new(revision), bytes));
+            block.push(Arc::new(revision), bytes);
+        }
+        self.blocks.push_back(block);
+    }
+
+    /// Keeps the blocks few, because a watcher that is far behind searches each.
+    fn join_last_blocks(&mut self) {
+        while let Some(last) = self.blocks.pop_back() {
+            match self.blocks.back_mut() {
+                Some(before) if before.should_join(&last) => before.join(last),
+                _ => return self.blocks.push_back(last),
+            }
         }
     }
 
     /// Drops the oldest revisions until the rest fits into `limit` bytes, or only one is left.
     pub fn trim(&mut self, limit: usize) {
         while self.bytes > limit
-            && self.revisions.len() > 1
-            && let Some((oldest, bytes)) = self.revisions.pop_front()
+            && self.blocks.iter().take(2).map(Block::revision_count).sum::<usize>() > 1
+            && let Some((oldest, bytes)) = self.blocks.front_mut().and_then(Block::pop_oldest)
         {
             deduct(&mut self.bytes, bytes);
             self.span.start = oldest.revision.saturating_add(1);
+            self.blocks.pop_front_if(|block| block.revision_count() == 0);
         }
     }
 
-    /// The first revisions of `wanted`, or `None` if it starts outside the segment.
-    pub fn read(&self, wanted: &Range<u64>) -> Option<Batch> {
+    /// The events of `keys` in the first revisions of `wanted`, or `None` if it starts outside the segment.
+    pub fn read(&mut self, keys: &Interval, wanted: &Range<u64>) -> Option<Batch> {
         if !self.span.contains(&wanted.start) {
             return None;
         }
-        let first = self.revisions.partition_point(|(revision, _)| revision.revision < wanted.start);
-        let (mut batch, mut total) = (Batch { revisions: Vec::new(), end: wanted.end.min(self.span.end) }, 0_usize);
-        for (revision, bytes) in self.revisions.range(first..).take_while(|(revision, _)| revision.revision < wanted.end) {
-            total = total.saturating_add(*bytes);
-            if total > WATCH_RESPONSE_BYTES && !batch.revisions.is_empty() {
-                batch.end = revision.revision;
+        let mut batch = Batch::empty(wanted.end.min(self.span.end));
+        let first = self.blocks.partition_point(|block| block.ends_before(wanted.start));
+        for block in self.blocks.range_mut(first..) {
+            block.read(keys, wanted.start, &mut batch);
+            if !block.ends_before(batch.end) {
                 break;
             }
-            batch.revisions.push(revision.clone());
         }
         Some(batch)
     }
@@ -96,20 +107,34 @@ pub mod tests {
         Revision { revision, events: vec![Event { revision, key: key.into(), entry: None, previous: None, ends_revision: true }] }
     }
 
-    fn read(segment: &Segment, wanted: Range<u64>) -> Option<(Vec<u64>, u64)> {
-        segment.read(&wanted).map(|batch| (batch.revisions.iter().map(|revision| revision.revision).collect(), batch.end))
+    fn read(segment: &mut Segment, wanted: Range<u64>) -> Option<(Vec<u64>, u64)> {
+        let batch = segment.read(&Interval::prefix(""), &wanted)?;
+        let revisions = batch.events().map(|event| event.revision).collect();
+        Some((revisions, batch.end))
+    }
+
+    #[test]
+    fn many_small_steps_leave_few_blocks() {
+        let mut segment = Segment::new(0, RightsVersion::default());
+        for end in 1..=1000_u64 {
+            segment.extend(vec![deletion(end.saturating_sub(1), b"a")], end);
+            assert!(segment.blocks.len() <= 10);
+        }
+        assert_eq!(read(&mut segment, 3..998), Some((Vec::from_iter(3..998), 998)));
+        segment.trim(0);
+        assert_eq!((segment.blocks.len(), read(&mut segment, 999..1000)), (1, Some((vec![999], 1000))));
     }
 
     #[test]
     fn a_batch_has_whole_revisions_within_the_size_limit() {
         let mut segment = Segment::new(5, RightsVersion::default());
         segment.extend(vec![deletion(5, b"a"), deletion(6, b"b"), deletion(7, &vec![0; 2 << 20]), deletion(8, b"c")], 9);
-        assert_eq!(read(&segment, 5..6), Some((vec![5], 6)));
-        assert_eq!(read(&segment, 5..20), Some((vec![5, 6], 7)));
-        assert_eq!(read(&segment, 7..20), Some((vec![7], 8)));
-        assert_eq!(read(&segment, 8..20), Some((vec![8], 9)));
-        assert_eq!((read(&segment, 4..20), read(&segment, 9..20)), (None, None));
+        assert_eq!(read(&mut segment, 5..6), Some((vec![5], 6)));
+        assert_eq!(read(&mut segment, 5..20), Some((vec![5, 6], 7)));
+        assert_eq!(read(&mut segment, 7..20), Some((vec![7], 8)));
+        assert_eq!(read(&mut segment, 8..20), Some((vec![8], 9)));
+        assert_eq!((read(&mut segment, 4..20), read(&mut segment, 9..20)), (None, None));
         segment.trim(0);
-        assert_eq!((read(&segment, 7..20), read(&segment, 8..20)), (None, Some((vec![8], 9))));
+        assert_eq!((read(&mut segment, 7..20), read(&mut segment, 8..20)), (None, Some((vec![8], 9))));
     }
 }

@@ -3,9 +3,10 @@
 //! A stream gets only events that were fetched under the version of the rights for which it has checked its watchers. So no
 //! event passes a revocation, and none is missing after a grant (R28).
 
+use super::batch::Batch;
 use super::index::WatcherId;
 use super::registry::{Interest, Obstacle, Registry, Tracked};
-use super::segment::{Batch, Segment};
+use super::segment::Segment;
 use crate::budgets::Budgets;
 use crate::limits::MAX_CACHED_PAGES;
 use pbft_services::kv::{Revision, RightsVersion, Selection, Wait};
@@ -142,27 +143,24 @@ impl State {
     /// Adds the selected events before the revision `end`.
     pub fn finish_step(&mut self, revisions: Vec<Revision>, end: u64) {
         self.finished_step = self.begun_steps;
-        let mut events = revisions.iter().flat_map(|revision| &revision.events);
-        if !self.needs_precision && events.any(|event| !self.registry.is_watched(&event.key)) {
+        let are_all_watched = self.registry.mark_concerned(&(self.ring.end()..end), &revisions, self.ring.rights);
+        if !self.needs_precision && !are_all_watched {
             self.needs_precision = true;
             self.may_narrow = true;
         }
-        self.registry.mark_concerned(&(self.ring.end()..end), &revisions, self.ring.rights);
         self.ring.extend(revisions, end);
         self.ring.trim(self.budgets.event_ring_bytes);
     }
 
     /// Continues after a gap, or under new rights. Watchers before a gap fetch their own events, or learn that those are gone.
     pub fn restart(&mut self, revision: u64, rights: RightsVersion) {
-        for stream in self.registry.streams.values_mut() {
-            stream.mark_all(&(self.ring.end()..revision));
-        }
+        self.registry.mark_all(&(self.ring.end()..revision));
         self.ring = Segment::new(revision, rights);
     }
 
-    /// The first revisions of `wanted`, with at least the watcher's events. If they are not in memory, it has them fetched.
+    /// The watcher's events in the first revisions of `wanted`. If they are not in memory, it has them fetched.
     pub fn read(&mut self, watcher: WatcherId, wanted: &Range<u64>, rights: RightsVersion) -> Result<Batch, Obstacle> {
-        let Some(tracked) = self.registry.get_mut(watcher) else { return Ok(Batch { revisions: Vec::new(), end: wanted.end }) };
+        let Some(tracked) = self.registry.get_mut(watcher) else { return Ok(Batch::empty(wanted.end)) };
         match tracked.obstacle.clone() {
             Some(Obstacle::RightsChanged) => {
                 // The stream tries again when it has checked them.
@@ -175,9 +173,10 @@ impl State {
         }
         let interest = &tracked.interest;
         let is_followed = tracked.followed_from.is_some_and(|from| from <= wanted.start);
-        let pages = self.cache.iter().filter(|page| page.selection.covers(&interest.keys, interest.wants_previous));
-        let segments = is_followed.then_some(&self.ring).into_iter().chain(pages.map(|page| &page.segment));
-        if let Some(batch) = segments.filter(|segment| segment.rights == rights).find_map(|segment| segment.read(wanted)) {
+        let pages = self.cache.iter_mut().filter(|page| page.selection.covers(&interest.keys, interest.wants_previous));
+        let segments = is_followed.then_some(&mut self.ring).into_iter().chain(pages.map(|page| &mut page.segment));
+        let mut usable = segments.filter(|segment| segment.rights == rights);
+        if let Some(batch) = usable.find_map(|segment| segment.read(&interest.keys, wanted)) {
             return Ok(batch);
         }
         tracked.obstacle = Some(Obstacle::Fetching);

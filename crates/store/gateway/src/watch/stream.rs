@@ -1,8 +1,8 @@
 //! Serves one watch stream: creates and cancels its watchers, and sends their events and progress.
 
+use super::batch::{Batch, Part};
 use super::hub::{Hub, Subscription};
 use super::registry::{Interest, Obstacle};
-use super::segment::Batch;
 use super::state::Progress;
 use super::watcher::Watcher;
 use crate::api::{Api, WatchStart, key_range, outlast_outage, signed};
@@ -17,7 +17,6 @@ use pbft_services::kv::{Denial, Event, KeyRange, RangeEnd, Revision, Rights};
 use prost::Message;
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::slice;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -286,8 +285,7 @@ impl WatchStream {
     async fn send_events(&mut self, id: i64, missing: Range<u64>) -> Result<bool, Status> {
         // A change of rights may have cancelled it during this round.
         let Some(Registered { watcher, .. }) = self.watchers.get(&id) else { return Ok(true) };
-        self.outbound.ready().await?;
-        let batch = match self.subscription.read(id, &missing) {
+        let batch = match self.read_for_sending(id, watcher, &missing).await? {
             Ok(batch) => batch,
             Err(Obstacle::Fetching) => return Ok(false),
             Err(Obstacle::RightsChanged) if self.has_checked_rights => return Ok(false),
@@ -311,14 +309,26 @@ impl WatchStream {
         Ok(batch.end == missing.end)
     }
 
+    /// Reads a batch once the queue can take its first response, so that a stalled stream holds none.
+    async fn read_for_sending(&self, id: i64, watcher: &Watcher, missing: &Range<u64>) -> Result<Result<Batch, Obstacle>, Status> {
+        if self.outbound.can_join(0) {
+            let read = self.subscription.read(id, missing);
+            let (_, bytes) = read.as_ref().map(|batch| watcher.next_response(watcher.select(batch))).unwrap_or_default();
+            if self.outbound.can_join(bytes) {
+                return Ok(read);
+            }
+        }
+        self.outbound.ready().await?;
+        Ok(self.subscription.read(id, missing))
+    }
+
     /// Opens a watcher's sealed values. The shared ring keeps them sealed, because only some watchers may read them.
     async fn opened(&self, watcher: &Watcher, mut batch: Batch) -> Result<Batch, Error> {
-        for revision in &mut batch.revisions {
-            let selected = || watcher.select(slice::from_ref(revision));
-            if selected().any(has_sealed_value) {
-                let mut events: Vec<Event> = selected().cloned().collect();
+        for part in &mut batch.parts {
+            if part.events().iter().any(|event| watcher.wants(event) && has_sealed_value(event)) {
+                let mut events: Vec<Event> = part.events().iter().filter(|event| watcher.wants(event)).cloned().collect();
                 self.api.store().open_events(&mut events).await?;
-                *revision = Arc::new(Revision { revision: revision.revision, events });
+                *part = Part::whole(Revision { revision: part.revision.revision, events });
             }
         }
         Ok(batch)
@@ -326,7 +336,7 @@ impl WatchStream {
 
     /// Sends a watcher its events in a batch. Returns whether there were any.
     async fn send_batch(&self, id: i64, watcher: &Watcher, batch: &Batch) -> Result<bool, Status> {
-        let selected = || watcher.select(&batch.revisions);
+        let selected = || watcher.select(batch);
         // Some clients resume after the header's revision, so it must not pass an event that is still to come.
         let revision = batch.end.saturating_sub(1);
         let mut sent = 0_usize;

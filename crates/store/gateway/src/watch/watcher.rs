@@ -1,13 +1,13 @@
 //! One watcher's options, and the selection of its events.
 
+use super::batch::Batch;
 use super::segment::event_bytes;
 use crate::api::{StoreStatus, key_value, signed};
 use crate::limits::WATCH_RESPONSE_BYTES;
 use crate::proto::event::EventType;
 use crate::proto::watch_create_request::FilterType;
 use crate::proto::{self, KeyValue, WatchCreateRequest};
-use pbft_services::kv::{Event, KeyRange, Revision};
-use std::sync::Arc;
+use pbft_services::kv::{Event, KeyRange};
 
 /// The options of a watcher.
 pub struct Watcher {
@@ -39,9 +39,9 @@ impl Watcher {
         }
     }
 
-    /// The watcher's events in `revisions`.
-    pub fn select<'a>(&'a self, revisions: &'a [Arc<Revision>]) -> impl Iterator<Item = &'a Event> + Clone {
-        revisions.iter().flat_map(|revision| &revision.events).filter(|event| self.wants(event))
+    /// The events of a batch that pass the watcher's filters.
+    pub fn select<'a>(&'a self, batch: &'a Batch) -> impl Iterator<Item = &'a Event> {
+        batch.events().filter(|event| self.wants(event))
     }
 
     /// The number of `events` for the next response, and their size. It takes all, unless the watcher allows fragments.
@@ -56,8 +56,8 @@ impl Watcher {
         (count, bytes)
     }
 
-    fn wants(&self, event: &Event) -> bool {
-        self.keys.contains(&event.key) && if event.entry.is_some() { self.wants_puts } else { self.wants_deletes }
+    pub fn wants(&self, event: &Event) -> bool {
+        if event.entry.is_some() { self.wants_puts } else { self.wants_deletes }
     }
 
     pub fn convert(&self, event: &Event) -> proto::Event {
@@ -77,12 +77,15 @@ impl Watcher {
 #[allow(clippy::arithmetic_side_effects)]
 mod tests {
     use super::*;
+    use crate::watch::batch::Part;
     use crate::watch::segment::tests::deletion;
+    use pbft_services::kv::Revision;
 
     #[test]
     fn a_revision_is_split_only_for_a_watcher_that_allows_fragments() {
         let events = deletion(5, &vec![b'a'; 400_000]).events.into_iter().cycle().take(5).collect();
-        let revisions = [Arc::new(Revision { revision: 5, events })];
+        let mut batch = Batch::empty(6);
+        batch.parts.push(Part::whole(Revision { revision: 5, events }));
         for (fragment, count) in [(false, 5), (true, 2)] {
             let watcher = Watcher::new(
                 &WatchCreateRequest { fragment, ..Default::default() },
@@ -90,7 +93,7 @@ mod tests {
                 5,
                 &StoreStatus::default(),
             );
-            assert_eq!(watcher.next_response(watcher.select(&revisions)), (count, count * 400_064));
+            assert_eq!(watcher.next_response(watcher.select(&batch)), (count, count * 400_064));
         }
     }
 }
