@@ -7,7 +7,7 @@ use crate::frame::{Assembler, ChunkReader, coalesce};
 use crate::inbound::Inbound;
 use crate::lane::Lane;
 use crate::shared::Shared;
-use crate::socket::peer_address;
+use crate::socket::{CLOSE_WAIT, peer_address};
 use crate::table::Link;
 use crate::window::Window;
 use crate::{incumbent, tls, transfer};
@@ -17,8 +17,8 @@ use quinn::VarInt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::SetOnce;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::task::{JoinSet, yield_now};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 /// Logs at info level for a replica, and at debug level for a client, which may connect once per command.
@@ -84,12 +84,31 @@ pub(crate) async fn run(shared: &Arc<Shared>, connection: quinn::Connection, sto
     });
     let mut tasks = Tasks::default();
     let fault = session.supervise(&mut tasks, stop).await;
+    let is_stopping = fault == Fault::Stopped && session.connection.close_reason().is_none();
+    let sent_before_close = sent_datagrams(&session.connection);
     // Close before the tasks drop their streams, so that the peer sees the reason instead of ended streams.
     fault.close(&session.connection);
     // Wait for the tasks: no `Up` or frame may follow `Down`, and `finish` must know whether `Up` was delivered.
     tasks.readers.shutdown().await;
     tasks.others.shutdown().await;
-    Ended { was_up: session.finish(&fault).await, fault }
+    let was_up = session.finish(&fault).await;
+    if is_stopping {
+        // The process may exit next, and a peer that is not told keeps the connection until its idle timeout.
+        let _ = timeout(CLOSE_WAIT, next_datagram(&session.connection, sent_before_close)).await;
+    }
+    Ended { was_up, fault }
+}
+
+fn sent_datagrams(connection: &quinn::Connection) -> u64 {
+    connection.stats().udp_tx.datagrams
+}
+
+/// Waits until a connection has sent more than `count` datagrams. quinn has no event for that, but its task usually needs one turn.
+async fn next_datagram(connection: &quinn::Connection, count: u64) {
+    yield_now().await;
+    while sent_datagrams(connection) == count {
+        sleep(Duration::from_millis(1)).await;
+    }
 }
 
 fn refuse(shared: &Shared, connection: &quinn::Connection, fault: Fault) -> Ended {

@@ -24,6 +24,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::task::yield_now;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
@@ -307,13 +308,20 @@ impl Endpoint {
 
     /// Closes all connections, delivers their `Down` events and notifies the peers. Takes at most a few seconds, even if the
     /// channels are no longer read. The port is free soon after the last clone is dropped.
+    ///
+    /// An endpoint that only dials returns as soon as the notifications have left, without waiting for any answer.
     pub async fn shutdown(self) {
         self.shared.stop.cancel();
         self.shared.tasks.close();
         let _ = timeout(SHUTDOWN_WAIT, self.shared.tasks.wait()).await;
         for quinn in std::iter::once(&self.shared.quinn).chain(&self.shared.for_clients) {
             quinn.close(Fault::Stopped.code(), Fault::Stopped.to_string().as_bytes());
-            let _ = timeout(socket::CLOSE_WAIT, quinn.wait_idle()).await;
+            if self.shared.lingers() {
+                let _ = timeout(socket::CLOSE_WAIT, quinn.wait_idle()).await;
+            } else {
+                // The unfinished handshakes need a turn to tell their peers.
+                yield_now().await;
+            }
         }
     }
 }

@@ -71,6 +71,12 @@ impl Shared {
         self.expected.lock().unwrap_or_else(PoisonError::into_inner).insert(peer, expected);
     }
 
+    /// Whether the sockets stay open for a moment after a stop, to repeat the reason to peers that are still sending. An endpoint
+    /// that only dials often belongs to a short command, whose user would wait for that.
+    pub const fn lingers(&self) -> bool {
+        self.settings.listen.is_some()
+    }
+
     pub fn min_bandwidth(&self) -> u32 {
         self.min_bandwidth.load(Ordering::Relaxed)
     }

@@ -113,7 +113,11 @@ impl Dialler {
             running.await;
             shared.problems.set(self.peer, None);
         }
-        established.close().await;
+        if shared.lingers() {
+            established.close().await;
+        } else {
+            stop.run_until_cancelled(established.close()).await;
+        }
         replacement
     }
 

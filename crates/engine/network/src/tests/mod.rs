@@ -5,6 +5,7 @@ mod both_sides;
 mod connections;
 mod misbehaviour;
 mod refusals;
+mod shutdown;
 mod transfers;
 mod tunnels;
 

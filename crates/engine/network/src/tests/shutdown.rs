@@ -1,0 +1,45 @@
+//! Tests the end of an endpoint that only dials, whose process exits right after the shutdown.
+
+use super::*;
+use crate::{RouteConfig, Routes};
+use tokio::task::{spawn_blocking, yield_now};
+
+/// The turns of its runtime that a shutdown may take. They pass without any timer.
+const TURNS: usize = 100;
+
+/// Connects, shuts down, and drops the runtime with all its tasks.
+fn run_short_command(replica: PublicKey, route: Route) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let mut client = Peer::with(Settings { listen: None, ..settings(10) });
+        let _dial = client.endpoint.dial_route(replica, route, Turn::First).unwrap();
+        client.up().await;
+        client.frame().await;
+        let turns = async {
+            for _ in 0..TURNS {
+                yield_now().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = client.endpoint.shutdown() => {}
+            () = turns => panic!("the shutdown waits for a timer or for the peer"),
+        }
+    });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_tells_the_replica_and_leaves_without_waiting() {
+    let mut replica = Peer::new(1);
+    let port = replica.endpoint.listen_tcp("127.0.0.1:0".parse().unwrap(), None).unwrap();
+    let over_tcp = Routes::try_from(vec![RouteConfig::new("a:1", format!("tcp://{port}"))]).unwrap().to("a:1");
+    for route in [Route::udp(replica.address()), over_tcp] {
+        let replica_key = replica.key();
+        let command = spawn_blocking(move || run_short_command(replica_key, route));
+        let Inbound::Up { connection, .. } = replica.next_client().await else { panic!("not Up") };
+        replica.endpoint.send_to(connection, Lane::Votes, Bytes::from_static(b"result")).unwrap();
+        command.await.unwrap();
+        let Inbound::Down { reason, .. } = replica.next_client().await else { panic!("not Down") };
+        assert!(reason.contains("shut down"), "{reason}");
+    }
+}
