@@ -85,13 +85,13 @@ impl Store {
     }
 
     /// The entries of the register that match a query and that this client may see, oldest first (R37). It needs store version 5.
-    pub async fn register(&self, mut query: RegisterQuery) -> Result<Vec<RegisterEntry>, Error> {
-        let mut all = self.register_page(query.clone()).await?;
-        while let Some(next) = all.next {
-            query.from = next;
-            all.extend(self.register_page(query.clone()).await?);
+    pub async fn register(&self, query: RegisterQuery) -> Result<Vec<RegisterEntry>, Error> {
+        let mut entries = self.register_entries(query);
+        let mut all = Vec::new();
+        while let Some(entry) = entries.next().await? {
+            all.push(entry);
         }
-        Ok(all.entries)
+        Ok(all)
     }
 
     /// One page of the register.

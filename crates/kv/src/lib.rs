@@ -23,6 +23,7 @@ mod pages;
 mod persistent;
 mod purge;
 mod queue;
+mod register;
 mod retry;
 mod scan;
 mod sealing;
@@ -45,6 +46,7 @@ pub use pages::Pages;
 pub use purge::Purged;
 pub use queue::Queue;
 #[doc(hidden)]
+pub use register::RegisterEntries;
 pub use retry::Retries;
 pub use scan::Scan;
 pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, ValueKey};

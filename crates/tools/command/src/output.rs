@@ -43,14 +43,16 @@ impl Format {
     /// Prints a failure to standard error, and in JSON mode also to standard output. Returns its exit code.
     pub fn fail(self, failure: &Failure) -> ExitCode {
         if self == Self::Json {
-            print_json(&serde_json::json!({
-                "ok": false,
-                "error": { "code": failure.code, "message": failure.message },
-            }));
+            print_json(&failure_json(failure));
         }
         print_stderr(&format!("pbft: {}", escape(&failure.message)));
         failure.exit
     }
+}
+
+/// The JSON document of a failure.
+pub fn failure_json(failure: &Failure) -> serde_json::Value {
+    serde_json::json!({ "ok": false, "error": { "code": failure.code, "message": failure.message } })
 }
 
 /// Pairs a result with exit code 0 if `ok`, otherwise 1.
@@ -127,9 +129,14 @@ pub fn end(code: ExitCode) -> ExitCode {
     }
 }
 
-/// Prints a table, in colour if standard output is a terminal and `NO_COLOR` is unset or empty.
-/// The caller escapes the cells, so that the columns have the right width.
+/// Prints a [`table`].
 pub fn print_table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIterator<Item = R>) {
+    print_with_suffix(table(header, rows).to_string().as_bytes(), b"\n");
+}
+
+/// A table, in colour if standard output is a terminal and `NO_COLOR` is unset or empty.
+/// The caller escapes the cells, so that the columns have the right width.
+pub fn table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIterator<Item = R>) -> Table {
     let mut table = Table::new();
     table.load_preset(UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);
     let coloured = io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
@@ -138,5 +145,5 @@ pub fn print_table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIt
     } else {
         table.force_no_tty();
     }
-    print_with_suffix(table.to_string().as_bytes(), b"\n");
+    table
 }

@@ -4,6 +4,7 @@ use super::connection::StoreOptions;
 use super::errors::{ErrorBody, unexpected, usage};
 use super::keys::Keys;
 use super::list::Listing;
+use super::printer::Printer;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, KeyJson, line};
 use pbft_command::failure::Failure;
@@ -11,6 +12,7 @@ use pbft_command::output::{print_bytes, print_stderr, print_text};
 use pbft_process::ExitCode;
 use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, Range, StepResult};
 use serde::Serialize;
+use serde_json::Value;
 use std::io::{IsTerminal, stdout};
 
 /// Read a key or a range of keys.
@@ -70,17 +72,19 @@ impl Get {
     pub fn run(self) -> ExitCode {
         let format = self.options.client.format;
         if self.keys.is_range() || self.listing.is_requested() {
-            return self.list().map_or_else(|failure| format.fail(&failure), |()| ExitCode::Yes);
+            let mut printer = Printer::new(format, "kvs");
+            let listed = self.list(&mut printer);
+            return printer.end(listed);
         }
         format.end(self.get(), show)
     }
 
-    fn list(&self) -> Result<(), Failure> {
+    fn list(&self, printer: &mut Printer) -> Result<Value, Failure> {
         if self.options.timestamp.is_some() {
             return Err(usage("a listing may take several requests and changes nothing: repeat it without --timestamp"));
         }
         let RequestOptions { client, receipt, .. } = self.options.clone();
-        self.listing.print(&StoreOptions { client, receipt }, self.keys.range()?, self.rev, self.as_stored)
+        self.listing.print(&StoreOptions { client, receipt }, self.keys.range()?, self.rev, self.as_stored, printer)
     }
 
     /// The key's entry, and the store's revision.

@@ -4,13 +4,14 @@ use super::access_json::version_json;
 use super::connection::{StoreOptions, with_store};
 use super::describe::version_text;
 use super::input::bytes;
+use super::printer::Printer;
 use super::registered_versions::{OlderVersion, versions_before};
 use pbft_command::failure::Failure;
-use pbft_command::output::{print_stderr, print_text};
+use pbft_command::output::{Format, print_stderr};
 use pbft_kv::{Error, Store};
 use pbft_process::ExitCode;
 use pbft_services::kv::{PURGE_STORE_VERSION, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, TimedHistory};
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Show who wrote a key: each kept version and deletion, newest first, with its revision, time, account and signing key.
 ///
@@ -32,52 +33,87 @@ pub struct History {
 impl History {
     pub fn run(self) -> ExitCode {
         let format = self.options.client.format;
-        let key = bytes("KEY", &self.key, self.key_base64);
-        let (history, older) = match key.and_then(|key| with_store(&self.options, async |store| read(store, &key).await)) {
-            Ok((history, older)) if history.page.versions.is_empty() && older.is_empty() => {
-                return format.fail(&Failure::new(ExitCode::No, "NoSuchKey", "the store keeps no version of this key"));
-            }
-            Ok(found) => found,
-            Err(failure) => return format.fail(&failure),
+        let mut printer = Printer::new(format, "versions");
+        let compacted = match self.list(&mut printer) {
+            Ok(compacted) => compacted,
+            Err(failure) => return printer.end(Err(failure)),
         };
-        let compacted = history.page.compacted;
-        let versions: Vec<Value> = history.versions().map(version_json).chain(older.iter().map(OlderVersion::json)).collect();
-        format.end(Ok((json!({ "ok": true, "versions": versions, "compacted": compacted }), ExitCode::Yes)), |_| {
-            history.versions().for_each(|version| print_text(&version_text(version)));
-            older.iter().for_each(|version| print_text(&version.text()));
-            if compacted > 0 {
-                print_stderr(&format!(
-                    "pbft: the history starts at revision {compacted}; values that were replaced before are gone, and their authors may be too"
-                ));
-            }
-        })
+        let code = printer.end(Ok(json!({ "ok": true, "compacted": compacted })));
+        if compacted > 0 && format == Format::Table {
+            print_stderr(&format!(
+                "pbft: the history starts at revision {compacted}; values that were replaced before are gone, and their authors may be too"
+            ));
+        }
+        code
+    }
+
+    /// Returns the revision at which the history starts.
+    fn list(&self, printer: &mut Printer) -> Result<u64, Failure> {
+        let key = bytes("KEY", &self.key, self.key_base64)?;
+        let compacted = with_store(&self.options, async |store| print_versions(store, &key, printer).await)?;
+        if printer.is_empty() {
+            return Err(Failure::new(ExitCode::No, "NoSuchKey", "the store keeps no version of this key"));
+        }
+        Ok(compacted)
     }
 }
 
-/// Reads the kept versions, and the older ones that were purged or that joint writes wrote or replaced.
-async fn read(store: &Store, key: &[u8]) -> Result<(TimedHistory, Vec<OlderVersion>), Error> {
-    let kept = read_pages(u64::MAX, async |through| store.timed_history(key, through).await).await?;
+/// Prints the kept versions page by page, and then the older ones. Returns the revision at which the history starts.
+async fn print_versions(store: &Store, key: &[u8], printer: &mut Printer) -> Result<u64, Error> {
+    let mut oldest = None;
+    let compacted = loop {
+        let through = oldest.map_or(u64::MAX, |revision: u64| revision.saturating_sub(1));
+        let kept = store.timed_history(key, through).await?;
+        for version in kept.versions() {
+            if printer.is_json() {
+                printer.item(&version_json(version));
+            } else {
+                printer.line(&version_text(version));
+            }
+        }
+        let last = kept.page.versions.last().map(|version| version.revision);
+        oldest = last.or(oldest);
+        if !printer.send().await {
+            return Ok(kept.page.compacted);
+        }
+        if !kept.page.more || last.is_none() {
+            break kept.page.compacted;
+        }
+    };
+    if compacted > 0 {
+        for version in older_versions(store, key, oldest.unwrap_or(u64::MAX)).await? {
+            if printer.is_json() {
+                printer.item(&version.json());
+            } else {
+                printer.line(&version.text());
+            }
+            printer.send().await;
+        }
+    }
+    Ok(compacted)
+}
+
+/// The versions before the revision `oldest` that were purged, or that joint writes wrote or replaced. They hold no values.
+async fn older_versions(store: &Store, key: &[u8], oldest: u64) -> Result<Vec<OlderVersion>, Error> {
     let version = store.client().chain().head().service_version();
-    if kept.page.compacted == 0 || version < REGISTER_STORE_VERSION {
-        return Ok((kept, Vec::new()));
+    if version < REGISTER_STORE_VERSION {
+        return Ok(Vec::new());
     }
     let entries = store.register(RegisterQuery::new(RegisterScope::Key(key.into()))).await?;
-    let oldest = kept.page.versions.last().map_or(u64::MAX, |version| version.revision);
     let mut purged = None;
     if version >= PURGE_STORE_VERSION {
-        purged = Some(read_pages(oldest.saturating_sub(1), async |through| store.purged_history(key, through).await).await?);
+        purged = Some(purged_versions(store, key, oldest.saturating_sub(1)).await?);
     }
-    Ok((kept, versions_before(oldest, &entries, purged.as_ref())))
+    Ok(versions_before(oldest, &entries, purged.as_ref()))
 }
 
 /// Reads all pages from the revision `through` downwards. The history's budget bounds their size.
-async fn read_pages(through: u64, read_page: impl AsyncFn(u64) -> Result<TimedHistory, Error>) -> Result<TimedHistory, Error> {
-    let mut all = read_page(through).await?;
+async fn purged_versions(store: &Store, key: &[u8], through: u64) -> Result<TimedHistory, Error> {
+    let mut all = store.purged_history(key, through).await?;
     while let Some(oldest) = all.page.versions.last().filter(|_| all.page.more) {
-        let TimedHistory { page, times, .. } = read_page(oldest.revision.saturating_sub(1)).await?;
+        let TimedHistory { page, times, .. } = store.purged_history(key, oldest.revision.saturating_sub(1)).await?;
         all.page.versions.extend(page.versions);
         all.page.more = page.more;
-        all.page.compacted = page.compacted;
         all.times.extend(times);
     }
     Ok(all)

@@ -1,14 +1,14 @@
 //! The forms of `pbft get` that list entries, as etcdctl does.
 
 use super::connection::{StoreOptions, with_store};
+use super::printer::Printer;
 use super::stream::Lines;
 use super::text::EntryJson;
 use clap::ValueEnum;
 use pbft_command::failure::Failure;
-use pbft_command::output::Format;
 use pbft_kv::{Error, Store};
 use pbft_services::kv::{KeyRange, Range, RangeResult, SecretId, Sort, SortField};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// The options that make `get` print a listing.
 #[derive(Default, PartialEq, Eq, clap::Args)]
@@ -54,18 +54,25 @@ impl Listing {
         *self != Self::default()
     }
 
-    /// Reads `keys` at `revision` and prints them.
-    pub fn print(&self, options: &StoreOptions, keys: KeyRange, revision: u64, as_stored: bool) -> Result<(), Failure> {
+    /// Reads `keys` at `revision` and prints them page by page, so that a listing of any size needs the memory of one page.
+    /// Returns the fields that end the JSON document.
+    pub fn print(
+        &self,
+        options: &StoreOptions,
+        keys: KeyRange,
+        revision: u64,
+        as_stored: bool,
+        printer: &mut Printer,
+    ) -> Result<Value, Failure> {
         let Self { keys_only, count_only, .. } = *self;
         let range =
             Range { revision, limit: self.limit.unwrap_or(0), sort: self.sort(), keys_only, count_only, ..Range::new(keys) };
         with_store(options, async |store| {
-            if options.client.format == Format::Table {
-                return self.print_pages(store, range, as_stored).await;
+            if !printer.is_json() {
+                return self.print_text(store, range, as_stored).await.map(|()| Value::Null);
             }
             let store = if as_stored { store.as_stored() } else { store.clone() };
-            self.document(&store.range(range).await?).send().await;
-            Ok(())
+            self.print_json(&store, range, printer).await
         })
     }
 
@@ -81,9 +88,8 @@ impl Listing {
         (descending || field != SortField::Key).then_some(Sort { field, descending })
     }
 
-    /// Prints each page as it arrives, so that a listing of any size needs the memory of one page. After a sealed value that
-    /// does not open, it still prints the readable entries, and then fails.
-    async fn print_pages(&self, store: &Store, range: Range, as_stored: bool) -> Result<(), Error> {
+    /// After a sealed value that does not open, it still prints the readable entries, and then fails.
+    async fn print_text(&self, store: &Store, range: Range, as_stored: bool) -> Result<(), Error> {
         let keys = range.keys.clone();
         let mut pages = store.as_stored().pages(range);
         let mut first_failure = None;
@@ -110,11 +116,17 @@ impl Listing {
         first_failure.map_or(Ok(()), Err)
     }
 
-    fn document(&self, read: &RangeResult) -> Lines {
-        let entries = read.entries.iter().map(EntryJson::from);
-        let kvs: Vec<_> = entries.map(|entry| if self.keys_only { entry.without_value() } else { entry }).collect();
-        let mut lines = Lines::new();
-        lines.json(&json!({ "ok": true, "kvs": kvs, "count": read.count, "more": read.more, "revision": read.revision }));
-        lines
+    async fn print_json(&self, store: &Store, range: Range, printer: &mut Printer) -> Result<Value, Error> {
+        let mut pages = store.pages(range);
+        let mut last = RangeResult::default();
+        while printer.send().await
+            && let Some(page) = pages.next().await?
+        {
+            for entry in page.entries.iter().map(EntryJson::from) {
+                printer.item(&if self.keys_only { entry.without_value() } else { entry });
+            }
+            last = page;
+        }
+        Ok(json!({ "ok": true, "count": last.count, "more": last.more, "revision": last.revision }))
     }
 }

@@ -23,6 +23,8 @@ mod keys;
 mod lease;
 mod list;
 mod lock;
+mod long_table;
+mod printer;
 mod purge;
 mod put;
 mod range;

@@ -3,17 +3,18 @@
 use super::connection::failure;
 use super::errors::{unexpected, usage};
 use super::input::bytes;
+use super::long_table::LongTable;
+use super::printer::Printer;
 use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, cells};
 use pbft_command::client_home::Cluster;
 use pbft_command::failure::Failure;
-use pbft_command::output::{print_table, print_text};
 use pbft_command::store_access::has_commands;
 use pbft_kv::{Error, Store};
 use pbft_process::ExitCode;
 use pbft_services::kv::{self, Entry, KeyRange, KvResult, Operation, RangeEnd, RangeResult, StepResult};
-use serde::Serialize;
+use serde_json::{Value, json};
 
 /// Read a range of keys.
 ///
@@ -46,46 +47,51 @@ pub struct Range {
     options: RequestOptions,
 }
 
-#[derive(Serialize)]
+const HEADER: &[&str] = &["key", "value", "create_revision", "mod_revision", "version"];
+
+/// The start of a range, which ordered requests have read.
 struct Output {
-    ok: bool,
-    kvs: Vec<EntryJson>,
+    entries: Vec<Entry>,
     more: bool,
     revision: u64,
-    #[serde(flatten)]
     position: Position,
-    #[serde(skip)]
-    entries: Vec<Entry>,
 }
 
 impl Range {
     pub fn run(self) -> ExitCode {
-        let found = self.read().map(|output| (output, ExitCode::Yes));
-        self.options.client.format.end(found, show)
+        let mut printer = Printer::new(self.options.client.format, "kvs");
+        let listed = self.read(&mut printer);
+        printer.end(listed)
     }
 
-    fn read(&self) -> Result<Output, Failure> {
+    fn read(&self, printer: &mut Printer) -> Result<Value, Failure> {
         if self.start.is_none() && self.to.is_none() && !self.prefix && !self.from_key {
             return Err(usage("no keys selected: give START, --prefix, --to, or --from-key for every key"));
         }
         let start = bytes("START", self.start.as_deref().unwrap_or_default(), self.key_base64)?;
         let keys = KeyRange { start: start.into(), end: self.end()? };
-        self.options.run(async |cluster, receipts| self.read_pages(cluster, receipts, keys).await)
+        self.options.run(async |cluster, receipts| self.read_pages(cluster, receipts, keys, printer).await)
     }
 
-    async fn read_pages(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, keys: KeyRange) -> Result<Output, Failure> {
+    /// Returns the fields that end the JSON document.
+    async fn read_pages(
+        &self,
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        keys: KeyRange,
+        printer: &mut Printer,
+    ) -> Result<Value, Failure> {
         let mut timestamp = self.options.timestamp;
         let mut request =
             async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
         let mut output = Output::of_page(request(Operation::range(&keys.start, keys.end.clone(), self.limit)).await?)?;
-        if has_commands(&cluster.client) {
-            let store = Store::new(cluster.client.clone());
-            let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
-            output.complete(&store, keys, self.limit).await.map_err(|error| failure(&store, error))?;
-        } else {
-            output.complete_without_history(keys, self.limit, cluster.genesis.service.max_key_bytes, request).await?;
+        if !has_commands(&cluster.client) {
+            output.complete_without_history(keys.clone(), self.limit, cluster.genesis.service.max_key_bytes, request).await?;
         }
-        Ok(output)
+        let store = Store::new(cluster.client.clone());
+        let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
+        let whole = kv::Range { limit: self.limit, ..kv::Range::new(keys) };
+        print_pages(&store, whole, output, printer).await.map_err(|error| failure(&store, error))
     }
 
     fn end(&self) -> Result<RangeEnd, Failure> {
@@ -103,31 +109,12 @@ impl Range {
 impl Output {
     fn of_page((result, position): (KvResult, Position)) -> Result<Self, Failure> {
         let KvResult::Step(StepResult::Range { revision, entries, more }) = result else { return Err(unexpected()) };
-        let kvs = entries.iter().map(EntryJson::from).collect();
-        Ok(Self { ok: true, kvs, more, revision, position, entries })
+        Ok(Self { entries, more, revision, position })
     }
 
     /// Whether the range has ended or `limit` entries are read. A limit of 0 is no limit.
     fn is_complete(&self, limit: u64) -> bool {
         !self.more || (limit > 0 && self.entries.len() as u64 >= limit)
-    }
-
-    fn append(&mut self, entries: Vec<Entry>, more: bool) {
-        self.kvs.extend(entries.iter().map(EntryJson::from));
-        self.entries.extend(entries);
-        self.more = more;
-    }
-
-    /// Reads the rest of the range at the revision of the first page (R34).
-    async fn complete(&mut self, store: &Store, keys: KeyRange, limit: u64) -> Result<(), Error> {
-        if self.is_complete(limit) {
-            return Ok(());
-        }
-        let whole = kv::Range { limit, ..kv::Range::new(keys) };
-        let first_page = RangeResult { revision: self.revision, entries: self.entries.clone(), ..RangeResult::default() };
-        let rest = store.range(whole.after(&first_page)).await?;
-        self.append(rest.entries, rest.more);
-        Ok(())
     }
 
     /// Store version 1 has no earlier revisions, so the read fails if the store changes between its pages.
@@ -154,7 +141,8 @@ impl Output {
             if page.entries.is_empty() && page.more {
                 return Err(unexpected());
             }
-            self.append(page.entries, page.more);
+            self.entries.extend(page.entries);
+            self.more = page.more;
         }
         Ok(())
     }
@@ -176,11 +164,34 @@ fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
     }
 }
 
-fn show(output: &Output) {
-    print_table(&["key", "value", "create_revision", "mod_revision", "version"], output.entries.iter().map(cells));
-    if output.more {
-        print_text("There are more keys: raise or omit --limit.");
+/// Prints the start of a range, and the rest at the same revision (R34). Returns the fields that end the JSON document.
+async fn print_pages(store: &Store, whole: kv::Range, start: Output, printer: &mut Printer) -> Result<Value, Error> {
+    let is_complete = start.is_complete(whole.limit) || !has_commands(store.client());
+    let Output { entries, more, revision, position } = start;
+    let mut page = RangeResult { revision, entries, more, ..RangeResult::default() };
+    let mut rest = (!is_complete).then(|| store.pages(whole.after(&page)));
+    let mut table = LongTable::new(HEADER);
+    loop {
+        for entry in &page.entries {
+            if printer.is_json() {
+                printer.item(&EntryJson::from(entry));
+            } else {
+                printer.lines(table.push(cells(entry)));
+            }
+        }
+        let is_open = printer.send().await;
+        let Some(pages) = rest.as_mut().filter(|_| is_open) else { break };
+        let Some(next) = pages.next().await? else { break };
+        page = next;
     }
+    if !printer.is_json() {
+        printer.lines(table.finish());
+        if page.more {
+            printer.line("There are more keys: raise or omit --limit.");
+        }
+    }
+    let Position { sequence, timestamp } = position;
+    Ok(json!({ "ok": true, "more": page.more, "revision": revision, "sequence": sequence, "timestamp": timestamp }))
 }
 
 #[cfg(test)]

@@ -2,17 +2,19 @@
 
 use super::connection::{StoreOptions, failure};
 use super::input::bytes;
+use super::printer::Printer;
+use super::receipt_file::ReceiptFile;
 use super::register_text::{change_json, change_text, entry_json, entry_lines};
 use pbft_ceremony::Names;
 use pbft_command::client_home::Cluster;
 use pbft_command::failure::Failure;
-use pbft_command::output::{print_stderr, print_text, print_warning};
+use pbft_command::output::{print_stderr, print_warning};
 use pbft_command::store_access::{require_data_access, require_store};
-use pbft_kv::Store;
+use pbft_kv::{Error, Store};
 use pbft_message::{Chain, HandOff};
 use pbft_options::home_names;
 use pbft_process::ExitCode;
-use pbft_services::kv::{ApprovedAction, REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterQuery, RegisterScope};
+use pbft_services::kv::{ApprovedAction, REGISTER_STORE_VERSION, RegisterCursor, RegisterQuery, RegisterScope};
 use serde_json::{Value, json};
 
 /// List who approved what: each joint write, and each change of the policy or the members, oldest first.
@@ -41,57 +43,65 @@ pub struct Register {
     options: StoreOptions,
 }
 
-struct Listing {
-    /// The changes from before the store had a register. Only their hand-offs record them.
-    earlier_changes: Vec<HandOff>,
-    entries: Vec<RegisterEntry>,
-    chain: Chain,
-}
-
 impl Register {
     pub fn run(self) -> ExitCode {
-        let format = self.options.client.format;
-        let listing = match self.fetch() {
-            Ok(listing) => listing,
-            Err(failure) => return format.fail(&failure),
-        };
-        let output = json!({
-            "ok": true,
-            "earlier_changes": listing.earlier_changes.iter().map(change_json).collect::<Vec<Value>>(),
-            "entries": listing.entries.iter().map(entry_json).collect::<Vec<Value>>(),
-        });
-        format.end(Ok((output, ExitCode::Yes)), |_| listing.print(&home_names(&self.options.client.home)))
+        let mut printer = Printer::new(self.options.client.format, "entries");
+        let listed = self.list(&mut printer);
+        printer.end(listed)
     }
 
-    fn fetch(&self) -> Result<Listing, Failure> {
+    /// Returns the fields that end the JSON document.
+    fn list(&self, printer: &mut Printer) -> Result<Value, Failure> {
         let key = self.key.as_ref().map(|key| bytes("--key", key, self.key_base64)).transpose()?;
-        let listing = self.options.receipt.collect(|receipts| {
-            self.options.client.run(|cluster| async move {
-                let store = Store::new(cluster.client.clone());
-                let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
-                self.read(&cluster, &store, key).await
-            })
+        let earlier_changes = self.options.receipt.collect(|receipts| {
+            let printer = &mut *printer;
+            self.options.client.run(|cluster| async move { self.print(&cluster, receipts, key, printer).await })
         })?;
         match self.entry {
-            Some(number) if listing.entries.is_empty() => {
+            Some(number) if printer.is_empty() => {
                 let message = format!("the register has no entry {number} that this home may read");
-                Err(Failure::new(ExitCode::No, "NoSuchEntry", message))
+                return Err(Failure::new(ExitCode::No, "NoSuchEntry", message));
             }
-            _ => Ok(listing),
+            None if printer.is_empty() && !printer.is_json() => printer.line("the register has no such entries"),
+            _ => {}
         }
+        Ok(json!({ "ok": true, "earlier_changes": earlier_changes.iter().map(change_json).collect::<Vec<Value>>() }))
     }
 
-    async fn read(&self, cluster: &Cluster, store: &Store, key: Option<Vec<u8>>) -> Result<Listing, Failure> {
+    /// Prints the listing, and returns the changes from before the store had a register, if it includes them.
+    async fn print(
+        &self,
+        cluster: &Cluster,
+        receipts: Option<&ReceiptFile>,
+        key: Option<Vec<u8>>,
+        printer: &mut Printer,
+    ) -> Result<Vec<HandOff>, Failure> {
         require_store(&cluster.genesis)?;
         let chain = cluster.current_chain().await?;
+        let store = Store::new(cluster.client.clone());
+        let names = if printer.is_json() { Names::default() } else { home_names(&self.options.client.home).following(&chain) };
         let is_whole = key.is_none() && self.entry.is_none() && self.from.is_none();
-        if is_whole && chain.head().service_version() < REGISTER_STORE_VERSION {
+        let mut earlier_changes = Vec::new();
+        if is_whole {
+            earlier_changes = unregistered_changes(&store, &chain).await.map_err(|error| failure(&store, error))?;
+        }
+        if !printer.is_json() {
+            printer.lines(earlier_changes.iter().map(|hand_off| names.annotate(&change_text(hand_off))).collect());
+        }
+        if is_whole && !has_register(&chain) {
             print_warning(
                 "this store has no register, so only the changes of the cluster are listed. Joint writes and changes of the policy \
                  are recorded once the operators run pbft change version --service-version 6",
             );
-            return Ok(Listing { earlier_changes: chain.hand_offs().to_vec(), entries: Vec::new(), chain });
+            return Ok(earlier_changes);
         }
+        let query = self.query(cluster, &chain, key)?;
+        let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
+        print_entries(&store, query, &names, printer).await.map_err(|error| failure(&store, error))?;
+        Ok(earlier_changes)
+    }
+
+    fn query(&self, cluster: &Cluster, chain: &Chain, key: Option<Vec<u8>>) -> Result<RegisterQuery, Failure> {
         let scope = match key {
             Some(key) => require_data_access(&cluster.client).map(|()| RegisterScope::Key(key.into()))?,
             None if chain.head().is_operator(cluster.client.id()) => {
@@ -101,28 +111,39 @@ impl Register {
             None => RegisterScope::All,
         };
         let from = RegisterCursor { number: self.entry.or(self.from).unwrap_or(0), position: 0 };
-        let query = RegisterQuery { scope, from, through: self.entry.unwrap_or(u64::MAX) };
-        let entries = store.register(query).await.map_err(|error| failure(store, error))?;
-        let is_registered = |hand_off: &HandOff| {
-            let change = &hand_off.change.change;
-            entries.iter().any(|entry| matches!(&entry.action, ApprovedAction::Configuration(record) if record.change == *change))
-        };
-        let earlier_changes = chain.hand_offs().iter().filter(|hand_off| is_whole && !is_registered(hand_off)).cloned().collect();
-        Ok(Listing { earlier_changes, entries, chain })
+        Ok(RegisterQuery { scope, from, through: self.entry.unwrap_or(u64::MAX) })
     }
 }
 
-impl Listing {
-    fn print(&self, names: &Names) {
-        if self.earlier_changes.is_empty() && self.entries.is_empty() {
-            return print_text("the register has no such entries");
-        }
-        let names = names.following(&self.chain);
-        for hand_off in &self.earlier_changes {
-            print_text(&names.annotate(&change_text(hand_off)));
-        }
-        for entry in &self.entries {
-            entry_lines(entry, &names).iter().for_each(|line| print_text(line));
+fn has_register(chain: &Chain) -> bool {
+    chain.head().service_version() >= REGISTER_STORE_VERSION
+}
+
+/// The changes from before the store had a register. Only their hand-offs record them.
+async fn unregistered_changes(store: &Store, chain: &Chain) -> Result<Vec<HandOff>, Error> {
+    let mut hand_offs = chain.hand_offs().to_vec();
+    let mut entries = store.register_entries(RegisterQuery::new(RegisterScope::Cluster));
+    while has_register(chain)
+        && !hand_offs.is_empty()
+        && let Some(entry) = entries.next().await?
+    {
+        if let ApprovedAction::Configuration(record) = entry.action {
+            hand_offs.retain(|hand_off| hand_off.change.change != record.change);
         }
     }
+    Ok(hand_offs)
+}
+
+async fn print_entries(store: &Store, query: RegisterQuery, names: &Names, printer: &mut Printer) -> Result<(), Error> {
+    let mut entries = store.register_entries(query);
+    while printer.send().await
+        && let Some(entry) = entries.next().await?
+    {
+        if printer.is_json() {
+            printer.item(&entry_json(&entry));
+        } else {
+            printer.lines(entry_lines(&entry, names));
+        }
+    }
+    Ok(())
 }

@@ -20,6 +20,11 @@ impl Lines {
         Self { bytes: Vec::new(), is_terminal: stdout().is_terminal() }
     }
 
+    /// Text that is already escaped. It need not end with a line break.
+    pub fn verbatim(text: String) -> Self {
+        Self { bytes: text.into_bytes(), ..Self::new() }
+    }
+
     /// Adds a line of our own text.
     pub fn text(&mut self, text: &str) {
         self.push(text.as_bytes());
