@@ -35,7 +35,10 @@ impl Retries {
     /// Waits until the next attempt is due. Returns `false` if there is none.
     pub async fn wait_after(&mut self, setback: Setback) -> bool {
         let Some(pause) = self.policy.pause(setback, self.began.elapsed()) else { return false };
-        sleep(pause).await;
+        // Even a sleep of no time waits for the timer's next tick.
+        if !pause.is_zero() {
+            sleep(pause).await;
+        }
         true
     }
 

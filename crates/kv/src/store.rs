@@ -1,9 +1,11 @@
 //! [`Store`], which sends commands.
 
+mod line;
 mod resend;
 
 use crate::sealing::Sealing;
 use crate::{Error, Retries};
+use line::{Line, Weight};
 use pbft_client::{Client, Receipt};
 use pbft_services::kv::{
     ACCESS_STORE_VERSION, Action, ActionResult, Command, Denial, Entry, Invocation, KeyRange, LeaseId, LeaseInfo, Login, Put,
@@ -11,12 +13,10 @@ use pbft_services::kv::{
 };
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 /// The least time for which a command is repeated while the store is busy. It covers several of the costliest commands.
 const MIN_BUSY_TIME: Duration = Duration::from_secs(5);
-/// The commands of a patient store that are repeated at once. The others wait in line, and send nothing.
-const MAX_REPEATING: usize = 8;
 /// A patient store waits this many timeouts for the deletion of a range, which may have a million keys.
 const DELETION_TIMEOUTS: u32 = 6;
 
@@ -26,8 +26,9 @@ pub struct Store {
     client: Client,
     receipts: Option<Arc<dyn Fn(Receipt) + Send + Sync>>,
     login: Option<Arc<Login>>,
-    /// The turns of commands that wait for a busy store, if they may do so beyond the client's timeout.
-    turns: Option<Arc<Semaphore>>,
+    line: Arc<Line>,
+    /// Whether commands wait for a busy store beyond the client's timeout.
+    is_patient: bool,
     pub(crate) sealing: Sealing,
     /// Whether reads return sealed values unopened.
     pub(crate) is_as_stored: bool,
@@ -39,12 +40,13 @@ pub struct Store {
 
 impl Store {
     /// Uses a connected client.
-    pub const fn new(client: Client) -> Self {
+    pub fn new(client: Client) -> Self {
         Self {
             client,
             receipts: None,
             login: None,
-            turns: None,
+            line: Arc::new(Line::new()),
+            is_patient: false,
             sealing: Sealing::new(),
             is_as_stored: false,
             withholds_values: false,
@@ -55,7 +57,7 @@ impl Store {
     /// A store on the same connections whose commands wait for as long as the store is busy, for callers with deadlines of their own.
     #[must_use]
     pub fn patient(&self) -> Self {
-        Self { turns: Some(Arc::new(Semaphore::new(MAX_REPEATING))), ..self.clone() }
+        Self { is_patient: true, ..self.clone() }
     }
 
     /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
@@ -156,7 +158,7 @@ impl Store {
     }
 
     pub(crate) async fn execute_sealed(&self, command: &Command) -> Result<Response, Error> {
-        if self.turns.is_some() && deletes(command, |keys| keys.end != RangeEnd::Start) {
+        if self.is_patient && deletes(command, |keys| keys.end != RangeEnd::Start) {
             let client = self.client.with_timeout(self.client.timeout().saturating_mul(DELETION_TIMEOUTS));
             return Self { client, ..self.clone() }.order(command).await;
         }
@@ -176,25 +178,40 @@ impl Store {
     }
 
     pub(crate) async fn order(&self, command: &Command) -> Result<Response, Error> {
+        // More than a batch has room for would only be refused, and would delay the small commands that share its request.
+        let mut turn = None;
+        if self.is_patient
+            && let Some(weight) = Weight::of_bulk(command, || !self.client.distance().is_zero())
+        {
+            turn = self.line.turn(weight).await;
+        }
         let mut result = self.send(self.encode(command), is_range_read(command)).await;
         if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
             // Other commands may have used up the shared request's result limit.
             result = self.send(self.encode(command), true).await;
         }
-        // A lease could expire while its renewal stands in line.
-        let needs_turn = matches!(result, Err(Error::Store(StoreError::Busy))) && !matches!(command, Command::Renew { .. });
-        let _turn;
-        if let Some(turns) = self.turns.as_ref().filter(|_| needs_turn) {
-            _turn = turns.acquire().await;
-            result = self.send(self.encode(command), true).await;
+        if result.is_ok() {
+            return result;
         }
-        let mut retries =
-            Retries::within(if self.turns.is_some() { Duration::MAX } else { self.client.timeout().max(MIN_BUSY_TIME) });
+        let patience = if self.is_patient { Duration::MAX } else { self.client.timeout().max(MIN_BUSY_TIME) };
+        let mut retries = Retries::within(patience);
+        let _front;
+        // A lease could expire while its renewal stands in line.
+        if is_busy(&result) && !matches!(command, Command::Renew { .. }) {
+            if turn.is_none() {
+                turn = timeout(patience, self.line.turn(Weight::of_refused(command))).await.or(Err(StoreError::Busy))?;
+            }
+            result = self.send(self.encode(command), true).await;
+            if is_busy(&result) {
+                _front = timeout(patience, self.line.front()).await.or(Err(StoreError::Busy))?;
+            }
+        }
         while let Err(error) = &result
             && retries.wait_after_error(error, command).await
         {
             result = self.send(self.encode(command), true).await;
         }
+        drop(turn);
         result
     }
 
@@ -287,6 +304,10 @@ impl Store {
             _ => Err(Error::UnexpectedResult),
         }
     }
+}
+
+const fn is_busy(result: &Result<Response, Error>) -> bool {
+    matches!(result, Err(Error::Store(StoreError::Busy)))
 }
 
 fn holds_in_between(operation: &[u8], result: &[u8]) -> bool {

@@ -5,7 +5,7 @@ use super::history::{Catalogue, Extent, PurgedRanges};
 use super::leases::{ClockCorrection, LeaseClock};
 use super::state::State;
 use super::version::StoreVersion;
-use super::work::Debts;
+use super::work::{Debts, Spare};
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -61,6 +61,7 @@ pub(super) struct Version6 {
     /// The store's version. Earlier versions differ only in the length of the header.
     pub version: u32,
     pub purged: PurgedRanges,
+    pub spare: Spare,
 }
 
 impl WholeHeader {
@@ -78,7 +79,7 @@ impl WholeHeader {
             version_4: (state.version >= StoreVersion::V4)
                 .then(|| Version4 { history: state.history.catalogue(), paused_until: state.paused_until }),
             version_5: Version5 { register_entries: state.register_entries },
-            version_6: Version6 { version: state.version as u32, purged: state.history.purged.clone() },
+            version_6: Version6 { version: state.version as u32, purged: state.history.purged.clone(), spare: state.spare.clone() },
         }
     }
 

@@ -98,3 +98,5 @@ pub use version::{
 };
 #[doc(hidden)]
 pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};
+#[doc(hidden)]
+pub use work::BATCH_PUTS;

@@ -179,6 +179,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
         let history = History::restore(version_2.history, catalogue, &history_chunks, version.rules().is_on_disk);
         state.history = history.map_err(|reason| refuse(layout.history, reason))?;
         state.history.purged = version_6.purged;
+        state.spare = version_6.spare;
         state.entries.buckets.stop_hashing_keys(version_2.open_bucket);
         state.clock = version_2.clock;
     }

@@ -7,7 +7,7 @@ use super::history::{History, RING_SLOTS, Record};
 use super::leases::{ClockCorrection, LeaseClock, Leases};
 use super::table::{BucketTable, EntryRef, MapTable, Storage, Table};
 use super::version::{Rules, StoreVersion};
-use super::work::Debts;
+use super::work::{Debts, Spare};
 use super::{Cursor, Denial, Entry, Event, EventPage, Range, StoreError};
 use pbft_message::{Blob, DEFAULT_QUOTA_BYTES, codec};
 use pbft_protocol::service::Usage;
@@ -40,6 +40,7 @@ pub(super) struct State {
     /// The agreed time of the changes that are being made. It is not part of the state.
     pub time: Option<u64>,
     pub debts: Debts,
+    pub spare: Spare,
     /// Before version 3, it restricts nobody and has no chunks.
     pub access: Access,
     /// The epoch's quota, which the chunks do not hold.
@@ -91,6 +92,7 @@ impl State {
             paused_until: 0,
             time: None,
             debts: Debts::default(),
+            spare: Spare::default(),
             access: Access::default(),
             quota: DEFAULT_QUOTA_BYTES,
             register_entries: 0,

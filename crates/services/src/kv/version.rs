@@ -40,6 +40,8 @@ pub(super) struct Rules {
     pub is_on_disk: bool,
     /// All work, also that of operations and of expiring leases, leaves a debt. Otherwise only commands are limited, per batch.
     pub has_debts: bool,
+    /// The room for work that a batch leaves repays debts.
+    pub shares_spare_work: bool,
     /// A scan at an earlier revision pays only for the part of the history that it passes.
     pub scans_history_lazily: bool,
     /// Leases follow the primary's clock instead of the agreed time, and recover from clocks that ran ahead.
@@ -100,6 +102,7 @@ impl StoreVersion {
             charges_long_keys: self >= Self::V4,
             has_prompt_leases: self >= Self::V4,
             has_register: self >= Self::V5,
+            shares_spare_work: self >= Self::V6,
             withdraws_approvals: self >= Self::V6,
             has_safeguards: self >= Self::V6,
             accepts_sealed_value_2: self >= Self::V6,

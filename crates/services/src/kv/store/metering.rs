@@ -27,6 +27,9 @@ impl KeyValueStore {
 
     pub(super) fn charge(&mut self, client: ClientId, debtor: Debtor, work: &Work) {
         self.last_work = work.paid();
+        if self.state.rules().shares_spare_work {
+            self.state.spare.record(client, work.paid());
+        }
         if self.state.rules().has_debts {
             self.state.debts.charge(debtor, work);
         } else {
@@ -60,9 +63,17 @@ impl KeyValueStore {
     }
 
     pub(super) fn repay_debts(&mut self, sequence: SequenceNumber, agreed_time: u64) {
-        if self.state.rules().has_debts {
-            self.state.debts.repay(sequence, self.batch_time(agreed_time));
+        if !self.state.rules().has_debts {
+            return;
         }
+        let time = self.batch_time(agreed_time);
+        let state = &mut self.state;
+        if state.rules().shares_spare_work
+            && let Some(elapsed) = state.debts.time_since_last_batch(sequence, time)
+        {
+            state.spare.end_batch(&mut state.debts, elapsed);
+        }
+        state.debts.repay(sequence, time);
     }
 
     /// The time of the current batch. Version 3 takes the primary's clock, because the agreed time stands still after wrong clocks

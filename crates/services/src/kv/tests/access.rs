@@ -142,7 +142,7 @@ fn r28_the_clients_of_an_account_share_one_debt() {
     let puts = |prefix: &str, count| {
         transaction((0..count).map(|number| Action::Put(Put::new(format!("{prefix}{number}"), ""))).collect())
     };
-    fixture.run(puts("a", 4000)).unwrap();
+    fixture.run(puts("a", 5000)).unwrap();
     assert_eq!(fixture.by(3).run(puts("a", 5)), Err(StoreError::Busy));
     assert_eq!(fixture.by(2).run(puts("b", 5)).unwrap().revision, 3);
 }
@@ -152,7 +152,7 @@ fn r28_the_debt_of_the_default_account_does_not_keep_the_operators_out() {
     let mut fixture = Fixture::with_accounts();
     let grant = |number| edit("default", AccountEdit::Grant(Right::Write, Interval::prefix(format!("d{number}/"))));
     fixture.edit(&(0..200).map(grant).collect::<Vec<_>>()).unwrap();
-    let puts = || transaction((0..4000).map(|number| Action::Put(Put::new(format!("d0/{number}"), ""))).collect());
+    let puts = || transaction((0..5000).map(|number| Action::Put(Put::new(format!("d0/{number}"), ""))).collect());
     fixture.by(8).run(puts()).unwrap();
     assert_eq!(fixture.by(9).run(puts()), Err(StoreError::Busy));
     assert_eq!(fixture.run(Command::Policy).map(drop), Ok(()));

@@ -45,7 +45,7 @@ fn r25_only_an_account_that_may_compact_deletes_a_large_range_and_the_pause_ends
     let refused = Action::Delete { keys: KeyRange::prefix("0/"), previous: true };
     assert_eq!(fixture.run(Command::Action(refused)), Err(StoreError::ResultTooLarge));
     // These batches would repay any other command.
-    fixture.context.sequence.0 += 700;
+    fixture.context.sequence.0 += 600;
     assert_eq!(fixture.run(all.clone()), Err(StoreError::Busy));
     repay_debts(&mut fixture);
     assert_eq!(fixture.actions(all), [ActionResult::Delete { revision: 16, deleted: 70_000, previous: Vec::new() }]);
@@ -81,7 +81,7 @@ fn r19_long_keys_cost_more_to_delete_from_version_4_on() {
 fn r19_a_client_in_debt_can_delete_any_key_that_it_can_put() {
     let mut fixture = Fixture::new();
     set_trust(&mut fixture, false);
-    let costly = transaction((0..5000).map(|number| Action::Put(Put::new(number.to_string(), ""))).collect());
+    let costly = transaction((0..9000).map(|number| Action::Put(Put::new(number.to_string(), ""))).collect());
     fixture.actions(costly.clone());
     assert_eq!(fixture.run(costly), Err(StoreError::Busy));
 

@@ -15,7 +15,11 @@ fn long_key(number: u32) -> Vec<u8> {
 
 /// A store whose key `large` has a value of 1 MiB.
 fn with_large_value() -> Fixture {
-    let mut fixture = Fixture::new();
+    with_large_value_in(NEWEST_STORE_VERSION)
+}
+
+fn with_large_value_in(version: u32) -> Fixture {
+    let mut fixture = Fixture::of_version(version);
     fixture.put("large", &"x".repeat(MIB));
     fixture
 }
@@ -38,7 +42,7 @@ fn is_too_much_work<T>(result: &Result<T, StoreError>) -> bool {
 
 #[test]
 fn r19_a_debt_outlasts_its_batch_and_a_restore_and_time_repays_it() {
-    let mut fixture = with_large_value();
+    let mut fixture = with_large_value_in(5);
     assert!(fixture.run(sorts(120)).is_ok());
     let mut fixture = fixture.restored();
     assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
@@ -51,7 +55,7 @@ fn r19_a_debt_outlasts_its_batch_and_a_restore_and_time_repays_it() {
 
 #[test]
 fn r19_batches_repay_a_debt_while_the_time_stands_still() {
-    let mut fixture = with_large_value();
+    let mut fixture = with_large_value_in(5);
     assert!(fixture.run(sorts(120)).is_ok());
     fixture.context.sequence = SequenceNumber(fixture.context.sequence.0 + 280);
     assert_eq!(fixture.run(sorts(1)), Err(StoreError::Busy));
@@ -67,6 +71,77 @@ fn r19_one_client_cannot_use_up_the_work_of_the_others_but_all_together_have_a_l
     assert!((0..100).all(|_| error_of(&mut fixture, 1, &sorts(30_000)) == Some(StoreError::Busy)));
     assert_eq!([2, 3].map(|client| error_of(&mut fixture, client, &sorts(150))), [None, Some(StoreError::Busy)]);
     assert_eq!(error_of(&mut fixture, 3, &Put::new("small", "").into()), None);
+}
+
+/// Gives `batch` one batch after another, a millisecond apart. Returns the number of batches before the one in which it succeeds.
+fn batches_until(fixture: &mut Fixture, mut batch: impl FnMut(&mut Fixture) -> bool) -> Option<usize> {
+    (0..1000).position(|_| {
+        fixture.context.sequence.0 += 1;
+        fixture.context.time += 1000;
+        batch(fixture)
+    })
+}
+
+fn small_put() -> Command {
+    Put::new("small", "").into()
+}
+
+#[test]
+fn r19_a_few_batches_repay_the_debt_of_a_client_that_is_alone() {
+    let mut fixture = with_large_value();
+    assert!(fixture.run(sorts(149)).is_ok());
+    assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
+}
+
+#[test]
+fn r19_only_time_repays_a_large_command_until_the_other_clients_have_left() {
+    let mut fixture = with_large_value();
+    assert!(fixture.run(sorts(149)).is_ok());
+    assert_eq!(error_of(&mut fixture, 2, &small_put()), None);
+    let mut fixture = fixture.restored();
+    fixture.context.time += 300_000;
+    assert!((0..20).all(|_| fixture.run(sorts(1)) == Err(StoreError::Busy)));
+    fixture.context.time += 500_000;
+    assert!(fixture.run(sorts(149)).is_ok());
+    assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
+}
+
+#[test]
+fn r19_a_small_writer_does_not_slow_commands_that_fit_into_a_batch() {
+    let mut fixture = Fixture::new();
+    let puts = transaction((0..BATCH_PUTS).map(|number| Action::Put(Put::new(format!("{number:0100}"), ""))).collect());
+    for _ in 0..30 {
+        assert!(fixture.run(puts.clone()).is_ok());
+        assert_eq!(error_of(&mut fixture, 2, &small_put()), None);
+    }
+}
+
+#[test]
+fn r19_cheap_and_refused_commands_use_up_the_room_of_their_batch() {
+    let mut fixture = with_large_value();
+    assert!(fixture.run(sorts(149)).is_ok());
+    for _ in 0..20 {
+        assert!((0..1024).all(|_| error_of(&mut fixture, 1, &sorts(1)) == Some(StoreError::Busy)));
+        fixture.context.sequence.0 += 1;
+    }
+}
+
+#[test]
+fn r19_all_clients_share_the_room_of_a_batch_equally() {
+    let mut fixture = with_large_value();
+    let mut accepted = [0; 4];
+    for batch in 0..60 {
+        fixture.context.sequence.0 += 1;
+        for (client, count) in (1..).zip(&mut accepted) {
+            let commands = (0..40).take_while(|_| error_of(&mut fixture, client, &sorts(1)).is_none()).count();
+            // The first batches use up the debt that any client may have.
+            if batch >= 10 {
+                *count += commands;
+            }
+        }
+    }
+    // A batch has room for about 16 sorts, and repays a little more to each client.
+    assert!(accepted.iter().all(|count| (200..225).contains(count)), "{accepted:?}");
 }
 
 #[test]

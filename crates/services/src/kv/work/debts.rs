@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// The work of a cheap command, which is never refused and leaves no debt. It is enough for one on a few ordinary keys.
 pub(in crate::kv) const ALLOWANCE: u64 = 1024;
 /// The debt up to which a client may run costly commands.
-const MAX_DEBT: u64 = 2_000_000;
+pub(super) const MAX_DEBT: u64 = 2_000_000;
 /// The same for all clients together. One client alone cannot exceed it.
 const MAX_TOTAL_DEBT: u64 = 2 * MAX_DEBT + MAX_WORK;
 /// The debt that a client repays per microsecond. The total is repaid twice as fast.
@@ -43,6 +43,27 @@ pub(in crate::kv) struct Debts {
 }
 
 impl Debts {
+    /// The time since the batch up to which the debts are repaid, if `sequence` is a later one.
+    pub fn time_since_last_batch(&self, sequence: SequenceNumber, time: u64) -> Option<u64> {
+        let (last_sequence, last_time) = self.repaid;
+        (sequence > last_sequence).then(|| time.saturating_sub(last_time))
+    }
+
+    /// Repays the debts of at most `max_debt` with equal shares of `units`. The larger debts get what the smaller ones leave.
+    pub(super) fn share_out(&mut self, mut units: u64, max_debt: u64) {
+        let mut debts: Vec<&mut u64> = self.debts.values_mut().filter(|debt| **debt <= max_debt).collect();
+        debts.sort();
+        let mut remaining = debts.len() as u64;
+        for debt in debts {
+            let share = units.checked_div(remaining).unwrap_or(0).min(*debt);
+            *debt = debt.saturating_sub(share);
+            self.total = self.total.saturating_sub(share);
+            units = units.saturating_sub(share);
+            remaining = remaining.saturating_sub(1);
+        }
+        self.debts.retain(|_, debt| *debt > 0);
+    }
+
     /// Repays the debts up to a batch. A `time` that has gone back counts on from there.
     pub fn repay(&mut self, sequence: SequenceNumber, time: u64) {
         let (last_sequence, last_time) = std::mem::replace(&mut self.repaid, (sequence, time));

@@ -2,21 +2,19 @@
 
 use super::check::CopyCheck;
 use super::outcome::{ImportError, Summary};
-use crate::limits::{ENTRY_OVERHEAD_BYTES, MAX_TXN_OPERATIONS};
+use crate::limits::ENTRY_OVERHEAD_BYTES;
 use crate::proto::KeyValue;
 use futures_util::future::try_join_all;
 use pbft_kv::{Error, Store, Waves};
 use pbft_message::{Blob, codec};
 use pbft_services::kv::{
-    Action, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, SEALING_OVERHEAD, SealedRanges,
-    SecretId, StoreError, Transaction, max_command_value_bytes,
+    Action, BATCH_PUTS, Command, Denial, Entry, ImportPage, Interval, KeyRange, Put, Range, ResponseBody, SEALING_OVERHEAD,
+    SealedRanges, SecretId, StoreError, Transaction, max_command_value_bytes,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of a key's bytes that an error shows.
 const SHOWN_KEY_BYTES: usize = 60;
-/// The most keys in one page of an import, which then takes a quarter of a command's limit on work.
-const MAX_PAGE_KEYS: usize = 4096;
 
 /// An upper bound on the size of a request with one entry, apart from its key and value.
 const REQUEST_OVERHEAD_BYTES: usize = 256;
@@ -94,9 +92,8 @@ impl<'a> Writer<'a> {
             let covered = Interval { start: std::mem::replace(&mut unchecked.start, end.clone()), end: Some(end) };
             self.reconcile(covered, &mut entries).await?;
         }
-        let max_keys = if self.summary.keeps_revisions { MAX_PAGE_KEYS } else { MAX_TXN_OPERATIONS };
         let growth = |entry: &Entry| if sealed.around(&entry.key).is_some() { SEALING_OVERHEAD } else { 0 };
-        let batches = self.batches(entries.into_values(), |entry| size(entry).saturating_add(growth(entry)), max_keys);
+        let batches = self.batches(entries.into_values(), |entry| size(entry).saturating_add(growth(entry)));
         let mut waiting = batches.into_iter().map(|entries| self.command_for(entries)).collect();
         while let Some(wave) = self.waves.take(&mut waiting, codec::encoded_size) {
             let responses = try_join_all(wave.iter().map(|command| self.store.execute(command))).await?;
@@ -150,7 +147,7 @@ impl<'a> Writer<'a> {
         while let Some(mut page) = scan.next().await? {
             page.retain(|entry| entry.version == 1 && self.own_revisions.contains(&entry.create_revision));
             page.retain(|entry| !self.check.will_be_guarded(&entry.key));
-            for batch in self.batches(page, |entry| entry.key.len(), MAX_TXN_OPERATIONS) {
+            for batch in self.batches(page, |entry| entry.key.len()) {
                 let delete = |entry: Entry| Action::Delete { keys: KeyRange::key(&entry.key), previous: false };
                 let success = batch.into_iter().map(delete).collect();
                 self.send(Command::Transaction(vec![Transaction { success, ..Transaction::default() }])).await?;
@@ -174,7 +171,7 @@ impl<'a> Writer<'a> {
                     None => obsolete.push(stored.key),
                 }
             }
-            for removed in self.batches(obsolete, |key| key.len(), MAX_PAGE_KEYS) {
+            for removed in self.batches(obsolete, |key| key.len()) {
                 self.send(Command::Import(ImportPage { removed, ..ImportPage::default() })).await?;
             }
         }
@@ -191,13 +188,14 @@ impl<'a> Writer<'a> {
         opened == *source
     }
 
-    /// Divides items into groups that each fit into a command.
-    fn batches<T>(&self, items: impl IntoIterator<Item = T>, size: impl Fn(&T) -> usize, max_items: usize) -> Vec<Vec<T>> {
+    /// Divides items into groups that each fit into a command. The store would ration commands with more work than a batch has room for.
+    fn batches<T>(&self, items: impl IntoIterator<Item = T>, size: impl Fn(&T) -> usize) -> Vec<Vec<T>> {
         let (mut batches, mut bytes) = (Vec::<Vec<T>>::new(), 0_usize);
         for item in items {
             let item_bytes = size(&item).saturating_add(ENTRY_OVERHEAD_BYTES);
             bytes = bytes.saturating_add(item_bytes);
-            if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < max_items && bytes <= self.max_request_bytes / 2) {
+            if let Some(batch) = batches.last_mut().filter(|batch| batch.len() < BATCH_PUTS && bytes <= self.max_request_bytes / 2)
+            {
                 batch.push(item);
             } else {
                 batches.push(vec![item]);

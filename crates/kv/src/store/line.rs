@@ -1,0 +1,64 @@
+//! [`Line`], in which the commands of one client wait for their share of the store's work (R19).
+
+use pbft_services::kv::{BATCH_PUTS, Command};
+use tokio::sync::{Mutex, MutexGuard, Semaphore, SemaphorePermit};
+
+/// A command with at most this many actions is small.
+const MAX_SMALL_ACTIONS: usize = 8;
+/// The most commands that are repeated at once after `Busy`.
+const MAX_REPEATING: usize = 8;
+/// Over long links, this many batches are under way at once.
+const DISTANT_BATCHES: usize = 4;
+
+/// Commands get their turns in the order of their arrival, and send nothing until then. The turns that are held at once have room
+/// for the work of one batch.
+pub(super) struct Line {
+    room: Semaphore,
+    front: Mutex<()>,
+}
+
+/// The part of the line's room that a command takes, in actions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Weight(usize);
+
+impl Weight {
+    /// The least weight of a command that was refused as busy. Its actions do not show how much work it needs.
+    const REFUSED: usize = BATCH_PUTS / MAX_REPEATING;
+
+    /// The weight of a command, or `None` if it is small.
+    pub fn of_bulk(command: &Command, is_distant: impl FnOnce() -> bool) -> Option<Self> {
+        let actions = count_actions(command);
+        if actions <= MAX_SMALL_ACTIONS {
+            return None;
+        }
+        Some(Self(if is_distant() { actions / DISTANT_BATCHES } else { actions }))
+    }
+
+    pub fn of_refused(command: &Command) -> Self {
+        Self(count_actions(command).max(Self::REFUSED))
+    }
+}
+
+impl Line {
+    pub fn new() -> Self {
+        Self { room: Semaphore::new(BATCH_PUTS), front: Mutex::new(()) }
+    }
+
+    /// Waits for a turn. The result is never `None`, because the semaphore stays open.
+    pub async fn turn(&self, Weight(weight): Weight) -> Option<SemaphorePermit<'_>> {
+        self.room.acquire_many(u32::try_from(weight.min(BATCH_PUTS)).ok()?).await.ok()
+    }
+
+    /// Waits until the commands that were refused in their turns before this one have run. If they all kept trying, the newest
+    /// could take the store's time again and again.
+    pub async fn front(&self) -> MutexGuard<'_, ()> {
+        self.front.lock().await
+    }
+}
+
+fn count_actions(command: &Command) -> usize {
+    match command {
+        Command::Transaction(all) => all.iter().map(|one| one.success.len().max(one.failure.len())).sum(),
+        _ => 1,
+    }
+}
