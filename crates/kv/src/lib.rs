@@ -52,6 +52,8 @@ pub use scan::Scan;
 pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, ValueKey};
 #[doc(hidden)]
 pub use sealing::{copy_seals, has_sealed_value, sealed_values};
+#[doc(hidden)]
+pub use store::Place;
 pub use store::Store;
 pub use update::Update;
 pub use watch::Watch;

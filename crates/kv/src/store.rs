@@ -3,6 +3,8 @@
 mod line;
 mod resend;
 
+pub use line::Place;
+
 use crate::sealing::Sealing;
 use crate::{Error, Retries};
 use line::{Line, Weight};
@@ -27,6 +29,7 @@ pub struct Store {
     receipts: Option<Arc<dyn Fn(Receipt) + Send + Sync>>,
     login: Option<Arc<Login>>,
     line: Arc<Line>,
+    place: Place,
     /// Whether commands wait for a busy store beyond the client's timeout.
     is_patient: bool,
     pub(crate) sealing: Sealing,
@@ -46,6 +49,7 @@ impl Store {
             receipts: None,
             login: None,
             line: Arc::new(Line::new()),
+            place: Place::default(),
             is_patient: false,
             sealing: Sealing::new(),
             is_as_stored: false,
@@ -58,6 +62,13 @@ impl Store {
     #[must_use]
     pub fn patient(&self) -> Self {
         Self { is_patient: true, ..self.clone() }
+    }
+
+    /// A store on the same connections for one of a gateway's callers, whose costly commands take turns with those of the others.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_place(&self, place: &Place) -> Self {
+        Self { place: place.clone(), ..self.clone() }
     }
 
     /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
@@ -183,7 +194,7 @@ impl Store {
         if self.is_patient
             && let Some(weight) = Weight::of_bulk(command, || !self.client.distance().is_zero())
         {
-            turn = self.line.turn(weight).await;
+            turn = self.line.turn(&self.place, weight).await;
         }
         let mut result = self.send(self.encode(command), is_range_read(command)).await;
         if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
@@ -199,7 +210,8 @@ impl Store {
         // A lease could expire while its renewal stands in line.
         if is_busy(&result) && !matches!(command, Command::Renew { .. }) {
             if turn.is_none() {
-                turn = timeout(patience, self.line.turn(Weight::of_refused(command))).await.or(Err(StoreError::Busy))?;
+                turn =
+                    timeout(patience, self.line.turn(&self.place, Weight::of_refused(command))).await.or(Err(StoreError::Busy))?;
             }
             result = self.send(self.encode(command), true).await;
             if is_busy(&result) {

@@ -1,6 +1,7 @@
 //! [`Line`], in which the commands of one client wait for their share of the store's work (R19).
 
 use pbft_services::kv::{BATCH_PUTS, Command};
+use std::sync::Arc;
 use tokio::sync::{Mutex, MutexGuard, Semaphore, SemaphorePermit};
 
 /// A command with at most this many actions is small.
@@ -10,12 +11,15 @@ const MAX_REPEATING: usize = 8;
 /// Over long links, this many batches are under way at once.
 const DISTANT_BATCHES: usize = 4;
 
-/// Commands get their turns in the order of their arrival, and send nothing until then. The turns that are held at once have room
-/// for the work of one batch.
+/// Callers take turns, and a command sends nothing until it has one. The turns that are held at once have room for the work of one batch.
 pub(super) struct Line {
     room: Semaphore,
     front: Mutex<()>,
 }
+
+/// One caller's place in the line of a store. Its commands stand there one at a time, in the order of their arrival.
+#[derive(Clone, Debug, Default)]
+pub struct Place(Arc<Mutex<()>>);
 
 /// The part of the line's room that a command takes, in actions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,7 +49,8 @@ impl Line {
     }
 
     /// Waits for a turn. The result is never `None`, because the semaphore stays open.
-    pub async fn turn(&self, Weight(weight): Weight) -> Option<SemaphorePermit<'_>> {
+    pub async fn turn(&self, place: &Place, Weight(weight): Weight) -> Option<SemaphorePermit<'_>> {
+        let _place = place.0.lock().await;
         self.room.acquire_many(u32::try_from(weight.min(BATCH_PUTS)).ok()?).await.ok()
     }
 
@@ -60,5 +65,38 @@ fn count_actions(command: &Command) -> usize {
     match command {
         Command::Transaction(all) => all.iter().map(|one| one.success.len().max(one.failure.len())).sum(),
         _ => 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::future::join_all;
+    use pbft_services::kv::{Action, Put, Transaction};
+    use std::cell::RefCell;
+    use tokio::task::yield_now;
+
+    fn puts(count: usize) -> Command {
+        Command::Transaction(vec![Transaction { success: vec![Action::Put(Put::new("key", "")); count], ..Transaction::default() }])
+    }
+
+    #[test]
+    fn only_large_transactions_wait_before_their_first_attempt() {
+        let weight = |(count, is_distant)| Weight::of_bulk(&puts(count), || is_distant);
+        assert_eq!([(8, false), (128, false), (128, true)].map(weight), [None, Some(Weight(128)), Some(Weight(32))]);
+    }
+
+    #[tokio::test]
+    async fn a_caller_with_many_commands_does_not_keep_another_waiting() {
+        let line = Line::new();
+        let places = [Place::default(), Place::default()];
+        let served = RefCell::new(Vec::new());
+        let run = async |caller: usize| {
+            let _turn = line.turn(&places[caller], Weight(usize::MAX)).await;
+            served.borrow_mut().push(caller);
+            yield_now().await;
+        };
+        join_all([0, 0, 0, 0, 0, 1, 1].map(&run)).await;
+        assert_eq!(served.take(), [0, 0, 1, 0, 1, 0, 0]);
     }
 }

@@ -3,7 +3,7 @@
 use super::Api;
 use crate::errors::gateway_error;
 use hyper::HeaderMap;
-use pbft_kv::Store;
+use pbft_kv::{Place, Store};
 use std::sync::{Arc, Mutex};
 use tonic::{Code, Status};
 
@@ -20,6 +20,11 @@ impl Api {
         // A bad token names no user. The replicas ignore it while authentication is disabled.
         let store = if login.user.is_empty() { &of_connection.store } else { &self.store };
         Arc::new(self.with_store(store.with_login(login)))
+    }
+
+    /// The calls of one connection, whose costly commands take turns with those of the others.
+    pub fn with_place(&self, place: &Place) -> Self {
+        self.with_store(self.store.with_place(place))
     }
 
     /// Fails if the caller could reach sealed values by giving itself a login.

@@ -14,6 +14,7 @@ use crate::transport::{
 use crate::watch::Hub;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
+use pbft_kv::Place;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::atomic::AtomicBool;
@@ -61,6 +62,8 @@ pub struct Connection {
     pub peer: OnceLock<String>,
     /// The gateway's address, if the connection uses TCP.
     pub local_address: OnceLock<SocketAddr>,
+    /// The connection's place in the line for the store's work.
+    pub place: Place,
 }
 
 /// A call whose headers have arrived.

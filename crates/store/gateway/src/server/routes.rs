@@ -50,7 +50,12 @@ pub async fn respond(
         return Call::new(method, request, connection, shared).fail(&status).await;
     }
     let base = if connection.is_authenticated.load(Ordering::Relaxed) { &shared.api } else { &shared.anonymous };
-    let api = &shared.api.for_caller(base, request.headers(), connection.common_name.get());
+    let mut api = shared.api.for_caller(base, request.headers(), connection.common_name.get());
+    // Only these calls do bulk work. The others share one place, which saves a copy of the store.
+    if matches!((method.service, method.name), (KV, "Txn" | "DeleteRange")) {
+        api = Arc::new(api.with_place(&connection.place));
+    }
+    let api = &api;
     let authority = browser::authority(&request);
     let call = Call::new(method, request, connection.clone(), shared.clone());
     match (method.service, method.name) {

@@ -1,7 +1,7 @@
 //! The time that an executor needs for a batch, by its bytes, operations and work.
 //!
 //! Really doing the work would make a search slow. One operation therefore stands for the costliest command that the store admits,
-//! and is metered as the store meters one account: the next runs only once the batch times have advanced.
+//! and is metered as the store meters one account while clients compete: the next runs only once the batch times have advanced.
 
 use pbft_message::Batch;
 use pbft_services::kv::Operation;
