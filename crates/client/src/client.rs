@@ -13,7 +13,7 @@ pub(crate) mod service_query;
 use crate::clock::Clock;
 use crate::coalesce::Caller;
 use crate::dial_problems::{self, MissingLink, is_permanent, is_refusal};
-use crate::distance::distance;
+use crate::distance::{RecentDistance, distance};
 use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, Submission};
 use crate::handshake::ClientHandshake;
 use crate::members::Members;
@@ -70,6 +70,7 @@ pub struct Client {
     /// The end of the last query for the timestamp floor. Locked during a query, so that requests refused together share one.
     floor_queried: Arc<Mutex<Option<Instant>>>,
     fetcher: Arc<Fetcher>,
+    recent_distance: Arc<RecentDistance>,
     routes: Arc<Routes>,
     pub(crate) home: Option<Arc<Path>>,
     pub(crate) state_directory: Option<Arc<Path>>,
@@ -130,6 +131,7 @@ impl Client {
             clock,
             floor_queried,
             fetcher,
+            recent_distance: Arc::default(),
             routes,
             home: None,
             state_directory: None,
@@ -168,6 +170,12 @@ impl Client {
     #[doc(hidden)]
     pub fn distance(&self) -> Duration {
         distance(&self.endpoint)
+    }
+
+    /// Whether the [`distance`](Self::distance) was above zero a moment ago. It is cheap enough for every call.
+    #[doc(hidden)]
+    pub fn is_distant(&self) -> bool {
+        !self.recent_distance.get(&self.endpoint).is_zero()
     }
 
     /// The last connection error for each replica that has been dialled and is not connected.

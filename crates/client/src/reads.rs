@@ -25,8 +25,6 @@ const MIN_GRACE: Duration = Duration::from_millis(2);
 /// The timeout grows by this many times the average latency of reads. Ordering a read that is only slow would double its cost.
 const LATENCIES_PER_TIMEOUT: u32 = 4;
 const MAX_EXTRA_TIMEOUT: Duration = Duration::from_secs(1);
-/// Reads that did not fit into an answer are asked again if about this many further answers would hold them.
-const MAX_FURTHER_ANSWERS: usize = 8;
 /// A read is not asked again after this time, so that its wait stays bounded (R18).
 const MAX_REPEAT_TIME: Duration = Duration::from_secs(1);
 /// A shorter answer has ended at an operation that the replicas decline, and that would end the next answer too.
@@ -41,6 +39,8 @@ pub(crate) struct PendingRead {
     /// Set if the caller needs the revision.
     pub revision_rule: Option<HoldsInBetween>,
     pub first_sent_at: Option<Duration>,
+    /// Set if the read did not fit into an answer: the number of results that did.
+    pub results_per_answer: Option<usize>,
     /// Receives the result, and the revision or 0.
     pub done: oneshot::Sender<(Blob, u64)>,
 }
@@ -121,7 +121,10 @@ impl Reads {
             return None;
         }
         let (mut reads, mut bytes) = (Vec::new(), LENGTH_BYTES);
-        while let Some(mut read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES) {
+        let max_reads = self.queued.front().and_then(|first| first.results_per_answer).unwrap_or(usize::MAX);
+        while reads.len() < max_reads
+            && let Some(mut read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES)
+        {
             bytes = bytes.saturating_add(cost(&read));
             read.first_sent_at.get_or_insert(now);
             reads.push((reads.len(), read));
@@ -212,15 +215,15 @@ impl Flight {
         });
     }
 
-    /// Takes the reads that did not fit into the answers, if asking again is better than ordering them.
+    /// Takes the reads that did not fit into the answers. They are asked again in several messages, which travel together.
     fn take_overflow(&mut self, now: Duration) -> Vec<PendingRead> {
         let first = self.reads.partition_point(|(place, _)| *place < self.answered_places);
-        let left = self.reads.len().saturating_sub(first);
-        if self.accepted_bytes < FULL_ANSWER_BYTES || left > self.answered_places.saturating_mul(MAX_FURTHER_ANSWERS) {
+        if self.accepted_bytes < FULL_ANSWER_BYTES {
             return Vec::new();
         }
         let is_recent = |read: &PendingRead| now.saturating_sub(read.first_sent_at.unwrap_or(now)) < MAX_REPEAT_TIME;
-        self.reads.drain(first..).map(|(_, read)| read).filter(is_recent).collect()
+        let results_per_answer = Some(self.answered_places);
+        self.reads.drain(first..).map(|(_, read)| PendingRead { results_per_answer, ..read }).filter(is_recent).collect()
     }
 
     fn settle(&mut self) {

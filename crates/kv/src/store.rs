@@ -1,6 +1,7 @@
 //! [`Store`], which sends commands.
 
 mod line;
+pub(crate) mod reads;
 mod resend;
 
 pub use line::Place;
@@ -173,19 +174,7 @@ impl Store {
             let client = self.client.with_timeout(self.client.timeout().saturating_mul(DELETION_TIMEOUTS));
             return Self { client, ..self.clone() }.order(command).await;
         }
-        match self.read_unordered(command).await {
-            Some(result) => result,
-            None => self.order(command).await,
-        }
-    }
-
-    /// Tries to run a command in one round trip (R21).
-    pub(crate) async fn read_unordered(&self, command: &Command) -> Option<Result<Response, Error>> {
-        if self.keeps_receipts() || !command.is_read() || !matches!(command, Command::Action(_) | Command::Transaction(_)) {
-            return None;
-        }
-        let (result, revision) = self.client.try_read_lasting(self.encode(command), holds_in_between).await?;
-        Some(Response::decode(&result).map(|response| response.at_revision(revision)).map_err(Error::from))
+        self.read_or_order(command).await
     }
 
     pub(crate) async fn order(&self, command: &Command) -> Result<Response, Error> {
@@ -320,14 +309,6 @@ impl Store {
 
 const fn is_busy(result: &Result<Response, Error>) -> bool {
     matches!(result, Err(Error::Store(StoreError::Busy)))
-}
-
-fn holds_in_between(operation: &[u8], result: &[u8]) -> bool {
-    let Some(Invocation { command: Command::Action(Action::Range(range)), .. }) = Invocation::decode(operation) else {
-        return false;
-    };
-    let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(result) else { return false };
-    matches!(results.first(), Some(ActionResult::Range(result)) if range.holds_in_between(result))
 }
 
 /// Whether the command reads a range that may fill a result. It gets a request of its own, so that it displaces no other result.

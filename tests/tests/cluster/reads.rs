@@ -2,8 +2,11 @@
 
 use crate::{NEVER, plan_with_timeout, replica};
 use pbft_client::Client;
+use pbft_kv::Store;
 use pbft_message::Blob;
-use pbft_services::kv::{ActionResult, KvResult, Operation, Response, ResponseBody, StepResult};
+use pbft_services::kv::{
+    Action, ActionResult, Command, KeyRange, KvResult, Operation, Range, Response, ResponseBody, StepResult, Transaction,
+};
 use pbft_tests::{Network, Plan, eventually, get_command, put_command};
 
 fn value(result: &Blob) -> u64 {
@@ -52,6 +55,27 @@ async fn r21_reads_are_not_ordered_and_need_a_quorum_and_a_client() {
     assert_eq!(read_unordered(&reader).await, (7, 2));
     network.kill(replica(2));
     assert_eq!(reader.try_read_with_revision(get_command("key")).await, None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r34_large_gets_and_transactions_are_not_ordered() {
+    let network = Network::started(&plan_with_timeout(NEVER)).await;
+    let store = Store::new(network.client(0));
+    let large = vec![7; 1_000_000];
+    store.put("large", &large).await.unwrap();
+    let get = Action::Range(Range::new(KeyRange::key("large")));
+    let transaction = Transaction { success: vec![get.clone(), get.clone()], ..Transaction::default() };
+    let next_sequence = async || store.client().operation(Command::Status.encode()).await.unwrap().sequence.0;
+    for command in [Command::Action(get), Command::Transaction(vec![transaction])] {
+        let ordered = Response::decode(&store.client().operation(command.encode()).await.unwrap().result).unwrap();
+        // A read that a loaded machine answers late is ordered, so one attempt may fail.
+        let read_between_requests = async || {
+            let before = next_sequence().await;
+            assert!(store.execute(&command).await.unwrap() == ordered);
+            (next_sequence().await == before + 1).then_some(())
+        };
+        eventually("a large read takes no sequence number", read_between_requests).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

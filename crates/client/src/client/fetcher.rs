@@ -7,7 +7,7 @@ use tokio::sync::{Mutex, Semaphore};
 /// The most fetches in flight, and the further ones that are ahead or urgent. Their pages fit into a replica's queue for
 /// one client.
 const MAX_IN_FLIGHT: usize = 4;
-pub(super) const MAX_AHEAD: usize = 8;
+pub(super) const MAX_AHEAD: usize = 12;
 pub(super) const MAX_URGENT: usize = 8;
 
 /// The state that a client's fetches share.

@@ -44,7 +44,8 @@ impl Client {
 
     async fn read_unordered(&self, operation: Blob, revision_rule: Option<HoldsInBetween>) -> Option<(Blob, u64)> {
         let (done, result) = oneshot::channel();
-        self.commands.send(Command::Read(PendingRead { operation, revision_rule, first_sent_at: None, done })).await.ok()?;
+        let read = PendingRead { operation, revision_rule, first_sent_at: None, results_per_answer: None, done };
+        self.commands.send(Command::Read(read)).await.ok()?;
         result.await.ok()
     }
 }

@@ -9,7 +9,13 @@ const TIMEOUT: Duration = Duration::from_millis(100);
 
 fn push(reads: &mut Reads, bytes: usize) -> oneshot::Receiver<(Blob, u64)> {
     let (done, result) = oneshot::channel();
-    reads.push(PendingRead { operation: vec![0; bytes].into(), revision_rule: None, first_sent_at: None, done });
+    reads.push(PendingRead {
+        operation: vec![0; bytes].into(),
+        revision_rule: None,
+        first_sent_at: None,
+        results_per_answer: None,
+        done,
+    });
     result
 }
 
@@ -53,8 +59,14 @@ fn after_one_result(count: usize, bytes: usize, millis: u64) -> Reads {
 fn r21_reads_that_did_not_fit_into_the_answers_are_asked_again_unless_that_would_take_long() {
     assert_eq!(after_one_result(9, FULL_ANSWER_BYTES, 999).queued.len(), 8);
     assert_eq!(after_one_result(9, FULL_ANSWER_BYTES, 1000).queued.len(), 0);
-    assert_eq!(after_one_result(10, FULL_ANSWER_BYTES, 1).queued.len(), 0);
     assert_eq!(after_one_result(2, FULL_ANSWER_BYTES - 1, 1).queued.len(), 0, "the second read was declined");
+}
+
+#[test]
+fn r21_reads_that_are_asked_again_are_spread_over_messages_whose_answers_have_room() {
+    let mut reads = after_one_result(100, FULL_ANSWER_BYTES, 1);
+    let sent: Vec<_> = std::iter::from_fn(|| reads.is_due(Duration::ZERO).then(|| send(&mut reads, 3)).flatten()).collect();
+    assert_eq!((sent, reads.queued.len()), (vec![1; MAX_IN_FLIGHT], 99 - MAX_IN_FLIGHT));
 }
 
 #[test]

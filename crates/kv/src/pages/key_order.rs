@@ -1,7 +1,7 @@
 //! Reads the pages of a range in ascending order of keys.
 
-use super::ahead::ReadAhead;
-use super::pinned::{Attempt, attempt, fetch, page_of, unless_failing};
+use super::ahead::{PendingOutline, ReadAhead};
+use super::pinned::{Attempt, attempt, fetch, page_of, revision_of};
 use crate::{Error, Store};
 use pbft_services::kv::{FetchQuestion, Range, RangeResult, StoreError};
 
@@ -26,7 +26,7 @@ impl KeyOrder {
     pub async fn read(&mut self, store: &Store, range: &Range) -> Result<RangeResult, Error> {
         if self.has_begun {
             if let Some(ahead) = self.ahead.as_mut().filter(|_| !store.client().distance().is_zero())
-                && let Some(page) = unless_failing(store, range, ahead.read(store, range)).await?
+                && let Some(page) = store.unless_failing(ahead.read(store, range)).await?
             {
                 return Ok(page);
             }
@@ -49,7 +49,15 @@ impl KeyOrder {
         }
         let mut declined_at = None;
         for _ in 0..FETCH_ATTEMPTS {
+            let revision = revision_of(store, range, &mut pinned).await?;
+            let mut outline = None;
+            if self.ahead.is_some() && !range.count_only && range.limit != 1 && !store.client().distance().is_zero() {
+                outline = Some(PendingOutline::start(store, Range { revision, ..range.clone() }));
+            }
             if let Some(page) = fetch(store, range, &mut pinned, FetchQuestion::Range).await? {
+                if let Some((ahead, outline)) = self.ahead.as_mut().zip(outline) {
+                    ahead.follow(outline, &page);
+                }
                 return Ok(page);
             }
             // A new pin gives any error.

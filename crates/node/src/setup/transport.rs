@@ -5,7 +5,7 @@ use pbft_message::{Configuration, alpn};
 use pbft_network::Settings;
 
 /// Room for all the pages that a distant client fetches at once (R34).
-const MIN_CLIENT_QUEUE_BYTES: usize = 32 << 20;
+const MIN_CLIENT_QUEUE_BYTES: usize = 40 << 20;
 
 /// The settings for the epoch of `configuration`.
 pub fn settings(home: &Home, configuration: &Configuration) -> Settings {

@@ -4,6 +4,7 @@
 mod auth;
 mod author;
 mod check;
+mod deferrable;
 mod denial;
 mod error;
 mod import;
@@ -19,6 +20,7 @@ mod target;
 
 pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, RoleCommand, UserCommand};
 pub use author::Author;
+pub use deferrable::DeferrableRead;
 pub use denial::Denial;
 pub use error::{JointError, StoreError};
 pub use import::ImportPage;

@@ -8,6 +8,7 @@ mod scan;
 mod walk;
 
 pub(super) use outcome::Outcome;
+pub(super) use plan::{Planned, plan_at};
 pub(super) use walk::Walk;
 
 use super::changes::Change;
@@ -17,13 +18,13 @@ use super::table::{EntryRef, LeaseSize};
 use super::work::{Task, Work, charged_key_bytes};
 use super::{Action, ActionResult, Entry, KeyRange, LeaseId, Put, Range, RangeEnd, StoreError, Transaction};
 use pbft_message::Blob;
-use plan::{Planned, plan};
+use plan::plan;
 use scan::{Pending, View};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An upper bound on the encoded size of an action's result without its entries.
-const ACTION_RESULT_BYTES: usize = 32;
+pub(super) const ACTION_RESULT_BYTES: usize = 32;
 
 /// A command under evaluation. If it fails, it is dropped and the store is unchanged.
 pub(super) struct Evaluation<'a> {
@@ -74,7 +75,7 @@ impl<'a> Evaluation<'a> {
 
     pub fn transaction(mut self, all: &[Transaction]) -> Evaluated {
         self.is_transaction = true;
-        let planned = plan(self.view(), all);
+        let planned = plan(self.view(), all, 0);
         self.work.check()?;
         self.check_plan(&planned)?;
         let mut results = Vec::with_capacity(planned.len());

@@ -4,6 +4,7 @@
 //! execute between the steps.
 
 mod budget;
+mod command;
 mod counts;
 mod events;
 mod first;
@@ -13,6 +14,7 @@ mod range;
 mod rank;
 
 pub(super) use budget::Budget;
+pub(super) use command::CommandJob;
 pub(super) use counts::Counts;
 pub(super) use events::{EventsJob, MAX_INDEXED_KEYS, event_of};
 pub(super) use first::FirstJob;

@@ -21,6 +21,8 @@ pub enum FetchQuestion {
     Part(Option<Login>, Range),
     /// Asks for the [`RangeResult`] of the first entries of a sorted range, or of the first after a rank.
     First(Option<Login>, Range, Option<Rank>),
+    /// Asks for the [`Response`](crate::kv::Response) that a read-only action or transaction had at a revision.
+    Command(Option<Login>, Command, u64),
 }
 
 /// Asks for the past events of a range of keys.
@@ -54,7 +56,7 @@ impl FetchQuestion {
             Self::Range(login, range) | Self::Outline(login, range) | Self::Part(login, range) | Self::First(login, range, _) => {
                 Some((login.as_ref(), range))
             }
-            Self::Events(_) | Self::Watched(..) => None,
+            Self::Events(_) | Self::Watched(..) | Self::Command(..) => None,
         }
     }
 

@@ -5,7 +5,7 @@ use super::counts::{Count, Counts};
 use crate::kv::evaluate::Walk;
 use crate::kv::state::State;
 use crate::kv::table::EntryRef;
-use crate::kv::{Interval, Range, RangeResult};
+use crate::kv::{Interval, Range, RangeEnd, RangeResult};
 
 /// From this size on, an entry shares the memory from which it was read until the page is encoded.
 const MIN_SHARED_BYTES: usize = 1 << 10;
@@ -53,6 +53,10 @@ impl RangeJob {
 
     /// Does one step, and returns the page after the last. The revision must still be readable.
     pub fn step(&mut self, state: &State, counts: &Counts, budget: Budget) -> Option<&RangeResult> {
+        if self.page.range.keys.end == RangeEnd::Start {
+            self.page.read_key(state, budget);
+            return Some(&self.page.result);
+        }
         if let Some(counting) = &mut self.counting {
             let count = counting.step(state, budget)?;
             counts.remember(Count { keys: self.keys.clone(), revision: self.page.range.revision, count });
@@ -90,6 +94,15 @@ impl Counting {
 }
 
 impl Page {
+    /// Reads a range of one key, for which a lookup is cheaper than a walk.
+    fn read_key(&mut self, state: &State, budget: Budget) {
+        let Some(entry) = state.entry_at(&self.range.keys.start, self.range.revision) else { return };
+        self.result.count = u64::from(self.range.offset == 0);
+        if !self.range.count_only {
+            self.offer(&entry, budget);
+        }
+    }
+
     /// Adds an entry, skips it, or ends the page before it. Returns the bytes that this counts for in a step.
     fn offer(&mut self, entry: &EntryRef<'_>, budget: Budget) -> usize {
         if !self.range.selects(entry) {

@@ -1,9 +1,10 @@
 //! Admits each step of a fetch (R34). Any batch may have compacted the revision or revoked the right, so every step checks both.
 
 use super::KeyValueStore;
+use super::commands::RESPONSE_BYTES;
 use super::queries::MAX_PAGE_WORK;
 use super::watches::feed_reader;
-use crate::kv::fetch::{Budget, EventsJob, FirstJob, OutlineJob, RangeJob};
+use crate::kv::fetch::{Budget, CommandJob, EventsJob, FirstJob, OutlineJob, RangeJob};
 use crate::kv::work::Work;
 use crate::kv::{Action, Command, EventsQuestion, FetchQuestion, Login, Range};
 use pbft_message::{ClientId, codec};
@@ -27,6 +28,9 @@ impl KeyValueStore {
         let page = match question {
             FetchQuestion::Events(question) => return self.fetch_events(client, question, progress),
             FetchQuestion::Watched(question, end) => return self.fetch_watched(client, question, end, progress),
+            FetchQuestion::Command(login, command, revision) => {
+                return self.fetch_command((client, login.as_ref()), &command, revision, progress);
+            }
             FetchQuestion::Range(_, range @ Range { sort: None, .. }) => {
                 job(progress, || RangeJob::new(range, counts))?.step(state, counts, budget).map(codec::encode)
             }
@@ -50,6 +54,31 @@ impl KeyValueStore {
         }
         self.state.authorise((client, login), &Command::from(range.clone()), &Work::new(MAX_PAGE_WORK)).ok()?;
         self.state.check_readable(range).ok()
+    }
+
+    fn fetch_command(
+        &self,
+        sender: (ClientId, Option<&Login>),
+        command: &Command,
+        revision: u64,
+        progress: &mut FetchProgress,
+    ) -> Option<FetchStep> {
+        let Self { state, counts, limits, .. } = self;
+        if revision > state.revision {
+            return Some(FetchStep::Behind);
+        }
+        if !state.rules().has_commands || revision == 0 || !command.is_read() {
+            return None;
+        }
+        command.check(limits).ok()?;
+        let work = Work::new(MAX_PAGE_WORK);
+        state.authorise(sender, command, &work).ok()?;
+        if progress.is_none() {
+            let max_bytes = limits.result_bytes.checked_sub(RESPONSE_BYTES)?;
+            *progress = Some(Box::new(CommandJob::new(state, counts, &work, command, revision, max_bytes)?));
+        }
+        let job: &mut CommandJob = progress.as_mut()?.downcast_mut()?;
+        job.step(state, counts, self.budget())
     }
 
     fn fetch_events(&self, client: ClientId, question: EventsQuestion, progress: &mut FetchProgress) -> Option<FetchStep> {

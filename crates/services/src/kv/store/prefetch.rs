@@ -2,7 +2,7 @@
 
 use super::KeyValueStore;
 use crate::kv::work::Work;
-use crate::kv::{Action, Command, Invocation, RangeEnd};
+use crate::kv::{Action, Command, DeferrableRead, Invocation, RangeEnd};
 use pbft_message::{Blobs, ClientId};
 
 /// The limits for one request. Nobody is charged for prefetching, because it differs between replicas.
@@ -21,7 +21,7 @@ impl KeyValueStore {
         let work = Work::new(MAX_AUTHORISATION_WORK);
         let mut bytes = 0_usize;
         let small = operations.each().take(MAX_OPERATIONS).filter(|operation| operation.len() <= MAX_OPERATION_BYTES);
-        for Invocation { login, command } in small.filter_map(Invocation::decode) {
+        for Invocation { login, command } in small.map(DeferrableRead::invocation_of).filter_map(Invocation::decode) {
             let Some(key) = single_key(&command) else { continue };
             // The time of a lookup could reveal a forbidden key.
             if self.state.authorise((client, login.as_ref()), &command, &work).is_err() {

@@ -5,11 +5,11 @@ use super::commands::RESPONSE_BYTES;
 use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::operation_draft::Draft;
 use crate::kv::work::{Task, Work};
-use crate::kv::{Command, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
+use crate::kv::{Command, DeferrableRead, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
 use pbft_message::{Blobs, ClientId, codec};
 use pbft_protocol::service::Readout;
 
-/// The work of all commands in one read. Execution waits meanwhile, so larger reads are ordered and charged to their client.
+/// The work of all commands in one read. Execution waits meanwhile, so larger reads are fetched or ordered.
 const MAX_READ_WORK: u64 = 100_000;
 
 impl KeyValueStore {
@@ -17,21 +17,36 @@ impl KeyValueStore {
     pub(super) fn read_all(&self, client: ClientId, operations: &Blobs, max_result_bytes: usize) -> Readout {
         let (work, mut remaining) = (Work::new(MAX_READ_WORK), max_result_bytes);
         let read = |operation: &[u8]| {
-            let result = match self.command(operation) {
-                Some((login, command)) => {
-                    self.state.authorise((client, login.as_ref()), &command, &work).ok()?;
-                    self.read_command(&command, &work, remaining)?
-                }
-                None => {
-                    let operation = Operation::decode(operation).ok()?;
-                    self.authorise_operation(client, &operation, &work).ok()?;
-                    self.read_operation(&operation, &work, remaining)?
-                }
+            let result = match DeferrableRead::decode(operation) {
+                Some(read) => self.read_or_defer(client, read, &work, remaining)?,
+                None => self.read_whole(client, operation, &work, remaining)?,
             };
             remaining = remaining.checked_sub(result.len())?;
             Some(result)
         };
         Readout { revision: self.state.revision, results: operations.each().map_while(read).collect() }
+    }
+
+    fn read_whole(&self, client: ClientId, operation: &[u8], work: &Work, remaining: usize) -> Option<Vec<u8>> {
+        if let Some((login, command)) = self.command(operation) {
+            self.state.authorise((client, login.as_ref()), &command, work).ok()?;
+            return self.read_command(&command, work, remaining).ok();
+        }
+        let operation = Operation::decode(operation).ok()?;
+        self.authorise_operation(client, &operation, work).ok()?;
+        self.read_operation(&operation, work, remaining)
+    }
+
+    /// A small result for which the answer has no room is declined, because asking again costs less than a fetch.
+    fn read_or_defer(&self, client: ClientId, read: DeferrableRead<'_>, work: &Work, remaining: usize) -> Option<Vec<u8>> {
+        let (login, command) = self.command(read.invocation)?;
+        self.state.authorise((client, login.as_ref()), &command, work).ok()?;
+        work.check().ok()?;
+        match self.read_command(&command, work, remaining.min(read.max_bytes as usize)) {
+            Err(StoreError::ResultTooLarge) if remaining >= DeferrableRead::SMALL_BYTES as usize => Some(Vec::new()),
+            Err(StoreError::Busy) => Some(Vec::new()),
+            result => result.ok(),
+        }
     }
 
     fn read_operation(&self, operation: &Operation, work: &Work, remaining: usize) -> Option<Vec<u8>> {
@@ -48,26 +63,29 @@ impl KeyValueStore {
     }
 
     /// Leases and the status change without a new revision, so they are not read.
-    fn read_command(&self, command: &Command, work: &Work, remaining: usize) -> Option<Vec<u8>> {
-        command.check(&self.limits).ok().filter(|()| command.is_read())?;
+    fn read_command(&self, command: &Command, work: &Work, remaining: usize) -> Result<Vec<u8>, StoreError> {
+        if command.check(&self.limits).is_err() || !command.is_read() {
+            return Err(StoreError::Unsupported);
+        }
         if *command == Command::SealedRanges {
             let sealed = &self.state.access.policy().sealed;
-            work.pay(Task::Return(codec::encoded_size(sealed))).ok()?;
+            work.pay(Task::Return(codec::encoded_size(sealed)))?;
             let response = Response { revision: 0, body: ResponseBody::SealedRanges(sealed.clone()) };
-            return Some(codec::encode(&Ok::<_, StoreError>(response)));
+            return Ok(codec::encode(&Ok::<_, StoreError>(response)));
         }
-        let evaluation = Evaluation::new(&self.state, work, remaining.checked_sub(RESPONSE_BYTES)?);
+        let remaining = remaining.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
+        let evaluation = Evaluation::new(&self.state, work, remaining);
         let (outcomes, _) = match command {
-            Command::Action(action) => evaluation.action(action).ok()?,
-            Command::Transaction(all) => evaluation.transaction(all).ok()?,
-            _ => return None,
+            Command::Action(action) => evaluation.action(action)?,
+            Command::Transaction(all) => evaluation.transaction(all)?,
+            _ => return Err(StoreError::Unsupported),
         };
-        // Ordering has space for a longer page.
+        // A fetch or a request has space for a longer page.
         if outcomes.iter().any(Outcome::is_partial) {
-            return None;
+            return Err(StoreError::ResultTooLarge);
         }
         let results = outcomes.into_iter().map(Outcome::into_result).collect();
         let response = Response { revision: 0, body: ResponseBody::Actions(results) }.at_revision(0);
-        Some(codec::encode(&Ok::<_, StoreError>(response)))
+        Ok(codec::encode(&Ok::<_, StoreError>(response)))
     }
 }

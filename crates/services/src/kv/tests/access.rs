@@ -342,6 +342,7 @@ fn r34_pins_and_fetches_need_the_right_to_read_the_whole_range() {
         let is_pinned = fixture.run(range.pin()).is_ok();
         let has_page =
             |question: FetchQuestion| matches!(fixture.store.fetch(client(1), &question.encode(), &mut None), FetchStep::Page(_));
+        assert_eq!(has_page(FetchQuestion::Command(None, range.clone().into(), revision)), is_pinned);
         assert_eq!([is_pinned, has_page(FetchQuestion::Range(None, range)), has_page(FetchQuestion::Events(events))], allowed);
     }
 }

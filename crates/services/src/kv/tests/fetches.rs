@@ -177,6 +177,56 @@ fn r34_picked_pages_add_up_to_the_ordered_result_for_every_order() {
     }
 }
 
+fn random_read(rng: &mut Rng) -> Action {
+    let sort = Sort { field: rng.pick(&[SortField::Key, SortField::ModRevision, SortField::Value]), descending: rng.percent(50) };
+    Action::Range(Range {
+        revision: rng.pick(&[0, 0, 150]),
+        limit: rng.pick(&[0, 0, 3]),
+        sort: rng.percent(30).then_some(sort),
+        keys_only: rng.percent(20),
+        count_only: rng.percent(10),
+        ..Range::new(keys(rng))
+    })
+}
+
+fn random_transaction(rng: &mut Rng) -> Transaction {
+    let condition = Condition { keys: keys(rng), relation: Relation::Less, operand: Operand::Version(3) };
+    Transaction { conditions: vec![condition], success: vec![random_read(rng), random_read(rng)], failure: vec![random_read(rng)] }
+}
+
+#[test]
+fn r34_a_fetched_command_equals_the_ordered_one_at_its_revision() {
+    let mut rng = Rng::new(4);
+    let mut fixture = tiny(NEWEST_STORE_VERSION);
+    (0..200).for_each(|_| write(&mut fixture, &mut rng));
+    for _ in 0..50 {
+        let mut outer = random_transaction(&mut rng);
+        outer.success.push(Action::Nested(1));
+        let nested = Command::Transaction(vec![outer, random_transaction(&mut rng)]);
+        let command = if rng.percent(70) { nested } else { Command::Action(random_read(&mut rng)) };
+        let ordered = fixture.run(command.clone()).unwrap();
+        let fetched = page(&mut fixture, &mut rng, &FetchQuestion::Command(None, command.clone(), ordered.revision));
+        assert_eq!(codec::decode(&fetched), Ok(ordered), "{command:?}");
+    }
+}
+
+#[test]
+fn r34_a_command_is_declined_if_it_writes_or_needs_a_revision_that_it_may_not_read() {
+    let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 3);
+    let revision = fixture.put("a", "");
+    fixture.run(Command::Compact { revision }).unwrap();
+    fixture.put("a", "");
+    let condition = Condition { keys: KeyRange::key("a"), relation: Relation::Less, operand: Operand::Version(3) };
+    let comparison = Command::Transaction(vec![Transaction { conditions: vec![condition], ..Transaction::default() }]);
+    let mut ask = |command, revision| fetch(&mut fixture, &FetchQuestion::Command(None, command, revision), |_| {});
+    assert_eq!(ask(all_from("0", 0).into(), 5), FetchStep::Behind);
+    assert_eq!(ask(Put::new("a", "").into(), 3), FetchStep::Declined);
+    assert_eq!(ask(Command::Status, 3), FetchStep::Declined);
+    assert_eq!(ask(all_from("0", 4).into(), 3), FetchStep::Declined);
+    assert_eq!(ask(all_from("0", 0).into(), 2), FetchStep::Declined);
+    assert_eq!(ask(comparison, 2), FetchStep::Declined);
+}
+
 fn filled(mut fixture: Fixture, count: usize) -> Fixture {
     fixture.run(transaction((0..count).map(|number| Action::Put(Put::new(format!("{number:04}"), ""))).collect())).unwrap();
     fixture

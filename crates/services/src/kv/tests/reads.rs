@@ -1,7 +1,8 @@
 //! Tests of unordered reads (R21).
 
 use crate::kv::{
-    Action, Command, KeyRange, KeyValueStore, KvResult, Operation, Put, Range, RangeEnd, Response, StepResult, Transaction,
+    Action, Command, DeferrableRead, KeyRange, KeyValueStore, KvResult, Operation, Put, Range, RangeEnd, Response, StepResult,
+    Transaction,
 };
 use pbft_crypto::SecretKey;
 use pbft_message::{Blobs, ClientId, SequenceNumber, ServiceParameters};
@@ -68,4 +69,18 @@ fn r21_a_page_that_the_limit_on_results_would_shorten_is_ordered() {
     for page in [Command::from(range()).encode(), Operation::range("a", RangeEnd::Prefix, 10).encode()] {
         assert_eq!([1000, 2000].map(|limit| store().read(client(), &Blobs::new(&[&page]), limit).results.len()), [0, 1]);
     }
+}
+
+#[test]
+fn r21_a_large_result_is_deferred_and_spoils_no_later_read() {
+    let mut store = store();
+    execute(&mut store, &Operation::put("large", vec![7; 100_000]).encode());
+    let deferrals = |keys: &[&str], max_bytes, limit| {
+        let get = |key| Command::from(Range::new(KeyRange::key(key))).encode();
+        let reads: Vec<_> = keys.iter().map(|key| DeferrableRead { max_bytes, invocation: &get(*key) }.encode()).collect();
+        store.read(client(), &Blobs::new(&reads), limit).results.iter().map(Vec::is_empty).collect::<Vec<_>>()
+    };
+    assert_eq!(deferrals(&["large", "a1", "large"], DeferrableRead::SMALL_BYTES, LIMIT), [true, false, true]);
+    assert_eq!(deferrals(&["large", "large", "a1"], u32::MAX, 190_000), [false, true, false]);
+    assert_eq!(deferrals(&["large", "a1", "a1"], u32::MAX, 101_000), [false, false], "the last one can be asked again");
 }
