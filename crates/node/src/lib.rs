@@ -66,5 +66,6 @@ pub use setup::warnings::genesis_warnings;
 pub use telemetry::healthcheck::{PageLimits, fetch_page, fetch_status, healthcheck};
 pub use telemetry::http::HttpError;
 pub use telemetry::local_report::{LocalReport, PeerStatus, local_report};
+pub use telemetry::poll_page::{PollPage, poll_peers};
 pub use telemetry::status_page::StatusPage;
 pub use version::VERSION;

@@ -96,11 +96,11 @@ pub async fn run_with_keys(run: Run, stop: &CancellationToken) -> Result<Ended, 
     network.endpoint.set_min_bandwidth(bandwidth.bytes_per_second());
     let wiring = Wiring { home: &home, readers: &readers, network: &network, inspector: &inspector, clock, bandwidth };
     let threads = wiring.start(Owned { recovered, hashing, identity, pool, publishers, arrivals }, &mut gauges)?;
-    let Network { endpoint, access, followers, .. } = network;
+    let Network { endpoint, sender, access, followers, .. } = network;
     let peers = Peers::connect(home.clone(), endpoint.clone(), roster.clone())?;
     tasks.spawn(followers.clone().announce_views());
     tasks.spawn(peers.follow(readers.epoch.watch_roster(), access, followers));
-    inspector.started(Running { endpoint: endpoint.clone(), queues: gauges, bandwidth });
+    inspector.started(Running { endpoint: endpoint.clone(), sender, queues: gauges, bandwidth });
     drop(inspector);
     log_ready(&home, &roster);
 

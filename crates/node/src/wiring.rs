@@ -185,6 +185,7 @@ impl Wiring<'_> {
             request_limiter: ClientRateLimiter::new(home.config.limits.client_requests_per_second),
             query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
             relays: Relays::default(),
+            peer_poll: readers.peer_poll.clone(),
         };
         let ingress = IngressRunner {
             ingress: self.ingress(clients, pool, core_runner.clone(), &queues),

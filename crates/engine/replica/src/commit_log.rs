@@ -3,12 +3,15 @@
 use crate::committed_batch::CommittedBatch;
 use pbft_crypto::Digest;
 use pbft_message::{
-    Authenticator, Batch, Chain, Checkpoint, CommitCertificate, Epoch, NULL_DIGEST, PreparedCertificate, Proposal, ReplicaId,
-    SequenceNumber, SignatureList, Signed, StableCertificate, Verified, View,
+    Authenticator, Batch, Chain, Checkpoint, CommitCertificate, Epoch, Message, NULL_DIGEST, PreparedCertificate, Proposal,
+    ReplicaId, SequenceNumber, SignatureList, Signed, StableCertificate, Verified, VerifiedMessage, View,
 };
 use pbft_protocol::agreement::Record;
 use pbft_protocol::execution::Ordered;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of batches whose commit certificates are verified together.
+const BATCHES_AHEAD: usize = 256;
 
 /// Removes the checkpoints that the operator has withdrawn from the records of one journal (R9).
 ///
@@ -24,11 +27,20 @@ pub fn without_withdrawn(journal: Vec<Record>) -> Vec<Record> {
     kept
 }
 
+/// Returns the valid ones of bodies and certificates. Many signatures of the same keys cost far less together than one by one.
+fn verify_together(messages: Vec<Message>, authenticator: &Authenticator) -> impl Iterator<Item = VerifiedMessage> + use<> {
+    // These messages are valid from any sender.
+    let messages = messages.into_iter().map(|message| (ReplicaId(0), message)).collect();
+    authenticator.verify_messages(messages).into_iter().flatten()
+}
+
 /// The bodies and certificates that a journal holds from one epoch.
 #[derive(Default)]
 pub struct CommitLog {
     bodies: BTreeMap<Digest, Verified<Batch>>,
     pub committed: BTreeMap<SequenceNumber, Vec<CommitCertificate>>,
+    /// A valid one of the certificates in `committed`, for the batches that are likely to be taken next.
+    verified_ahead: BTreeMap<SequenceNumber, Verified<CommitCertificate>>,
     prepared: BTreeMap<SequenceNumber, Vec<PreparedCertificate>>,
     pub stable: BTreeMap<SequenceNumber, Vec<StableCertificate>>,
     checkpoints: BTreeMap<SequenceNumber, Vec<Signed<Checkpoint>>>,
@@ -37,18 +49,20 @@ pub struct CommitLog {
 impl CommitLog {
     pub fn new<'a>(records: impl Iterator<Item = &'a Record>, authenticator: &Authenticator) -> Self {
         let mut log = Self::default();
+        let mut bodies = Vec::new();
         for record in records {
             match record {
-                Record::Body(body) => {
-                    if let Proposal::Valid(batch) = authenticator.verify_body(body.clone()) {
-                        log.bodies.insert(batch.digest(), batch);
-                    }
-                }
+                Record::Body(body) => bodies.push(Message::Body(body.clone())),
                 Record::Committed(certificate) => log.committed.entry(certificate.sequence).or_default().push(certificate.clone()),
                 Record::Stable(certificate) => log.stable.entry(certificate.sequence).or_default().push(certificate.clone()),
                 Record::Checkpoint(vote) => log.checkpoints.entry(vote.sequence).or_default().push(vote.clone()),
                 Record::Prepared(certificate) => log.prepared.entry(certificate.sequence).or_default().push(certificate.clone()),
                 _ => {}
+            }
+        }
+        for body in verify_together(bodies, authenticator) {
+            if let VerifiedMessage::Body(Proposal::Valid(batch)) = body {
+                log.bodies.insert(batch.digest(), batch);
             }
         }
         log
@@ -76,9 +90,23 @@ impl CommitLog {
 
     /// Removes the batch at `sequence`. Returns it if the log has its body and a valid certificate.
     pub fn take_batch(&mut self, sequence: SequenceNumber, authenticator: &Authenticator) -> Option<CommittedBatch> {
-        let certificate = self.committed.remove(&sequence)?.into_iter().find_map(|one| authenticator.verify_committed(one).ok())?;
+        if self.committed.contains_key(&sequence) && !self.verified_ahead.contains_key(&sequence) {
+            self.verify_ahead(sequence, authenticator);
+        }
+        self.committed.remove(&sequence)?;
+        let certificate = self.verified_ahead.remove(&sequence)?;
         let body = self.bodies.get(&certificate.digest).cloned();
         (body.is_some() || certificate.digest == NULL_DIGEST).then_some(CommittedBatch { certificate, body })
+    }
+
+    fn verify_ahead(&mut self, from: SequenceNumber, authenticator: &Authenticator) {
+        let certificates = self.committed.range(from..).take(BATCHES_AHEAD).flat_map(|(_, certificates)| certificates);
+        let messages = certificates.cloned().map(Message::Certified).collect();
+        for message in verify_together(messages, authenticator) {
+            if let VerifiedMessage::Committed { certificate, .. } = message {
+                self.verified_ahead.entry(certificate.sequence).or_insert(certificate);
+            }
+        }
     }
 
     /// Whether the log has a valid commit certificate for `sequence`.

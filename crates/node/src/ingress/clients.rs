@@ -11,6 +11,7 @@ use crate::pipeline::sender::ReturnPath;
 use crate::pipeline::service_queries::ArrivedQuery;
 use crate::shared::byte_budget::ByteBudget;
 use crate::shared::meters::Stage;
+use crate::shared::peer_poll::PeerPoll;
 use crate::shared::refusals::Source;
 use crate::telemetry::cpu::CpuClock;
 use crossbeam_channel::Sender;
@@ -43,6 +44,7 @@ pub struct ClientIngress {
     /// Rate limit for client queries, in addition to the limit on all client messages.
     pub query_limiter: ClientRateLimiter,
     pub relays: Relays,
+    pub peer_poll: Arc<PeerPoll>,
 }
 
 impl ClientIngress {
@@ -141,6 +143,7 @@ impl ClientIngress {
     /// Handles a query or an answer that is on its way between a client and a replica. `peer` is the replica that has sent it.
     pub fn handle_relay(&mut self, context: &Context, peer: PublicKey, relay: Relay, now: Duration) {
         match relay {
+            Relay::Answer { ticket, answer } if PeerPoll::owns(ticket) => self.peer_poll.record(peer, ticket, &answer),
             Relay::Answer { ticket, answer } => self.relays.pass_answer(context, peer, ticket, answer, now),
             Relay::Query { ticket, query } => {
                 if self.relays.relay_limiter.admit(peer, now).is_err() {

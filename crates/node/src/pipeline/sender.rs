@@ -84,6 +84,11 @@ impl MessageSender {
         &self.roster
     }
 
+    /// A handle for the epoch of `roster`.
+    pub fn with_roster(&self, roster: Arc<Roster>) -> Self {
+        Self { inner: self.inner.clone(), roster }
+    }
+
     /// Sends all further messages of this handle in the newest epoch of `chain`.
     pub fn enter_epoch(&mut self, chain: Chain) {
         self.roster = self.roster.next(chain);

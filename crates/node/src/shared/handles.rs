@@ -9,6 +9,7 @@ use crate::shared::held_evidence::HeldEvidence;
 use crate::shared::journal_state::JournalState;
 use crate::shared::last_heard::LastHeard;
 use crate::shared::meters::Meters;
+use crate::shared::peer_poll::PeerPoll;
 use crate::shared::postings::Postings;
 use crate::shared::publisher::Publisher;
 use crate::shared::refusals::Refusals;
@@ -56,6 +57,7 @@ pub struct Readers {
     pub snapshots: Arc<SnapshotState>,
     pub postings: Arc<Postings>,
     pub last_heard: Arc<LastHeard>,
+    pub peer_poll: Arc<PeerPoll>,
     pub request_budget: ByteBudget,
     pub meters: Arc<Meters>,
     pub refusals: Arc<Refusals>,
@@ -74,6 +76,7 @@ impl Readers {
             snapshots: publishers.snapshots.reader(),
             postings: publishers.postings.reader(),
             last_heard: Arc::default(),
+            peer_poll: Arc::default(),
             request_budget: ByteBudget::default(),
             meters: Arc::default(),
             refusals: Arc::default(),

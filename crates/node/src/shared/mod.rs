@@ -10,6 +10,7 @@
 //! | `SnapshotState` | snapshots | executor |
 //! | `Postings` | ingress, and the task that saves them | ingress |
 //! | `LastHeard` | ingress; the core clears it | |
+//! | `PeerPoll` | HTTP begins the rounds; ingress adds the answers | |
 //! | `ByteBudget` | ingress; the core returns the permits | |
 //! | `RequestedBodies` | the sender | ingress |
 //! | `Meters`, `Refusals`, `Watchdog` | each thread that has something to report | |
@@ -25,6 +26,7 @@ pub mod held_evidence;
 pub mod journal_state;
 pub mod last_heard;
 pub mod meters;
+pub mod peer_poll;
 pub mod postings;
 pub mod publisher;
 pub mod refusals;

@@ -1,7 +1,7 @@
-//! The HTTP server for `/metrics`, `/healthz`, `/readyz`, `/status` and `/report`.
+//! The HTTP server for `/metrics`, `/healthz`, `/readyz`, `/status`, `/report` and `/poll`.
 
 use crate::telemetry::inspector::Inspector;
-use crate::telemetry::{local_report, metrics, status_page};
+use crate::telemetry::{local_report, metrics, poll_page, status_page};
 use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{ALLOW, CONNECTION, CONTENT_TYPE, HeaderValue};
@@ -121,6 +121,7 @@ fn page(uri: &Uri, inspector: &Arc<Inspector>) -> Response<Full<Bytes>> {
             Some(reason) => text(StatusCode::SERVICE_UNAVAILABLE, format!("not ready: {reason}\n")),
         },
         "/status" => response(StatusCode::OK, "application/json", status_page::page(inspector)),
+        "/poll" => response(StatusCode::OK, "application/json", poll_page::page(inspector)),
         "/report" => response(StatusCode::OK, "application/json", local_report::page(inspector)),
         _ => text(StatusCode::NOT_FOUND, "not found: try /metrics, /healthz, /readyz or /status\n".to_owned()),
     }

@@ -1,6 +1,7 @@
 //! Read-only access to a replica's state, for metrics, `/status`, `/readyz` and client reports.
 
 use crate::clock::Clock;
+use crate::pipeline::sender::MessageSender;
 use crate::setup::home::Home;
 use crate::setup::signer_times::signer_times;
 use crate::shared::handles::Readers;
@@ -37,6 +38,7 @@ pub struct Inspector {
 /// The parts of a replica that exist only after recovery.
 pub struct Running {
     pub endpoint: Endpoint,
+    pub sender: MessageSender,
     pub queues: Vec<QueueGauge>,
     pub bandwidth: Bandwidth,
 }
@@ -109,6 +111,16 @@ impl Inspector {
     /// The other replicas.
     pub(super) fn peers(&self) -> impl Iterator<Item = (ReplicaId, PublicKey)> {
         self.readers.epoch.roster().others.clone().into_iter()
+    }
+
+    /// Asks the peers how far they have executed, unless they were asked a moment ago.
+    pub(super) fn poll_peers(&self) {
+        let Some(running) = self.running.get() else { return };
+        let Some(question) = self.readers.peer_poll.begin_round(self.clock.now().monotonic) else { return };
+        let sender = running.sender.with_roster(self.readers.epoch.roster());
+        for (_, peer) in self.peers() {
+            sender.relay(&peer, question.clone());
+        }
     }
 
     pub(super) fn silent_for(&self, peer: ReplicaId) -> Option<Duration> {

@@ -11,6 +11,7 @@ pub mod local_report;
 pub mod log;
 pub mod metered_service;
 mod metrics;
+pub mod poll_page;
 pub mod queue_gauge;
 mod readiness;
 mod slow_signer;

@@ -34,7 +34,7 @@ pub struct StatusPage {
     /// The alarm that stopped the replica from voting.
     alarm: Option<String>,
     pub executed: u64,
-    stable_checkpoint: u64,
+    pub stable_checkpoint: u64,
     state_root: Option<String>,
     requests_executed: u64,
     operations_executed: u64,

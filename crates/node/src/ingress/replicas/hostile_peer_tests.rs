@@ -156,6 +156,7 @@ impl Fixture {
                 request_limiter: ClientRateLimiter::new(50_000),
                 query_limiter: ClientRateLimiter::new(QUERIES_PER_SECOND),
                 relays: Relays::default(),
+                peer_poll: readers.peer_poll,
             },
             peer_limits: PeerLimits::new(4 * MIB, 5, readers.journal, requested_bodies),
             core_replicas,

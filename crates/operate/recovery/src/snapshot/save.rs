@@ -2,21 +2,28 @@
 
 use super::backup_file::Extent;
 use super::destination::Destination;
-use super::freshness::{Replica, acknowledged_sequence};
+use super::freshness::{Progress, Replica, current_progress};
 use crate::data::data_directory;
 use crate::error::Error;
-use pbft_message::{Authenticator, Genesis, SequenceNumber};
+use pbft_message::{Authenticator, Genesis, SequenceNumber, codec};
+use pbft_protocol::agreement::Record;
 use pbft_protocol::service::Service;
 use pbft_replica::{Backup, BackupError, INITIAL_STATE_FILE, unpack_initial_state};
 use pbft_services::kv::is_store;
-use pbft_storage::{ChunkFiles, FileDisk, Journal, LockError, Snapshots};
+use pbft_storage::{ChunkFiles, FileDisk, Identity, Journal, LockError, Snapshots};
 use std::path::Path;
-use std::time::Duration;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
 
 /// Maximum number of reads of a running replica's data, since it may compact its journal during a read.
 const MAX_ATTEMPTS: usize = 5;
-/// Time allowed for a replica to journal the batches that it has executed.
-const JOURNAL_DELAY: Duration = Duration::from_millis(500);
+/// The pause before another read, in which the replica may finish a snapshot.
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// Time allowed for a replica to journal its certificates, which wait for the next vote for up to a second.
+const JOURNAL_DELAY: Duration = Duration::from_millis(1500);
+const JOURNAL_POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Time allowed for a replica to save a state that it has fetched.
+const SNAPSHOT_DELAY: Duration = Duration::from_secs(1);
 
 /// A backup that was saved.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,12 +52,14 @@ pub fn save<S: Service>(
     let destination = Destination::open(path, replica.genesis.cluster_id())?;
     let data = data_directory(replica.home);
     let is_stopped = FileDisk::open_to_read(&data).is_ok();
-    let acknowledged = if is_stopped { Err("the replica is not running".to_owned()) } else { acknowledged_sequence(replica) };
+    let progress = if is_stopped { Err("the replica is not running".to_owned()) } else { current_progress(replica) };
     let _kept = FileDisk::open_unlocked_to_read(&data)?.keep_chunk_files()?;
-    let extract = |disk| extract(replica, disk, &new_service);
+    let extract = |disk| extract(replica, disk, progress.as_ref().ok(), &new_service);
     let mut backup = read(&data, extract)?;
+    let acknowledged = progress.clone().map(|progress| progress.acknowledged);
+    // A state that the replica has fetched reaches its disk after the certificate.
     if acknowledged.as_ref().is_ok_and(|acknowledged| backup.contents().last_sequence() < *acknowledged) {
-        std::thread::sleep(JOURNAL_DELAY);
+        sleep(SNAPSHOT_DELAY);
         backup = read(&data, extract)?;
     }
     let copied_bytes = destination.write(&backup)?;
@@ -84,7 +93,10 @@ fn read(data: &Path, extract: impl Fn(FileDisk) -> Result<Backup, Error>) -> Res
             let read = || extract(FileDisk::open_unlocked_to_read(data)?).map_err(named);
             let mut found = read();
             for _ in 1..MAX_ATTEMPTS {
-                found = found.or_else(|_| read());
+                if found.is_err() {
+                    sleep(RETRY_PAUSE);
+                    found = read();
+                }
             }
             found
         }
@@ -92,12 +104,32 @@ fn read(data: &Path, extract: impl Fn(FileDisk) -> Result<Backup, Error>) -> Res
     }
 }
 
+/// Returns the journal's owner, once the journal holds the certificates of `progress` or the time for that is over.
+fn await_journal(disk: &FileDisk, progress: Option<&Progress>) -> Result<Identity, BackupError> {
+    let started = Instant::now();
+    loop {
+        let mut committed = progress.map_or(SequenceNumber::GENESIS, |progress| progress.epoch_start);
+        let mut stable = committed;
+        let summary = Journal::read(disk.share(), |_, bytes| match codec::decode::<Record>(bytes) {
+            Ok(Record::Committed(certificate)) => committed = committed.max(certificate.sequence),
+            Ok(Record::Stable(certificate)) => stable = stable.max(certificate.sequence),
+            _ => {}
+        })?;
+        let is_behind = progress.is_some_and(|progress| committed.max(stable) < progress.acknowledged || stable < progress.stable);
+        if !is_behind || started.elapsed() >= JOURNAL_DELAY {
+            return Ok(summary.identity);
+        }
+        sleep(JOURNAL_POLL_INTERVAL);
+    }
+}
+
 fn extract<S: Service>(
     Replica { home, genesis, .. }: &Replica,
     mut disk: FileDisk,
+    progress: Option<&Progress>,
     new_service: impl Fn(&Genesis) -> Result<S, Error>,
 ) -> Result<Backup, Error> {
-    let identity = Journal::read(disk.share(), |_, _| {}).map_err(BackupError::from)?.identity;
+    let identity = await_journal(&disk, progress)?;
     if identity.cluster != genesis.cluster_id() {
         return Err(Error::ForeignJournal(identity));
     }
