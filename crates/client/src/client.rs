@@ -12,6 +12,7 @@ pub(crate) mod service_query;
 
 use crate::clock::Clock;
 use crate::coalesce::Caller;
+use crate::config::Lifetime;
 use crate::dial_problems::{self, MissingLink, is_permanent, is_refusal};
 use crate::distance::{RecentDistance, distance};
 use crate::driver::{AnswerSender, Command, Driver, QueuedRequest, ReceiptOrder, Submission};
@@ -81,7 +82,7 @@ impl Client {
     /// Returns immediately; requests submitted in the meantime are sent as soon as the connections are up.
     /// Must be called within a tokio runtime.
     pub fn connect(config: ClientConfig) -> Result<Self, ClientError> {
-        Self::start(config, None, NetworkConfig::default(), Routes::default(), Clock::new(None), None)
+        Self::start(config, None, NetworkConfig::default(), Routes::default(), Clock::new(None), None, Lifetime::Long)
     }
 
     /// `stored` is a known chain, and the file in which to keep longer ones.
@@ -92,6 +93,7 @@ impl Client {
         routes: Routes,
         clock: Clock,
         stored: Option<(Chain, Option<PathBuf>)>,
+        lifetime: Lifetime,
     ) -> Result<Self, ClientError> {
         config.check()?;
         let (chain, file) = stored.unwrap_or_else(|| (Chain::new(config.genesis.clone()), None));
@@ -99,7 +101,8 @@ impl Client {
         let (inbound_sender, inbound) = mpsc::channel(INBOUND_CAPACITY);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
         let directory = Directory::default();
-        let endpoint = Endpoint::bind(config.network(chain.head().amended()), directory.clone(), Arc::new(handshake), channels)?;
+        let settings = config.network(chain.head().amended(), lifetime);
+        let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(handshake), channels)?;
         endpoint.set_min_bandwidth(network.min_bandwidth);
 
         let authenticator = Authenticator::for_chain(chain.clone());

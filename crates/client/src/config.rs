@@ -8,6 +8,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// The expected lifetime of a client's connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lifetime {
+    /// They serve one command, which seldom repays the search for the largest packet size.
+    Short,
+    Long,
+}
+
 /// The keys and addresses that a client needs to connect to a cluster.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
@@ -47,8 +55,9 @@ impl ClientConfig {
     }
 
     /// Network settings for a dial-only endpoint whose frame limit fits the largest reply.
-    pub(crate) fn network(&self, members: &Genesis) -> Settings {
+    pub(crate) fn network(&self, members: &Genesis, lifetime: Lifetime) -> Settings {
         let mut settings = Settings::new(self.transport_key.clone(), pbft_message::alpn());
+        settings.large_packets = lifetime == Lifetime::Long;
         let largest = members.max_message_bytes().saturating_add(members.service.max_result_bytes);
         settings.replicas.max_frame = u32::try_from(largest).unwrap_or(u32::MAX);
         // The send queue must hold all in-flight requests, in case the link is slow.

@@ -1,6 +1,7 @@
 //! Loads a client's home directory.
 
 use crate::clock::Clock;
+use crate::config::Lifetime;
 use crate::{Client, ClientConfig, ClientError, ExternalSigner, SaveError, hand_offs_file};
 use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
 use pbft_files::{Limit, Overrides, is_host_and_port, parse_toml, read_text, read_toml};
@@ -120,10 +121,21 @@ impl ClientHome {
     /// followed in the file `hand-offs`. Both are in the home, or in the `state_directory` of `config.toml`. A failure to write
     /// them is logged as a warning.
     pub fn connect(&self) -> Result<Client, ClientError> {
+        self.start(Lifetime::Long)
+    }
+
+    /// Like [`connect`](Self::connect), for a process that makes a few calls and exits.
+    #[doc(hidden)]
+    pub fn connect_briefly(&self) -> Result<Client, ClientError> {
+        self.start(Lifetime::Short)
+    }
+
+    fn start(&self, lifetime: Lifetime) -> Result<Client, ClientError> {
         let clock = Clock::new(Some(self.state_directory.join("timestamp-floor")));
         let is_own = Arc::ptr_eq(&self.config.genesis, self.chain.head().genesis());
         let stored = is_own.then(|| (self.chain.clone(), Some(self.hand_offs_file())));
-        let mut client = Client::start(self.config.clone(), self.signer.clone(), self.network, self.routes.clone(), clock, stored)?;
+        let mut client =
+            Client::start(self.config.clone(), self.signer.clone(), self.network, self.routes.clone(), clock, stored, lifetime)?;
         client.home = Some(self.path.as_path().into());
         client.state_directory = Some(self.state_directory.as_path().into());
         Ok(client)

@@ -341,6 +341,7 @@ fn open(
     let server = address.map(|_| socket::server_config(settings, directory, only)).transpose()?;
     let socket = socket::bind(address).map_err(refused)?;
     let port = socket.local_addr().map_err(refused)?.port();
-    let config = socket::endpoint_config(socket::reset_key(settings, address.map(|_| (port, only)))?)?;
+    let reset_key = socket::reset_key(settings, address.map(|_| (port, only)))?;
+    let config = socket::endpoint_config(reset_key, socket::max_packet_bytes(settings))?;
     quinn::Endpoint::new(config, server, socket, runtime).map_err(refused)
 }

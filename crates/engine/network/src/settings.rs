@@ -33,6 +33,9 @@ pub struct Settings {
     /// Timeout for each handshake of an incoming connection, and for the hello of any connection (default 30 s). It is long
     /// because this side cannot know how slow the peer's link or proxy is. Other limits bound the handshakes in progress.
     pub hello_timeout: Duration,
+    /// Whether packets may outgrow Ethernet's size, if the path allows it (default true). Large packets make bulk data cheaper, but
+    /// the probes for their size cost both sides more processor time than a few requests do.
+    pub large_packets: bool,
 }
 
 /// Limits for each connection with a class of peers.
@@ -75,6 +78,7 @@ impl Settings {
             max_connections_per_client: 16,
             max_client_connections: 4_096,
             hello_timeout: Duration::from_secs(30),
+            large_packets: true,
         }
     }
 

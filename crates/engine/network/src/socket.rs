@@ -30,6 +30,8 @@ pub(crate) const CLOSE_WAIT: Duration = Duration::from_millis(50);
 /// Upper bound for path MTU discovery. quinn passes ten packets to the kernel in one call, and all are lost if they exceed 64 KiB
 /// together.
 pub(crate) const MAX_PACKET_BYTES: u16 = 6_500;
+/// The UDP payload of an Ethernet frame with IPv4.
+const ETHERNET_PACKET_BYTES: u16 = 1_472;
 /// Number of packets that may go unacknowledged. quinn's default of 1 spends a packet on acknowledgements that could travel with
 /// the next message.
 const ACK_THRESHOLD: VarInt = VarInt::from_u32(4);
@@ -95,7 +97,7 @@ fn transport(settings: &Settings, keep_alive: Duration) -> Arc<TransportConfig> 
     let mut ack_frequency = AckFrequencyConfig::default();
     ack_frequency.ack_eliciting_threshold(ACK_THRESHOLD);
     let mut mtu_discovery = MtuDiscoveryConfig::default();
-    mtu_discovery.upper_bound(MAX_PACKET_BYTES);
+    mtu_discovery.upper_bound(max_packet_bytes(settings));
     let mut transport = TransportConfig::default();
     transport
         .congestion_controller_factory(Arc::new(ByDistanceFactory))
@@ -113,6 +115,11 @@ fn transport(settings: &Settings, keep_alive: Duration) -> Arc<TransportConfig> 
         .ack_frequency_config(Some(ack_frequency))
         .initial_rtt(Duration::from_millis(100)); // the default of 333 ms delays the first retransmission
     Arc::new(transport)
+}
+
+/// The size up to which an endpoint probes the path, and lets its peers probe it.
+pub(crate) const fn max_packet_bytes(settings: &Settings) -> u16 {
+    if settings.large_packets { MAX_PACKET_BYTES } else { ETHERNET_PACKET_BYTES }
 }
 
 /// The stateless reset key of a socket. `listener` is the port of a listening socket and the class that it is restricted to.
@@ -133,10 +140,10 @@ fn random_key() -> Result<Digest, getrandom::Error> {
 }
 
 /// The QUIC configuration of a socket.
-pub(crate) fn endpoint_config(reset_key: Digest) -> Result<EndpointConfig, getrandom::Error> {
+pub(crate) fn endpoint_config(reset_key: Digest, max_packet_bytes: u16) -> Result<EndpointConfig, getrandom::Error> {
     let id_key = random_key()?;
     let mut config = EndpointConfig::new(Arc::new(KeyedHash(reset_key)));
-    let _ = config.max_udp_payload_size(MAX_PACKET_BYTES); // fails below 1,200 only
+    let _ = config.max_udp_payload_size(max_packet_bytes); // fails below 1,200 only
     config
         .min_reset_interval(Duration::from_millis(1)) // every peer needs a reset right after a restart
         .cid_generator(move || Box::new(AnyConnectionId { key: KeyedHash(id_key), count: 0 }));
@@ -145,7 +152,8 @@ pub(crate) fn endpoint_config(reset_key: Digest) -> Result<EndpointConfig, getra
 
 /// The QUIC configuration of a socket that serves one connection, and so needs no lasting reset key.
 pub(crate) fn single_use_config() -> io::Result<EndpointConfig> {
-    random_key().and_then(endpoint_config).map_err(|error| io::Error::other(error.to_string()))
+    let config = random_key().and_then(|key| endpoint_config(key, MAX_PACKET_BYTES));
+    config.map_err(|error| io::Error::other(error.to_string()))
 }
 
 /// SHA-256 with a secret prefix. It is safe as a MAC here because only a truncated output is ever revealed.

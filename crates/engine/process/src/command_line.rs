@@ -10,7 +10,11 @@ const COMMON_OPTIONS: [&str; 4] = ["--home", "--format", "-o", "--timeout"];
 
 /// Parses the arguments of this process.
 pub fn parse_command_line<P: Parser>() -> Result<P, clap::Error> {
-    P::try_parse_from(move_common_options(&P::command(), std::env::args_os())).map_err(escape_error)
+    // `Parser::try_parse_from` would build the tree of commands a second time, which a short command notices.
+    let mut command = P::command();
+    let arguments = move_common_options(&command, std::env::args_os());
+    let mut matches = command.try_get_matches_from_mut(arguments).map_err(escape_error)?;
+    P::from_arg_matches_mut(&mut matches).map_err(|error| escape_error(error.format(&mut command)))
 }
 
 /// Moves common options behind the innermost subcommand. Clap's global options would not do: they cannot be required, and every

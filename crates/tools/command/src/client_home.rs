@@ -76,12 +76,13 @@ impl ClientOptions {
         self.run_in(home, work)
     }
 
-    fn run_in<T, F>(&self, home: ClientHome, work: impl FnOnce(Cluster) -> F) -> Result<T, Failure>
+    fn run_in<T, F>(&self, mut home: ClientHome, work: impl FnOnce(Cluster) -> F) -> Result<T, Failure>
     where
         F: Future<Output = Result<T, Failure>>,
     {
+        home.config.timeout = self.timeout;
         run_until_interrupted(async {
-            let client = connect(&home, self.timeout)?;
+            let client = home.connect_briefly().map_err(|error| failure(&error, false))?;
             let (genesis, addresses) = (home.config.genesis.clone(), home.config.addresses.clone());
             let result = work(Cluster { genesis, addresses, client: client.clone(), timeout: self.timeout }).await;
             home.save_hand_offs(&client).unwrap_or_else(|error| print_warning(&error.to_string()));

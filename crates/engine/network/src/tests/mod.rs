@@ -5,7 +5,7 @@ mod both_sides;
 mod connections;
 mod misbehaviour;
 mod refusals;
-mod shutdown;
+mod short_commands;
 mod transfers;
 mod tunnels;
 

@@ -1,4 +1,4 @@
-//! Tests the end of an endpoint that only dials, whose process exits right after the shutdown.
+//! Tests the endpoint of a short command, whose process exits right after the shutdown.
 
 use super::*;
 use crate::{RouteConfig, Routes};
@@ -41,5 +41,19 @@ async fn a_client_tells_the_replica_and_leaves_without_waiting() {
         command.await.unwrap();
         let Inbound::Down { reason, .. } = replica.next_client().await else { panic!("not Down") };
         assert!(reason.contains("shut down"), "{reason}");
+    }
+}
+
+#[tokio::test]
+async fn neither_side_probes_beyond_the_size_that_a_client_wants() {
+    let mut replica = Peer::new(1);
+    let mut client = Peer::with(Settings { listen: None, large_packets: false, ..settings(10) });
+    let _dial = client.dial(&replica);
+    let dialled = client.up().await;
+    let Inbound::Up { connection: accepted, .. } = replica.next_client().await else { panic!("not Up") };
+    for (peer, id) in [(&client, dialled), (&replica, accepted)] {
+        let link = peer.endpoint.shared.table.get(id).unwrap();
+        let size = eventually(|| Some(link.connection.stats().path.current_mtu).filter(|size| *size >= 1_472)).await;
+        assert_eq!(size, 1_472);
     }
 }
