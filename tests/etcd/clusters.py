@@ -54,14 +54,17 @@ class Cluster:
 
     def __init__(
         self, space: Workspace, liars: dict[int, str], quota: int | None = None, programs: Path = Path(),
-        wrapper: Sequence[str] = (), profile: str = "lan", gateway_programs: Path = Path(),
+        wrapper: Sequence[str] = (), profile: str = "lan", gateway_programs: Path = Path(), service: str = "kv",
     ) -> None:
         self._wrapper = wrapper
+        self._is_store = service == "kv"
         self._gateway = gateway_programs / "pbft-gateway"
         self._space, self._liars, self._port, self._programs = space, liars, free_ports(), programs
         self._net = space.folder / "net"
         self.gateways: list[Endpoint] = []
         options = [f"--replicas={REPLICAS}", f"--clients={MAX_GATEWAYS}", f"--base-port={self._port}", f"--output={self._net}"]
+        if not self._is_store:
+            options.append(f"--service={service}")
         if space.round_trip is not None:
             options.append(f"--host={ADDRESS}")
             if space.round_trip >= WIDE_AREA:
@@ -87,7 +90,10 @@ class Cluster:
         command = [*self._wrapper, self._gateway, "--home", self.client_home(number), "--listen", f"{HOST}:{port}"]
         environment = ENVIRONMENT | {"PBFT_SECRET_FILE": str(self._net / "gateway.secret")}
         gateway = Endpoint(self._space.spawn(f"gateway-{number}", *command, env=environment), port)
-        gateway.wait_until_serving()
+        if self._is_store:
+            gateway.wait_until_serving()
+        else:
+            gateway.wait_until_healthy()
         self.gateways.append(gateway)
         return gateway
 

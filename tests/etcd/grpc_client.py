@@ -3,6 +3,7 @@
 It does not decode response headers: a call that ends without a message has failed.
 """
 
+import functools
 import select
 import socket
 import struct
@@ -52,6 +53,13 @@ def _varint(value: int) -> bytes:
     return bytes([value]) if value < 128 else bytes([value & 127 | 128]) + _varint(value >> 7)
 
 
+@functools.cache
+def _header(name: str, value: str) -> bytes:
+    """An HPACK literal without indexing."""
+    length = bytes([len(value)]) if len(value) < 127 else b"\x7f" + _varint(len(value) - 127)
+    return bytes([0, len(name)]) + name.encode() + length + value.encode()
+
+
 def _read_varint(data: bytes, position: int) -> tuple[int, int]:
     value = shift = 0
     while True:
@@ -96,15 +104,15 @@ class Connection:
         """Starts a unary call, such as KV/Put. A method outside the package etcdserverpb needs its package's name."""
         self.send(self.open(method, handler, is_unary=True), request)
 
-    def open(self, method: str, handler: Handler, is_unary: bool = False) -> int:
+    def open(self, method: str, handler: Handler, is_unary: bool = False, token: str = "") -> int:
         stream, self._next_stream = self._next_stream, self._next_stream + 2
         self._streams[stream] = _Stream(handler, is_unary, self._initial_window)
         path = f"/{method}" if "." in method else f"/etcdserverpb.{method}"
         headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": HOST}
         headers |= {"content-type": "application/grpc", "te": "trailers"}
-        # HPACK literals without indexing; every length is below 127.
-        block = "".join(f"\0{chr(len(name))}{name}{chr(len(value))}{value}" for name, value in headers.items())
-        self._frame(_HEADERS, _END_HEADERS, stream, block.encode())
+        if token:
+            headers["token"] = token
+        self._frame(_HEADERS, _END_HEADERS, stream, b"".join(_header(name, value) for name, value in headers.items()))
         return stream
 
     def send(self, stream: int, request: bytes) -> None:

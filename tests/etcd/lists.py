@@ -1,19 +1,15 @@
-"""The benchmark's part for large ranges, and for many watchers that are created at once."""
+"""Writes many keys and creates many watchers at once."""
 
 import contextlib
 import itertools
-import os
-import time
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 
 from clusters import Endpoint
-from grpc_client import Connection, fields_of, message, parse, poll_until
-from harness import expect, expect_equal
+from grpc_client import Connection, message, parse, poll_until
+from harness import expect
 
 PUTS_PER_TRANSACTION = 125
 CONCURRENT_TRANSACTIONS = 8
-PAGE = 500
-WATCHERS = 2000
 
 
 def call_all(connection: Connection, method: str, requests: list[bytes]) -> list[bytes]:
@@ -31,38 +27,6 @@ def fill(endpoint: Endpoint, entries: Iterable[tuple[bytes, bytes]]) -> None:
     with contextlib.closing(Connection(endpoint.port, endpoint.host)) as connection:
         while group := list(itertools.islice(transactions, CONCURRENT_TRANSACTIONS)):
             call_all(connection, "KV/Txn", group)
-
-
-def timed(name: str, work: Callable[[], object]) -> str:
-    began = time.monotonic()
-    work()
-    return f"{name} {time.monotonic() - began:.2f} s"
-
-
-def measure(endpoint: Endpoint, keys: int) -> str:
-    fill(endpoint, ((b"/items/%040d" % number, os.urandom(100)) for number in range(keys)))
-    with contextlib.closing(Connection(endpoint.port, endpoint.host)) as connection:
-        return ", ".join([
-            timed("paged", lambda: _list(connection, keys, PAGE)),
-            timed("unpaged", lambda: _list(connection, keys, 0)),
-            timed(f"{WATCHERS} watchers", lambda: create_watchers(connection, range(WATCHERS))),
-        ])
-
-
-def _list(connection: Connection, remaining: int, limit: int) -> None:
-    """Reads as Kubernetes does. A put after the first page makes the list's revision a past one."""
-    start = b"/items/"
-    revision = 0
-    while remaining:
-        [response] = call_all(connection, "KV/Range", [message({1: start, 2: b"/items0", 3: limit, 4: revision})])
-        fields = list(fields_of(response))
-        page = dict(fields)
-        expect_equal("the count", page[4], remaining)
-        remaining -= sum(number == 2 for number, _ in fields)
-        start = parse(page[2])[1] + b"\0"
-        if not revision:
-            revision = parse(page[1])[3]
-            call_all(connection, "KV/Put", [message({1: b"/other"})])
 
 
 def create_watchers(connection: Connection, keys: range) -> None:
