@@ -1,6 +1,7 @@
 //! [`Watch`], the events of a range of keys.
 
 use crate::{Error, Feed, Store, Update};
+use futures_util::FutureExt;
 use pbft_services::kv::{Denial, KeyRange, Revision, Selection, StoreError, Wait};
 use std::collections::VecDeque;
 
@@ -31,6 +32,13 @@ impl Watch {
     /// The revision at which a new watch would continue this one.
     pub fn position(&self) -> u64 {
         self.ready.front().map_or_else(|| self.feed.position(), |next| next.revision)
+    }
+
+    /// The next revision, if it has arrived and needs no waiting. A failure is left to [`next`](Self::next).
+    #[doc(hidden)]
+    pub fn next_arrived(&mut self) -> Option<Revision> {
+        self.ready.front()?;
+        self.next().now_or_never()?.ok()
     }
 
     /// Waits, through outages too, for the next revision that changes the range, and returns its events in the range. Cancelling

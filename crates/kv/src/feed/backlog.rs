@@ -9,6 +9,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// The pages that a distant client fetches at once. Each covers a span of revisions.
 const DISTANT_PAGES: usize = 8;
+/// Within a site, these pages keep a replica at work while the earlier ones travel and are read.
+const NEARBY_PAGES: usize = 3;
 /// The expected size of a span. It leaves room in the page, because a span that does not fit wastes the later ones.
 const SPAN_BYTES: u64 = 1 << 20;
 
@@ -76,8 +78,8 @@ impl Backlog {
     }
 
     fn start_spans(&mut self, client: &Client, question: &WatchQuestion, end: u64) {
-        let is_split = self.span > 0 && !client.distance().is_zero();
-        let (pages, span) = if is_split { (DISTANT_PAGES, self.span) } else { (1, u64::MAX) };
+        let pages = self.pages_at_once(client, question.from);
+        let span = if pages > 1 { self.span } else { u64::MAX };
         let mut from = self.under_way.back().map_or(question.from, |last| Cursor::start_of(last.end));
         while self.under_way.len() < pages && from.revision < end {
             let end = from.revision.saturating_add(span).min(end);
@@ -88,6 +90,18 @@ impl Backlog {
         }
     }
 
+    fn pages_at_once(&self, client: &Client, from: Cursor) -> usize {
+        if self.span == 0 {
+            return 1;
+        }
+        if !client.distance().is_zero() {
+            return DISTANT_PAGES;
+        }
+        // Within a site, a wasted page costs more than a round trip. A revision that has not fitted into one suggests more such.
+        let spans_fit = self.span > 1 || from.index == 0;
+        if self.is_steady && spans_fit { NEARBY_PAGES } else { 1 }
+    }
+
     /// Removes the first `count` pages, which have arrived, and joins them up to the first gap.
     fn join(&mut self, count: usize, from: Cursor) -> WatchPage {
         let mut all = WatchPage { events: Vec::new(), next: from, more_through: None };
@@ -96,7 +110,11 @@ impl Backlog {
             if span.from != all.next {
                 break;
             }
-            all.events.extend(page.events);
+            if all.events.is_empty() {
+                all.events = page.events;
+            } else {
+                all.events.extend(page.events);
+            }
             all.next = page.next;
         }
         all

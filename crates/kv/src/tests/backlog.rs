@@ -1,4 +1,4 @@
-//! Tests a distant feed that is behind, and so has several pages in flight (R34).
+//! Tests a feed that is behind, and so has several pages in flight (R34).
 
 use super::script::{LONG, start_at};
 use crate::{Feed, Update};
@@ -6,8 +6,10 @@ use pbft_message::{ClientMessage, FetchAnswer, ReplicaMessage, codec};
 use pbft_services::kv::{
     Cursor, Event, FetchQuestion, Interval, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion,
 };
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Each revision deletes a key that starts with `a` and one that starts with `b`. Ten of these keys fill a span.
 const KEY_BYTES: usize = 100_000;
@@ -27,7 +29,11 @@ fn page(question: &WatchQuestion, end: u64) -> WatchPage {
 /// A feed of the keys with `a`, up to revision `last`. For the span from one revision to another, `span` gives the end of its
 /// page, or `None` to decline it.
 async fn feed(last: u64, span: fn(u64, u64) -> Option<u64>) -> Feed {
-    let store = start_at(Duration::from_millis(6), LONG, move |_, _, message| match message {
+    feed_at(Duration::from_millis(6), last, span).await
+}
+
+async fn feed_at(distance: Duration, last: u64, span: impl Fn(u64, u64) -> Option<u64> + Send + Sync + 'static) -> Feed {
+    let store = start_at(distance, LONG, move |_, _, message| match message {
         ClientMessage::ServiceQuery { query, question } => {
             let question = WatchQuestion::decode(&question)?;
             let first = WatchPage { more_through: Some(last), ..page(&question, question.from.revision + 1) };
@@ -47,7 +53,7 @@ async fn feed(last: u64, span: fn(u64, u64) -> Option<u64>) -> Feed {
         _ => None,
     });
     let store = store.await;
-    assert!(!store.client().distance().is_zero());
+    assert!(distance.is_zero() || !store.client().distance().is_zero());
     store.resume_feed(selection("a"), 2, Default::default())
 }
 
@@ -63,6 +69,27 @@ async fn read_through(feed: &mut Feed, last: u64) -> Vec<(u64, u8)> {
     };
     timeout(LONG, reading).await.expect("the feed starves");
     seen
+}
+
+#[tokio::test]
+async fn r26_a_nearby_feed_fetches_ahead_of_a_steady_reader_and_wastes_no_page() {
+    let starts = Arc::new(Mutex::new(BTreeSet::new()));
+    let noted = starts.clone();
+    let span = move |from: u64, end: u64| {
+        noted.lock().unwrap().insert(from);
+        Some(end.min(from + 10))
+    };
+    let mut feed = feed_at(Duration::ZERO, 52, span).await;
+    let mut seen = read_through(&mut feed, 22).await;
+    let fetched_ahead = async {
+        while !starts.lock().unwrap().contains(&33) {
+            sleep(Duration::from_millis(1)).await;
+        }
+    };
+    timeout(LONG, fetched_ahead).await.expect("the feed waits for its reader");
+    seen.extend(read_through(&mut feed, 52).await);
+    assert_eq!(seen, Vec::from_iter((2..=52).map(|revision| (revision, b'a'))));
+    assert_eq!(*starts.lock().unwrap(), BTreeSet::from([3, 13, 23, 33, 43]));
 }
 
 #[tokio::test]

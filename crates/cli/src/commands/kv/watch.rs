@@ -74,16 +74,24 @@ impl Watch {
         if !self.prev_kv {
             watch.omit_previous();
         }
-        while self.lines(&watch.next().await?).send().await {}
-        Ok(())
+        loop {
+            let mut lines = Lines::new();
+            self.add_lines(&mut lines, &watch.next().await?);
+            // A write for each revision would cost more than fetching it.
+            while let Some(revision) = watch.next_arrived() {
+                self.add_lines(&mut lines, &revision);
+            }
+            if !lines.send().await {
+                return Ok(());
+            }
+        }
     }
 
-    fn lines(&self, revision: &Revision) -> Lines {
-        let mut lines = Lines::new();
+    fn add_lines(&self, lines: &mut Lines, revision: &Revision) {
         if self.options.format == Format::Json {
             let events: Vec<_> = revision.events.iter().map(|event| self.json(event)).collect();
             lines.json(&json!({ "ok": true, "revision": revision.revision, "events": events }));
-            return lines;
+            return;
         }
         for event in &revision.events {
             lines.text(if event.entry.is_some() { "PUT" } else { "DELETE" });
@@ -93,7 +101,6 @@ impl Watch {
             lines.key(&event.key);
             lines.value(event.entry.as_ref().map_or(&[], |entry| &entry.value));
         }
-        lines
     }
 
     fn json(&self, event: &Event) -> EventJson {

@@ -2,9 +2,11 @@
 
 use super::{Budget, EventsQuestion, RangeEvents};
 use crate::kv::bounds::Bounds;
+use crate::kv::entries::Metadata;
 use crate::kv::history::Record;
 use crate::kv::state::State;
-use crate::kv::{Cursor, Event, KeyRange};
+use crate::kv::table::EntryRef;
+use crate::kv::{Cursor, Entry, Event, KeyRange};
 use pbft_message::codec;
 
 /// For a range with at most this many changed keys, the history's index leads from one event to the next.
@@ -30,6 +32,7 @@ impl EventsJob {
         let revision = state.history.first_possible_change(&bounds, self.page.next.revision, MAX_INDEXED_KEYS);
         let start = self.page.next.max(Cursor { revision, index: 0 });
         let records = state.history.records_from(start).take_while(|record| record.at.revision < self.end);
+        let mut events = EventBuilder::new(state);
         let mut read = 0_usize;
         for (passed, record) in records.enumerate() {
             self.page.next = record.at;
@@ -37,7 +40,7 @@ impl EventsJob {
                 return None;
             }
             if self.keys.contains(&record.key) {
-                let event = event_of(state, record, record.at.revision > self.compacted);
+                let event = events.build(record, record.at.revision > self.compacted);
                 let bytes = codec::encoded_size(&event);
                 if !budget.has_room(self.bytes, bytes) {
                     return Some(&self.page);
@@ -52,13 +55,46 @@ impl EventsJob {
     }
 }
 
-/// The values are copied, because the job outlives the step and must not hold whole chunks.
-pub(in crate::kv) fn event_of(
-    state: &State,
-    Record { at: Cursor { revision, .. }, key, previous, .. }: &Record,
-    with_previous: bool,
-) -> Event {
-    let entry = state.entry_at(key, *revision).map(|entry| entry.load().to_entry());
-    let previous = previous.as_ref().filter(|_| with_previous).map(|previous| previous.as_entry().to_entry());
-    Event { revision: *revision, key: (**key).into(), entry, previous, ends_revision: false }
+/// Turns the history's records into events.
+pub(in crate::kv) struct EventBuilder<'a> {
+    state: &'a State,
+    /// Whether the last event's entry was still current. The next one then probably is too, which saves a search of the history.
+    expects_current: bool,
+}
+
+impl<'a> EventBuilder<'a> {
+    pub const fn new(state: &'a State) -> Self {
+        Self { state, expects_current: false }
+    }
+
+    pub fn build(&mut self, record: &Record, with_previous: bool) -> Event {
+        let revision = record.at.revision;
+        let entry = self.entry_at(&record.key, revision).map(|entry| copy_of(&record.key, &entry));
+        let previous =
+            record.previous.as_ref().filter(|_| with_previous).map(|previous| copy_of(&record.key, &previous.as_entry()));
+        Event { revision, key: (*record.key).into(), entry, previous, ends_revision: false }
+    }
+
+    fn entry_at(&mut self, key: &[u8], revision: u64) -> Option<EntryRef<'a>> {
+        let state = self.state;
+        if self.expects_current
+            && let Some(current) = state.entries.get(key)
+            && current.metadata().mod_revision == revision
+        {
+            return Some(current);
+        }
+        if let Some(overwritten) = state.history.overwritten(key, revision) {
+            self.expects_current = false;
+            return overwritten;
+        }
+        let current = state.entries.get(key);
+        self.expects_current = current.is_some();
+        current
+    }
+}
+
+/// The value is copied, because a job outlives the step and must not hold whole chunks.
+fn copy_of(key: &[u8], entry: &EntryRef<'_>) -> Entry {
+    let Metadata { create_revision, mod_revision, version, lease } = entry.metadata();
+    Entry { key: key.into(), value: entry.value().into_owned().into(), create_revision, mod_revision, version, lease }
 }

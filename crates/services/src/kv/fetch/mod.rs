@@ -16,7 +16,7 @@ mod rank;
 pub(super) use budget::Budget;
 pub(super) use command::CommandJob;
 pub(super) use counts::Counts;
-pub(super) use events::{EventsJob, MAX_INDEXED_KEYS, event_of};
+pub(super) use events::{EventBuilder, EventsJob, MAX_INDEXED_KEYS};
 pub(super) use first::FirstJob;
 pub use outline::Outline;
 pub(super) use outline::OutlineJob;

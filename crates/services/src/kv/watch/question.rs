@@ -112,6 +112,10 @@ impl PageAssembler {
         let mut complete = Vec::new();
         for PlacedEvent { event, .. } in page.events {
             complete.extend(self.finish_before(event.revision));
+            if self.partial.is_empty() {
+                // Most revisions have one event, and a vector would start with room for four.
+                self.partial.reserve_exact(1);
+            }
             self.partial.push(event);
         }
         complete.extend(self.finish_before(page.next.revision));

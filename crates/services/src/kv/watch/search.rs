@@ -3,7 +3,7 @@
 use super::{PlacedEvent, Selection, WatchPage};
 use crate::kv::access::{Caller, Right};
 use crate::kv::bounds::Bounds;
-use crate::kv::fetch::{Budget, MAX_INDEXED_KEYS, event_of};
+use crate::kv::fetch::{Budget, EventBuilder, MAX_INDEXED_KEYS};
 use crate::kv::state::State;
 use crate::kv::work::Work;
 use crate::kv::{Action, Cursor, Interval, KeyRange, Range};
@@ -97,6 +97,7 @@ impl Search {
         let changes = state.history.changes_from(self.page.next.max(Cursor::start_of(first)));
 
         let work = Work::new(u64::MAX);
+        let mut events = EventBuilder::new(state);
         let mut read = 0_usize;
         let last_purge = state.history.purged.highest_floor();
         for (passed, change) in changes.take_while(|change| change.at.revision < self.end).enumerate() {
@@ -118,7 +119,7 @@ impl Search {
             let wants_previous = self.selection.with_previous.contains(change.key);
             let has_previous = record.at.revision > floor.compacted;
             self.lacks_previous |= wants_previous && !has_previous;
-            let event = PlacedEvent { index: record.at.index, event: event_of(state, record, wants_previous && has_previous) };
+            let event = PlacedEvent { index: record.at.index, event: events.build(record, wants_previous && has_previous) };
             let bytes = codec::encoded_size(&event);
             if !budget.has_room(self.bytes, bytes) {
                 return Stop::FullPage;

@@ -1,4 +1,6 @@
 //! Fetches the events that lagging watchers cannot find in memory. Watchers that wait at the same time share their round trips.
+//!
+//! A long catch-up keeps its feed from one page to the next, so the replicas work ahead while the streams send.
 
 use super::registry::Obstacle;
 use super::segment::Segment;
@@ -9,19 +11,34 @@ use crate::metrics::Metrics;
 use crate::mutex::lock;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use pbft_kv::{Error, Store, Update};
+use pbft_kv::{Error, Feed, Store, Update};
 use pbft_services::kv::{RightsVersion, Selection, StoreError, Wait};
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::Mutex;
 
 type Group = Vec<Lagging>;
+
+/// A feed, and the keys and rights for which it asks.
+struct Source {
+    selection: Selection,
+    rights: RightsVersion,
+    feed: Feed,
+}
+
+struct Outcome {
+    group: Group,
+    fetched: Result<Page, Obstacle>,
+    /// The source, if the group will need its next events.
+    unfinished: Option<Source>,
+}
 
 pub async fn serve(store: &Store, state: &Mutex<State>, metrics: &Metrics) {
     let wake = lock(state).catch_up_wake.clone();
     let max_running = lock(state).budgets.catch_ups;
     let mut left_over: VecDeque<Group> = VecDeque::new();
     let mut running = FuturesUnordered::new();
+    // The newest comes first. Each holds the pages that it has fetched ahead, and so counts as a catch-up.
+    let mut paused: VecDeque<Source> = VecDeque::new();
     let mut is_turn_of_new = true;
     loop {
         while running.len() < max_running {
@@ -30,44 +47,64 @@ pub async fn serve(store: &Store, state: &Mutex<State>, metrics: &Metrics) {
             let next = if is_turn_of_new { Some(std::mem::take(&mut state.lagging)) } else { left_over.pop_front() };
             let Some(mut group) = next else { break };
             group.retain(|lagging| state.is_waiting(lagging));
-            running.push(fetch_for(store, group, state.ring.end()));
+            let end = state.ring.end();
+            drop(state);
+            if let Some(source) = source_for(store, &mut group, &mut paused) {
+                running.push(fetch_for(group, source, end));
+                paused.truncate(max_running.saturating_sub(running.len()));
+            }
         }
         tokio::select! {
             () = wake.notified() => {}
-            Some(finished) = running.next() => if let Some((group, fetched)) = finished {
+            Some(Outcome { group, fetched, unfinished }) = running.next() => {
                 metrics.catch_up_pages.inc_by(fetched.is_ok().into());
+                if let Some(source) = unfinished {
+                    paused.push_front(source);
+                }
                 let groups = settle(&mut lock(state), group, fetched);
                 left_over.extend(groups.into_iter().filter(|group| !group.is_empty()));
-            },
+            }
         }
     }
 }
 
-/// Fetches a page for all keys of a group, from its lowest position and under its oldest rights.
-async fn fetch_for(store: &Store, mut group: Group, end: u64) -> Option<(Group, Result<Page, Obstacle>)> {
+/// The source for all keys of a group, from its lowest position and under its oldest rights.
+fn source_for(store: &Store, group: &mut [Lagging], paused: &mut VecDeque<Source>) -> Option<Source> {
     group.sort_by_cached_key(|lagging| (lagging.rights, lagging.position, lagging.interest.keys.start.clone()));
     let &Lagging { position, rights, .. } = group.first()?;
     let selection = Selection::of(group.iter().map(|lagging| lagging.interest.selected()));
-    let fetched = fetch(store, selection, position..end, rights).await;
-    Some((group, fetched))
+    let continues =
+        |source: &Source| source.feed.position() == position && source.rights == rights && source.selection == selection;
+    match paused.iter().position(continues) {
+        Some(found) => paused.remove(found),
+        None => Some(Source { feed: store.resume_feed(selection.clone(), position, rights), selection, rights }),
+    }
 }
 
-async fn fetch(store: &Store, selection: Selection, wanted: Range<u64>, rights: RightsVersion) -> Result<Page, Obstacle> {
-    let mut feed = store.resume_feed(selection.clone(), wanted.start, rights);
-    let mut segment = Segment::new(wanted.start, rights);
-    while segment.end() < wanted.end && segment.bytes() < CATCH_UP_BYTES {
+async fn fetch_for(group: Group, mut source: Source, end: u64) -> Outcome {
+    let fetched = fetch(&mut source, end).await;
+    let has_more = fetched.is_ok() && source.feed.is_behind() && source.feed.position() < end;
+    Outcome { group, fetched, unfinished: has_more.then_some(source) }
+}
+
+/// Fetches a page of the revisions before `end`.
+async fn fetch(source: &mut Source, end: u64) -> Result<Page, Obstacle> {
+    let feed = &mut source.feed;
+    let start = feed.position();
+    let mut segment = Segment::new(start, source.rights);
+    while segment.end() < end && segment.bytes() < CATCH_UP_BYTES {
         match feed.step(Wait::ForRevision).await {
             Ok(Update::Revisions(revisions)) => segment.extend(revisions, feed.position()),
             Ok(Update::Rights(_)) => return Err(Obstacle::RightsChanged),
             // The next catch-up meets the error again.
-            Err(_) if segment.end() > wanted.start => break,
+            Err(_) if segment.end() > start => break,
             Err(Error::Store(StoreError::Compacted { oldest })) => {
                 return Err(Obstacle::Compacted { oldest, is_total: feed.has_lost_all() });
             }
             Err(error) => return Err(Obstacle::Failed(to_status(error))),
         }
     }
-    Ok(Page { selection, segment })
+    Ok(Page { selection: source.selection.clone(), segment })
 }
 
 /// Releases the watchers for which the outcome holds, and returns the groups that must try again.
