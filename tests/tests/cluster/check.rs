@@ -6,6 +6,7 @@ use pbft_message::{Checkpoint, ReplicaId, SequenceNumber, Signer, codec};
 use pbft_node::{Home, NEXT_KEY_FILES, initialise_data};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{FileDisk, Journal, Snapshots};
+use pbft_tests::{eventually, free_port, pbft, pbftd};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::TcpListener;
@@ -207,8 +208,25 @@ fn check_predicts_that_a_start_completes_an_interrupted_rotation() {
 #[ignore = "a long scenario"]
 fn check_predicts_that_a_newcomer_waits_while_no_replica_answers() {
     let stored = Stored::unpack("89946c9", "later");
-    stored.pbft(&format!("keygen --replica --output new --join net/client-0 --listen {}", pbft_tests::free_port()));
+    stored.pbft(&format!("keygen --replica --output new --join net/client-0 --listen {}", free_port()));
     stored.assert_exit("pbftd check --home new", 0, "A start would wait for them");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn check_ends_with_the_verdict_that_a_removed_replica_can_run_no_more() {
+    let stored = Stored::unpack("89946c9", "later");
+    let mut replicas = stored.start();
+    stored.pbft("status --wait-stable");
+    let keygen = format!("keygen --replica --output new --join net/client-0 --listen {}", free_port());
+    let keys = pbft().args(keygen.split(' ')).current_dir(&stored.folder).output();
+    fs::write(stored.folder.join("new.toml"), keys.unwrap().stdout).unwrap();
+    stored.pbft("member replace 3 --with new.toml --home net/operator");
+    eventually("the removed replica exits", async || replicas[3].exit_status()).await;
+
+    let checked = pbftd().args(["check", "--home", "net/replica-3"]).current_dir(&stored.folder).output().unwrap();
+    let verdict = str::from_utf8(&checked.stdout).unwrap().lines().last();
+    let expected = "net/replica-3 can no longer run a member of this cluster";
+    assert_eq!((checked.status.code(), verdict), (Some(0), Some(expected)), "{checked:?}");
 }
 
 #[test]
@@ -242,10 +260,10 @@ fn a_check_starts_the_program_and_says_so() {
     let script = folder.path().join("ledger.sh");
     fs::write(&script, r#"echo '{"hello": {"protocol": 1, "service": "ledger", "version": 2}}'; read line"#).unwrap();
     let testnet = ["testnet", "--replicas", "4", "--output", "net", "--service", "sh ledger.sh"];
-    assert!(pbft_tests::pbft().args(testnet).current_dir(folder.path()).output().unwrap().status.success());
+    assert!(pbft().args(testnet).current_dir(folder.path()).output().unwrap().status.success());
     let run = |command| {
         let options = [command, "--listen", "127.0.0.1:0", "--home"];
-        pbft_tests::pbftd().args(options).arg(folder.path().join("net/replica-0")).output().unwrap()
+        pbftd().args(options).arg(folder.path().join("net/replica-0")).output().unwrap()
     };
     let checked = run("check");
     let started = "started the program `sh ledger.sh`, which runs the service \"ledger\" up to version 2";
