@@ -101,7 +101,8 @@ impl Client {
         let (inbound_sender, inbound) = mpsc::channel(INBOUND_CAPACITY);
         let channels = Channels { replicas: inbound_sender.clone(), clients: inbound_sender };
         let directory = Directory::default();
-        let settings = config.network(chain.head().amended(), lifetime);
+        let mut settings = config.network(chain.head().amended());
+        settings.large_packets = lifetime == Lifetime::Long;
         let endpoint = Endpoint::bind(settings, directory.clone(), Arc::new(handshake), channels)?;
         endpoint.set_min_bandwidth(network.min_bandwidth);
 

@@ -55,9 +55,8 @@ impl ClientConfig {
     }
 
     /// Network settings for a dial-only endpoint whose frame limit fits the largest reply.
-    pub(crate) fn network(&self, members: &Genesis, lifetime: Lifetime) -> Settings {
+    pub(crate) fn network(&self, members: &Genesis) -> Settings {
         let mut settings = Settings::new(self.transport_key.clone(), pbft_message::alpn());
-        settings.large_packets = lifetime == Lifetime::Long;
         let largest = members.max_message_bytes().saturating_add(members.service.max_result_bytes);
         settings.replicas.max_frame = u32::try_from(largest).unwrap_or(u32::MAX);
         // The send queue must hold all in-flight requests, in case the link is slow.
