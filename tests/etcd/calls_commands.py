@@ -20,10 +20,10 @@ def _text(size: int) -> bytes:
     return random.randbytes(size).hex()[:size].encode()
 
 
-def _either(trial: Trial, row: str, ours: list[object], theirs: list[object], prints: bytes = b"") -> bytes:
+def _either(trial: Trial, row: str, ours: list[object], theirs: list[object]) -> bytes:
     """Times `pbft` with the row's words and those of `ours`, or etcdctl with those of `theirs`."""
     words = trial.pbft(*row.split()[1:], *ours) if trial.is_ours else trial.etcdctl(*theirs)
-    return trial.command(row, words, prints=prints)
+    return trial.command(row, words)
 
 
 def _expect_listed(trial: Trial, output: bytes, keys: list[bytes]) -> None:
@@ -48,7 +48,8 @@ def single_keys(trial: Trial) -> Turns:
             trial.command("pbft cas", trial.etcdctl("txn"), swap % (key, first, key, second))
             trial.command("pbft txn", trial.etcdctl("txn"), swap % (key, second, key, third))
         expect(trial.value(key) == third, "a swap had no effect")
-        _either(trial, "pbft history", [key, "-o", "json"], ["get", key, "-w", "json"], prints=b"%d" % trial.revision())
+        versions = _either(trial, "pbft history", [key, "-o", "json"], ["get", key, "-w", "json"])
+        expect(re.search(rb'revision": *%d\b' % trial.revision(), versions), "the history lacks the last version")
         trial.command("pbft delete", trial.tool("del", key))
         expect_equal("the deleted value", trial.value(key), None)
 
@@ -206,7 +207,7 @@ def reseal(trial: Trial) -> Turns:
         if trial.is_ours:
             secret = json.loads(run(["pbft", "secret", "create", "--home", home, "-o", "json"]))["secret"]
             trial.system.cluster.change_policy("seal", trial.prefix.decode(), "--secret", secret, "--contact", "alpha")
-            trial.command("pbft secret reseal", trial.pbft("secret", "reseal", trial.prefix), prints=b"%d" % trial.size)
+            trial.command("pbft secret reseal", trial.pbft("secret", "reseal", trial.prefix), prints=b"sealed %d value" % trial.size)
             trial.command("pbft secret list", trial.pbft("secret", "list"), prints=secret.encode())
         else:
             requests = transactions(keys)
