@@ -148,10 +148,10 @@ impl Subscription {
         let end = state.ring.end();
         let mut backlog = Backlog { progress: state.progress(), ..Backlog::default() };
         let Some(stream) = state.registry.streams.get(&self.stream) else { return backlog };
-        for (id, position) in &stream.behind {
+        for (id, unseen) in &stream.behind {
             match stream.watchers.get(id).and_then(|tracked| tracked.obstacle.as_ref()) {
                 Some(Obstacle::Fetching) => backlog.is_fetching = true,
-                _ => backlog.missing.push((*id, *position..end)),
+                _ => backlog.missing.push((*id, unseen.start..end)),
             }
         }
         backlog

@@ -40,8 +40,10 @@ pub struct Tracked {
 #[derive(Default)]
 pub struct StreamState {
     pub watchers: HashMap<i64, Tracked>,
-    /// The first revision that each of these watchers has yet to see. The others have seen the whole ring.
-    pub behind: BTreeMap<i64, u64>,
+    /// The revisions in which each of these watchers may have events that it has yet to see. The others have seen the whole ring.
+    pub behind: BTreeMap<i64, Range<u64>>,
+    /// The end of the last span that has concerned all watchers. It extends each of the spans in `behind`.
+    all_marked_until: u64,
     pub rights: RightsVersion,
     pub wake: Arc<Notify>,
     /// Whether to wake the stream at every step of the feed, because it owes its client a progress response.
@@ -68,18 +70,29 @@ impl Interest {
 impl StreamState {
     /// Notes that a watcher has to look at these revisions.
     fn mark(&mut self, id: i64, span: &Range<u64>) {
-        if self.behind.contains_key(&id) {
+        if let Some(unseen) = self.behind.get_mut(&id) {
+            unseen.end = unseen.end.max(span.end);
             return;
         }
         let Some(watcher) = self.watchers.get(&id) else { return };
         let position = span.start.max(watcher.interest.start);
         if position < span.end {
-            self.behind.insert(id, position);
+            self.behind.insert(id, position..span.end);
             self.wake.notify_one();
         }
     }
 
+    /// Records that a watcher has seen everything before `position`. Later writes to other keys do not keep it behind.
+    pub fn advance(&mut self, id: i64, position: u64) {
+        let Some(unseen) = self.behind.get_mut(&id) else { return };
+        unseen.start = position;
+        if position >= unseen.end.max(self.all_marked_until) {
+            self.behind.remove(&id);
+        }
+    }
+
     fn mark_all(&mut self, span: &Range<u64>) {
+        self.all_marked_until = span.end;
         if self.behind.len() < self.watchers.len() {
             for id in Vec::from_iter(self.watchers.keys().copied()) {
                 self.mark(id, span);

@@ -188,10 +188,9 @@ impl State {
     /// Records that a watcher has seen everything before `position`.
     pub fn advance(&mut self, watcher: WatcherId, position: u64) {
         let Some(stream) = self.registry.streams.get_mut(&watcher.stream) else { return };
-        if position >= self.ring.end() {
-            stream.behind.remove(&watcher.id);
-        } else {
-            stream.behind.insert(watcher.id, position);
+        stream.advance(watcher.id, position);
+        // Even if no watcher is behind any more, the stream may owe progress.
+        if position < self.ring.end() {
             stream.wake.notify_one();
         }
     }
@@ -236,7 +235,7 @@ mod tests {
         let end = state.ring.end();
         let behind = state.registry.streams[&0].behind.clone();
         let mut read = |id, position| state.read(WatcherId { stream: 0, id }, &(position..end), RightsVersion::default());
-        behind.into_iter().map(|(id, position)| (id, position, read(id, position).is_ok())).collect()
+        behind.into_iter().map(|(id, unseen)| (id, unseen.start, read(id, unseen.start).is_ok())).collect()
     }
 
     #[test]
@@ -253,6 +252,23 @@ mod tests {
         assert_eq!(behind(&mut state), [(0, 7, true), (2, 6, false), (3, 5, false)]);
         state.finish_step(Vec::new(), 10);
         assert_eq!(state.begin_step(), Wait::ForEvent);
+    }
+
+    #[test]
+    fn r26_only_its_own_events_or_a_gap_keep_a_watcher_behind_while_it_is_served() {
+        let mut state = State::new(5, RightsVersion::default(), Budgets::default());
+        add(&mut state, 0, "a", 5, false);
+        add(&mut state, 1, "b", 5, false);
+        state.begin_step();
+        state.finish_step(vec![deletion(5, b"a"), deletion(6, b"b")], 7);
+        state.finish_step(vec![deletion(7, b"b")], 8);
+        (0..2).for_each(|id| state.advance(WatcherId { stream: 0, id }, 7));
+        assert_eq!(behind(&mut state), [(1, 7, true)]);
+
+        state.finish_step(vec![deletion(8, b"a")], 9);
+        state.restart(20, RightsVersion::default());
+        (0..2).for_each(|id| state.advance(WatcherId { stream: 0, id }, 9));
+        assert_eq!(behind(&mut state), [(0, 9, false), (1, 9, false)]);
     }
 
     #[test]
