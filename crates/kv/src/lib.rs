@@ -26,6 +26,7 @@ mod queue;
 mod register;
 mod retry;
 mod scan;
+mod scan_waves;
 mod sealing;
 mod store;
 #[cfg(test)]

@@ -27,12 +27,17 @@ impl Waves {
         Self { client: client.clone(), bytes: MIN_BYTES, last: None }
     }
 
-    /// Takes the next wave, once the last one has been answered. Returns `None` if nothing waits.
-    pub fn take<T>(&mut self, waiting: &mut VecDeque<T>, size: impl Fn(&T) -> usize) -> Option<Vec<T>> {
+    /// The bytes that the next wave may have, once the last one has been answered. A wave has at least one command.
+    pub fn limit(&mut self) -> usize {
         if let Some((began, sent)) = self.last.take() {
             self.bytes = next_bytes(self.bytes, sent, began.elapsed(), self.client.timeout());
         }
-        let limit = if self.client.distance().is_zero() { 0 } else { self.bytes };
+        if self.client.distance().is_zero() { 0 } else { self.bytes }
+    }
+
+    /// Takes the next wave, once the last one has been answered. Returns `None` if nothing waits.
+    pub fn take<T>(&mut self, waiting: &mut VecDeque<T>, size: impl Fn(&T) -> usize) -> Option<Vec<T>> {
+        let limit = self.limit();
         let first = waiting.pop_front()?;
         let mut bytes = size(&first);
         let mut wave = vec![first];

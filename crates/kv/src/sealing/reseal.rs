@@ -4,7 +4,8 @@
 //! so can simply be repeated after a crash.
 
 use super::SealError;
-use crate::{Error, PurgeError, Purged, Store, Waves};
+use crate::scan_waves::ScanWaves;
+use crate::{Error, PurgeError, Purged, Store};
 use futures_util::future::try_join_all;
 use pbft_message::Blob;
 use pbft_services::kv::{
@@ -12,13 +13,7 @@ use pbft_services::kv::{
     Reseal, ResponseBody, SealedRange, StoreError, Transaction,
 };
 use std::borrow::Cow;
-use std::collections::VecDeque;
 use std::slice;
-
-/// The writes that are sent at once within a site. Over long links, a wave holds several such groups.
-const WRITES_PER_GROUP: usize = 64;
-/// About the bytes that sealing and the condition add to a write.
-const WRITE_OVERHEAD: usize = 256;
 
 /// The outcome of [`Store::reseal`].
 #[derive(Debug)]
@@ -53,15 +48,11 @@ impl Store {
         store.check_room(range).await?;
         let purged = Err(PurgeError::OldStoreVersion.into());
         let mut report = Resealed { rewritten: 0, current: 0, skipped: 0, first_skipped: None, purged };
-        let mut scan = store.as_stored().scan(range.keys.clone(), 0);
-        let mut waves = Waves::new(store.client());
-        while let Some(entries) = scan.next().await? {
-            let mut groups: VecDeque<&[Entry]> = entries.chunks(WRITES_PER_GROUP).collect();
-            while let Some(wave) = waves.take(&mut groups, |group| bytes_to_write(group)) {
-                let rewrites = wave.concat().into_iter().map(|entry| store.reseal_key(range, entry));
-                for outcome in try_join_all(rewrites).await? {
-                    report.count(outcome);
-                }
+        let mut waves = ScanWaves::new(store.client(), store.as_stored().scan(range.keys.clone(), 0));
+        while let Some(wave) = waves.next(|_| true).await? {
+            let rewrites = wave.into_iter().map(|entry| store.reseal_key(range, entry));
+            for outcome in try_join_all(rewrites).await? {
+                report.count(outcome);
             }
         }
         report.purged = self.purge_outdated(range).await;
@@ -129,11 +120,6 @@ impl Resealed {
         };
         *counter = counter.saturating_add(1);
     }
-}
-
-fn bytes_to_write(entries: &[Entry]) -> usize {
-    let size = |entry: &Entry| entry.key.len().saturating_add(entry.value.len()).saturating_add(WRITE_OVERHEAD);
-    entries.iter().map(size).sum()
 }
 
 fn concerns_one_key(error: &Error) -> bool {

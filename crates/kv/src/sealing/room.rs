@@ -3,6 +3,7 @@
 //! From store version 6 on, each account pays only for the overhead of its own plain values. In version 5, every rewritten value moves
 //! to the account that reseals it.
 
+use crate::scan_waves::ScanWaves;
 use crate::{Error, Shortfall, Store};
 use futures_util::future::try_join_all;
 use pbft_services::kv::{AccountUsage, DEFAULT_ACCOUNT, Entry, PolicyReport, SEALING_OVERHEAD, SealedFormat, SealedRange};
@@ -10,8 +11,6 @@ use std::collections::BTreeMap;
 
 /// Resealing leaves an account its quota divided by this, or half of its free space if that is less.
 const RESERVE_DIVISOR: u64 = 10;
-/// The authors that are looked up at once.
-const LOOKUPS_AT_ONCE: usize = 32;
 
 /// The bytes by which resealing raises the usage of each account, by its name.
 type Growth = BTreeMap<String, u64>;
@@ -53,16 +52,14 @@ impl Store {
     /// `resealer` is the account to which the values move, if they do.
     async fn exact_growth(&self, range: &SealedRange, resealer: Option<&str>) -> Result<Growth, Error> {
         let mut growth = Growth::new();
-        let mut scan = self.as_stored().scan(range.keys.clone(), 0);
-        while let Some(mut entries) = scan.next().await? {
-            entries.retain(|entry| range.is_outdated(&entry.value, self.sealed_format()) && cost(entry, resealer.is_some()) > 0);
-            for group in entries.chunks(LOOKUPS_AT_ONCE) {
-                let authors = try_join_all(group.iter().map(|entry| self.author_of(entry))).await?;
-                for (entry, author) in group.iter().zip(authors) {
-                    let payer = resealer.unwrap_or(&author);
-                    let bytes = growth.entry(payer.to_owned()).or_default();
-                    *bytes = bytes.saturating_add(cost(entry, payer != author));
-                }
+        let grows = |entry: &Entry| range.is_outdated(&entry.value, self.sealed_format()) && cost(entry, resealer.is_some()) > 0;
+        let mut waves = ScanWaves::new(self.client(), self.as_stored().scan(range.keys.clone(), 0));
+        while let Some(wave) = waves.next(grows).await? {
+            let authors = try_join_all(wave.iter().map(|entry| self.author_of(entry))).await?;
+            for (entry, author) in wave.iter().zip(authors) {
+                let payer = resealer.unwrap_or(&author);
+                let bytes = growth.entry(payer.to_owned()).or_default();
+                *bytes = bytes.saturating_add(cost(entry, payer != author));
             }
         }
         Ok(growth)

@@ -4,6 +4,7 @@
 mod backlog;
 mod busy;
 mod feed;
+mod lists;
 mod lock;
 mod resend;
 mod script;

@@ -1,0 +1,99 @@
+//! Tests how much a distant reader of a large range keeps in flight (R34).
+
+use super::script::{Answer, LONG, start_at};
+use crate::scan_waves::ScanWaves;
+use pbft_message::{Blob, Blobs, ClientMessage, Epoch, FetchAnswer, ReadAnswer, ReplicaMessage, codec};
+use pbft_services::kv::{
+    Action, ActionResult, Command, Entry, FetchQuestion, Interval, KeyRange, Range, RangeResult, Response, ResponseBody, StoreError,
+};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::time::timeout;
+
+const DISTANCE: Duration = Duration::from_millis(10);
+const REVISION: u64 = 9;
+
+/// A store with the keys 1 to `keys`, each of which fills a page.
+#[derive(Clone, Copy)]
+struct Paged {
+    keys: u8,
+    value_bytes: usize,
+}
+
+impl Paged {
+    fn page(self, range: &Range) -> RangeResult {
+        let mut keys = (1..=self.keys).filter(|key| range.keys.contains(&[*key])).skip(range.offset as usize);
+        let entry = |key: u8| {
+            let value = vec![0; self.value_bytes].into();
+            Entry { key: vec![key].into(), value, create_revision: 2, mod_revision: 2, version: 1, lease: 0 }
+        };
+        let entries = keys.next().filter(|_| !range.count_only).map(entry).into_iter().collect();
+        let more = keys.next().is_some() && !range.count_only;
+        RangeResult { revision: REVISION, entries, count: 0, more, is_partial: more }
+    }
+
+    /// Declines a read of several pages.
+    fn read(self, operation: &[u8]) -> Option<Vec<u8>> {
+        let Command::Action(Action::Range(range)) = Command::decode(operation)? else { return None };
+        let page = Some(self.page(&range)).filter(|page| !page.is_partial)?;
+        let body = ResponseBody::Actions(vec![ActionResult::Range(page)]);
+        Some(codec::encode(&Ok::<_, StoreError>(Response { revision: 0, body })))
+    }
+
+    fn outline(self, range: &Range) -> Vec<u8> {
+        let later = (1..=self.keys).filter(|key| range.keys.contains(&[*key])).skip(range.offset as usize + 1);
+        codec::encode(&later.map(|key| Blob::from(vec![key])).zip(1_u64..).collect::<Vec<_>>())
+    }
+
+    fn answer(self, message: &ClientMessage) -> Answer {
+        let answer = match message {
+            ClientMessage::Read(read) => {
+                let results: Vec<_> = read.operations.each().map_while(|operation| self.read(operation)).collect();
+                let results = Blobs::new(&results);
+                ReplicaMessage::Read(ReadAnswer { nonce: read.nonce, epoch: Epoch(0), revision: REVISION, results })
+            }
+            ClientMessage::Fetch(fetch) => {
+                let page = match codec::decode(&fetch.question).ok()? {
+                    FetchQuestion::Range(_, range) | FetchQuestion::Part(_, range) => codec::encode(&self.page(&range)),
+                    FetchQuestion::Outline(_, range) => self.outline(&range),
+                    _ => return None,
+                };
+                ReplicaMessage::Fetched { query: fetch.query, answer: FetchAnswer::Page(page.into()) }
+            }
+            _ => return None,
+        };
+        Some((Duration::ZERO, answer))
+    }
+}
+
+#[tokio::test]
+async fn r34_thirteen_pages_take_two_rounds_of_fetches() {
+    let paged = Paged { keys: 13, value_bytes: 1 };
+    let asked = Arc::new(Mutex::new(BTreeSet::new()));
+    let seen = asked.clone();
+    let store = start_at(DISTANCE, LONG, move |_, _, message| {
+        let ClientMessage::Fetch(fetch) = &message else { return paged.answer(&message) };
+        let mut seen = seen.lock().unwrap();
+        seen.insert(fetch.question.clone());
+        // A round is answered only once all its questions have arrived. The client repeats those that came earlier.
+        let needed = if matches!(codec::decode(&fetch.question), Ok(FetchQuestion::Part(..))) { 14 } else { 2 };
+        paged.answer(&message).filter(|_| seen.len() >= needed)
+    });
+    let store = store.await.as_stored();
+    let found = timeout(LONG, store.range(Range::new(KeyRange::all()))).await.unwrap().unwrap();
+    assert_eq!(Vec::from_iter(found.entries.iter().map(|entry| entry.key[0])), Vec::from_iter(1..=13));
+    assert_eq!(asked.lock().unwrap().len(), 14);
+}
+
+#[tokio::test]
+async fn on_long_links_waves_grow_beyond_a_page() {
+    let paged = Paged { keys: 8, value_bytes: 50_000 };
+    let store = start_at(DISTANCE, LONG, move |_, _, message| paged.answer(&message)).await.as_stored();
+    let mut waves = ScanWaves::new(store.client(), store.scan(Interval::prefix(b""), 0));
+    let mut sizes = Vec::new();
+    while let Some(wave) = waves.next(|_| true).await.unwrap() {
+        sizes.push(wave.len());
+    }
+    assert_eq!(sizes, [2, 5, 1]);
+}
