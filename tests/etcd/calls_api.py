@@ -10,8 +10,8 @@ from api_clients import METHODS, GrpcClient, JsonClient, Request
 from calls_coverage import PAGES, UNIMPLEMENTED
 from calls_trial import Trial, Turns, Workload, run, under
 from harness import attempt, expect, expect_equal
+from lists import PAGE
 
-PAGE = 500
 TTL = 3600
 
 

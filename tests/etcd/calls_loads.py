@@ -7,11 +7,11 @@ from functools import partial
 from statistics import mean
 
 from api_clients import METHODS, GrpcClient, JsonClient
-from calls_api import PAGE, TTL, expect_snapshot
+from calls_api import TTL, expect_snapshot
 from calls_trial import PATIENCE, Trial, Turns, Workload, numbered, transactions, under
 from grpc_client import poll_until
 from harness import Process, expect, expect_equal, metric, wait_until
-from lists import PUTS_PER_TRANSACTION
+from lists import PAGE, PUTS_PER_TRANSACTION
 
 READERS = 4
 WATCHERS_PER_STREAM = 1000

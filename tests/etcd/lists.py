@@ -1,8 +1,9 @@
-"""Writes many keys and creates many watchers at once."""
+"""Helpers for the benchmarks with many keys or many watchers."""
 
 import contextlib
 import itertools
-from collections.abc import Iterable
+import time
+from collections.abc import Callable, Iterable
 
 from clusters import Endpoint
 from grpc_client import Connection, message, parse, poll_until
@@ -10,6 +11,8 @@ from harness import expect
 
 PUTS_PER_TRANSACTION = 125
 CONCURRENT_TRANSACTIONS = 8
+# The keys in a page of a list, as in Kubernetes.
+PAGE = 500
 
 
 def call_all(connection: Connection, method: str, requests: list[bytes]) -> list[bytes]:
@@ -27,6 +30,12 @@ def fill(endpoint: Endpoint, entries: Iterable[tuple[bytes, bytes]]) -> None:
     with contextlib.closing(Connection(endpoint.port, endpoint.host)) as connection:
         while group := list(itertools.islice(transactions, CONCURRENT_TRANSACTIONS)):
             call_all(connection, "KV/Txn", group)
+
+
+def timed(name: str, work: Callable[[], object]) -> str:
+    began = time.monotonic()
+    work()
+    return f"{name} {time.monotonic() - began:.2f} s"
 
 
 def create_watchers(connection: Connection, keys: range) -> None:
