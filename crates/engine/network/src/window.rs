@@ -13,7 +13,7 @@ use tokio::time::Instant;
 /// The size of the pool, for both directions together.
 pub(crate) const POOL_BYTES: u64 = 1 << 30;
 /// A window is sized for this rate, up to the limit.
-const BYTES_PER_MICROSECOND: u64 = 64;
+const BYTES_PER_MICROSECOND: u64 = 128;
 const MAX_WINDOW_BYTES: u64 = 8 << 20;
 /// A party may hold the free part of the pool divided by this, so no number of connections empties it.
 const PARTY_DIVISOR: u64 = 8;
@@ -113,7 +113,7 @@ mod tests {
     fn only_a_busy_and_distant_connection_gets_a_wider_window() {
         let cases = [(4 << 20, 1), (64 << 10, 60), (100_000, 60), (4 << 20, 60), (4 << 20, 9000)];
         let sizes = cases.map(|(bytes, millis)| window(&Arc::default(), 0, bytes, millis).size());
-        assert_eq!(sizes, [256 << 10, 256 << 10, 400_000, 3_840_000, 8 << 20]);
+        assert_eq!(sizes, [256 << 10, 256 << 10, 400_000, 7_680_000, 8 << 20]);
     }
 
     #[test]
