@@ -5,6 +5,10 @@
 //!
 //! quinn's BBR overestimates a narrow path and never lowers its estimate, so most of its packets overflow the path's queue. Its
 //! window is therefore limited to twice the measured capacity.
+//!
+//! quinn also spreads each window over a round trip. The capacity of a path that is never full is only the sender's own traffic, so
+//! a large message would take most of a round trip to leave, however wide the path is. While a path loses nothing, quinn is therefore
+//! told a larger window until the real one is nearly used.
 
 mod capacity;
 
@@ -23,6 +27,10 @@ const MIN_LIMIT_BYTES: u64 = 8 << 10;
 /// Nor does it fall below this many packets. The capacity is measured through the window, so a window with room for only one
 /// packet would measure too little ever to grow. It also exceeds the number that a receiver leaves unacknowledged.
 const MIN_LIMIT_PACKETS: u64 = 6;
+/// A path without losses is paced this many times faster than its window implies.
+const PACING_GAIN: u64 = 4;
+/// quinn sends up to this many packets before it reports them.
+const UNREPORTED_PACKETS: u64 = 10;
 
 /// Creates the controller of each connection.
 pub(crate) struct ByDistanceFactory;
@@ -31,7 +39,7 @@ impl ControllerFactory for ByDistanceFactory {
     fn build(self: Arc<Self>, now: Instant, mtu: u16) -> Box<dyn Controller> {
         let current = Arc::new(BbrConfig::default()).build(now, mtu);
         let capacity = Some(Capacity::new(now, current.initial_window() / 2));
-        Box::new(ByDistance { current, capacity, mtu })
+        Box::new(ByDistance { current, capacity, mtu, in_flight: 0 })
     }
 }
 
@@ -41,6 +49,8 @@ struct ByDistance {
     /// Measured while the controller is BBR.
     capacity: Option<Capacity>,
     mtu: u16,
+    /// At least the bytes in flight. Until the next acknowledgement, it includes the packets that need none.
+    in_flight: u64,
 }
 
 /// The limit on BBR's window, in bytes.
@@ -51,6 +61,7 @@ fn window_limit(capacity: &Capacity, mtu: u16) -> u64 {
 
 impl Controller for ByDistance {
     fn on_sent(&mut self, now: Instant, bytes: u64, last_packet_number: u64) {
+        self.in_flight = self.in_flight.saturating_add(bytes);
         self.current.on_sent(now, bytes, last_packet_number);
     }
 
@@ -65,6 +76,7 @@ impl Controller for ByDistance {
     }
 
     fn on_end_acks(&mut self, now: Instant, in_flight: u64, app_limited: bool, largest_acked: Option<u64>) {
+        self.in_flight = in_flight;
         self.current.on_end_acks(now, in_flight, app_limited, largest_acked);
     }
 
@@ -81,8 +93,11 @@ impl Controller for ByDistance {
     }
 
     fn window(&self) -> u64 {
-        let limit = self.capacity.as_ref().map_or(u64::MAX, |capacity| window_limit(capacity, self.mtu));
-        self.current.window().min(limit)
+        let Some(capacity) = &self.capacity else { return self.current.window() };
+        let window = self.current.window().min(window_limit(capacity, self.mtu));
+        let unreported = UNREPORTED_PACKETS.saturating_mul(self.mtu.into());
+        let has_room = self.in_flight.saturating_add(unreported) < window;
+        if has_room && !capacity.has_recent_loss() { window.saturating_mul(PACING_GAIN) } else { window }
     }
 
     fn metrics(&self) -> ControllerMetrics {
@@ -90,7 +105,7 @@ impl Controller for ByDistance {
     }
 
     fn clone_box(&self) -> Box<dyn Controller> {
-        Box::new(Self { current: self.current.clone_box(), capacity: self.capacity.clone(), mtu: self.mtu })
+        Box::new(Self { current: self.current.clone_box(), capacity: self.capacity.clone(), ..*self })
     }
 
     fn initial_window(&self) -> u64 {
@@ -125,10 +140,25 @@ mod tests {
     }
 
     #[test]
+    fn a_path_is_paced_faster_only_while_its_window_has_room_and_it_loses_nothing() {
+        let now = Instant::now();
+        let current = Arc::new(BbrConfig::default()).build(now, 1_200);
+        let mut controller = ByDistance { current, capacity: Some(Capacity::new(now, 50_000)), mtu: 1_200, in_flight: 0 };
+        controller.on_sent(now, 87_999, 1);
+        assert_eq!(controller.window(), 400_000);
+        controller.on_sent(now, 1, 2);
+        assert_eq!(controller.window(), 100_000);
+        controller.on_end_acks(now, 0, true, None);
+        assert_eq!(controller.window(), 400_000);
+        controller.on_congestion_event(now, now, false, 1_200);
+        assert_eq!(controller.window(), 100_000);
+    }
+
+    #[test]
     fn the_floor_follows_the_discovered_packet_size() {
         let now = Instant::now();
         let current = Arc::new(BbrConfig::default()).build(now, 1_200);
-        let mut controller = ByDistance { current, capacity: Some(Capacity::new(now, 0)), mtu: 1_200 };
+        let mut controller = ByDistance { current, capacity: Some(Capacity::new(now, 0)), mtu: 1_200, in_flight: 0 };
         assert_eq!(controller.window(), 8 << 10);
         controller.on_mtu_update(6_500);
         assert_eq!(controller.window(), 6 * 6_500);
