@@ -3,7 +3,7 @@
 use crate::start::{IO, assert_exits, run_pbftd};
 use crate::{NEVER, OBSERVER, assert_healthy, plan_with_timeout, replace_primary, replica, start_under_load};
 use pbft_message::{EvidenceKind, ReplicaId};
-use pbft_node::{ReplicaConfig, StatusPage};
+use pbft_node::{PollPage, ReplicaConfig, StatusPage};
 use pbft_tests::{Load, MAX_WAIT, Network, Plan, Rng, Samples, eventually, page, put_command, write_toml};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -52,6 +52,20 @@ async fn the_endpoints_report_the_replicas_status_and_are_read_only() {
         assert_eq!(status.cluster, network.genesis.cluster_id().to_string());
         assert_eq!(status.peers.len(), 3);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_poll_shows_what_each_peer_has_executed() {
+    let network = Network::started(&plan_with_timeout(NEVER)).await;
+    wait_until_ready(&network).await;
+    let poll = async || serde_json::from_str::<PollPage>(&network.page(replica(0), "/poll").await.unwrap().body).unwrap();
+    let first = poll().await;
+    assert_eq!(first.next_round, 0);
+    let all_agree = async || {
+        let own = network.status(replica(0)).await.executed;
+        (poll().await.executed_since(1) == [own; 3]).then_some(())
+    };
+    eventually("all peers answer a later round", all_agree).await;
 }
 
 /// Metrics that increase at every replica when requests are served.

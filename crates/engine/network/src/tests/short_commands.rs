@@ -1,7 +1,9 @@
 //! Tests the endpoint of a short command, whose process exits right after the shutdown.
 
 use super::*;
+use crate::accept::MAX_UNVALIDATED;
 use crate::{RouteConfig, Routes};
+use tokio::net::UdpSocket;
 use tokio::task::{spawn_blocking, yield_now};
 
 /// The turns of its runtime that a shutdown may take. They pass without any timer.
@@ -56,4 +58,32 @@ async fn neither_side_probes_beyond_the_size_that_a_client_wants() {
         let size = eventually(|| Some(link.connection.stats().path.current_mtu).filter(|size| *size >= 1_472)).await;
         assert_eq!(size, 1_472);
     }
+}
+
+/// Passes a client's first datagram to the replica, and tells whether the answer is a Retry packet. The handshake stays unfinished.
+async fn is_asked_to_retry(replica: &Peer) -> (bool, UdpSocket) {
+    let relay = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    let client = quinn::Endpoint::client("127.0.0.1:0".parse().unwrap()).unwrap();
+    let config = socket::client_config(&settings(10), &directory(), replica.key()).unwrap();
+    let _connecting = client.connect_with(config, relay.local_addr().unwrap(), "x").unwrap();
+    let mut buffer = vec![0; 1 << 16];
+    let length = relay.recv(&mut buffer).await.unwrap();
+    relay.send_to(&buffer[..length], replica.address()).await.unwrap();
+    while relay.recv_from(&mut buffer).await.unwrap().1 != replica.address() {}
+    // The type of a long header (RFC 9000, section 17.2).
+    (buffer[0] & 0x30 == 0x30, relay)
+}
+
+#[tokio::test]
+async fn r19_only_a_few_handshakes_skip_the_validation_of_their_address() {
+    let replica = Peer::new(1);
+    let mut attempts = Vec::new();
+    for _ in 0..=MAX_UNVALIDATED {
+        attempts.push(timeout(TEST_TIMEOUT, is_asked_to_retry(&replica)).await.unwrap());
+    }
+    assert_eq!(attempts.iter().position(|(is_retry, _)| *is_retry), Some(MAX_UNVALIDATED));
+
+    let mut client = Peer::new(10);
+    let _dial = client.dial(&replica);
+    client.up().await;
 }

@@ -107,7 +107,7 @@ impl Shared {
         let incoming = timeout(self.settings.hello_timeout, tunnel.quinn.accept()).await.ok()??;
         let connecting = incoming.accept();
         tunnel.quinn.set_server_config(None);
-        match self.complete_handshake(connecting).await {
+        match self.complete_handshake(connecting, true).await {
             Some(connection) => Some((tunnel, connection)),
             None => {
                 tunnel.close().await;

@@ -184,8 +184,12 @@ impl Observer {
     pub async fn reports(&self) -> Result<Reports, ObserverError> {
         match &self.source {
             Source::Client(client) => {
-                client.refresh_chain(QUERY_TIMEOUT).await;
-                let reports = client.prompt_reports(self.timeout.max(QUERY_TIMEOUT)).await;
+                let (known, time) = (client.chain().epoch(), self.timeout.max(QUERY_TIMEOUT));
+                let (chain, mut reports) = tokio::join!(client.refresh_chain(QUERY_TIMEOUT), client.prompt_reports(time));
+                // The reports may have been complete before the hand-offs arrived.
+                if chain.epoch() != known {
+                    reports = client.prompt_reports(time).await;
+                }
                 // A replica that has missed a change states its old id, and a liar any id.
                 Ok(reports
                     .into_iter()
