@@ -165,11 +165,12 @@ impl ChunkMap {
     /// Checks the map's counts against its index, for tests and the simulator. It reads every table.
     #[doc(hidden)]
     pub fn check_invariants(&self) -> Checked {
-        let mut live = Vec::new();
+        let mut live: Vec<Extent> = Vec::new();
         for pointer in self.index.scan(&[]) {
             live.extend(pointer.map_err(|error| error.to_string())?.record());
         }
         ensure_equal("the number of keys in the map", self.keys, live.len() as u64)?;
+        live.retain(|record| self.sizes.keeps_record(record.value_bytes));
         self.log.check_invariants(&live)
     }
 
@@ -208,8 +209,11 @@ impl ChunkMap {
             log.seal(sizes, &**store);
             segment_bytes = 0;
         }
-        index.insert(record, log.append(record, segment_bytes));
-        replaced.map_or(Ok(()), |replaced| log.release(replaced))?;
+        let is_live = record.value.is_some_and(|value| sizes.keeps_record(value.len()));
+        index.insert(record, log.append(record, is_live, segment_bytes));
+        if let Some(replaced) = replaced.filter(|replaced| sizes.keeps_record(replaced.value_bytes)) {
+            log.release(replaced)?;
+        }
         if steps_allowed(index) > steps_before {
             index.compact(sizes, &**store)?;
         }
@@ -230,6 +234,9 @@ impl ChunkMap {
             self.is_header_changed = true;
             let record = Record::decode(&segment, position.offset)?;
             bytes = bytes.saturating_sub(record.size());
+            if !self.sizes.keeps_record(record.value.map_or(0, <[u8]>::len)) {
+                continue;
+            }
             if let Some(current) = self.current_record(record.key)?.filter(|current| current.position == position) {
                 self.append(record, Some(current))?;
             }

@@ -29,6 +29,8 @@ pub struct Sizes {
     pub(crate) min_segment_bytes: usize,
     /// The fewest neighbouring marks of removals that get a table of their own.
     pub(crate) min_dense_marks: usize,
+    /// The shortest value whose record the log keeps after its tail: 0, or 1 if the index alone holds the entries with empty values.
+    pub(crate) min_kept_value_bytes: usize,
 }
 
 impl Sizes {
@@ -43,6 +45,7 @@ impl Sizes {
         min_lone_bytes: usize::MAX,
         min_segment_bytes: 0,
         min_dense_marks: usize::MAX,
+        min_kept_value_bytes: 0,
     };
 
     /// Sizes for tests, with which a few hundred writes seal, merge and clean.
@@ -67,6 +70,21 @@ impl Sizes {
             min_dense_marks: self.min_entries.saturating_mul(4),
             ..self
         }
+    }
+
+    /// The same sizes, for a map whose user puts short values into the metadata. It must have them from its creation on.
+    ///
+    /// The log then drops the records with empty values at the end of its tail, so they never need cleaning. Blocks are smaller, because
+    /// a lookup's block is all that it reads from the disk.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn for_values_in_metadata(self) -> Self {
+        Self { block_bytes: self.block_bytes / 4, min_kept_value_bytes: 1, ..self }
+    }
+
+    /// Whether the log keeps the record of a current value of this length.
+    pub(crate) const fn keeps_record(&self, value_bytes: usize) -> bool {
+        value_bytes >= self.min_kept_value_bytes
     }
 
     /// The size at which a segment of the log is sealed.

@@ -3,7 +3,10 @@
 //! | chunk | contents |
 //! |---|---|
 //! | 0 | the format as 4 bytes, and the used bytes as 8, both little-endian |
-//! | from 1 | the chunks of a [`ChunkMap`] with separating sizes, whose entries have no metadata |
+//! | from 1 | the chunks of a [`ChunkMap`] with separating sizes |
+//!
+//! A short value is its entry's metadata, which the map's index holds, so reading it takes only the lookup. A longer one is the entry's
+//! value. The other part is empty.
 
 use crate::lines::{MAX_TEXT_BYTES, Range, ToProgram};
 use pbft_chunkmap::{Chunk, ChunkMap, ChunkStore, Entry, Error, FrozenMap, MemoryChunks, Sizes};
@@ -15,6 +18,8 @@ use std::sync::Arc;
 const FORMAT: u32 = 1;
 /// The bytes that an entry counts for in addition to its key and value.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
+/// The longest value in the index. Compaction rewrites the index many times, which for a longer value costs more than a read.
+const MAX_SHORT_VALUE_BYTES: usize = 64;
 
 /// New values by key. `None` removes the key.
 pub(crate) type Writes = BTreeMap<String, Option<String>>;
@@ -28,7 +33,7 @@ pub(crate) struct State {
 impl State {
     pub fn new(sizes: Sizes) -> Self {
         let store = Arc::new(MemoryChunks);
-        let mut map = ChunkMap::new(sizes, store.clone());
+        let mut map = ChunkMap::new(sizes.for_values_in_metadata(), store.clone());
         map.start_separating();
         Self { map, store, used_bytes: 0 }
     }
@@ -55,7 +60,7 @@ impl State {
     }
 
     pub fn value(&self, key: &str) -> Result<Option<String>, Error> {
-        self.map.get(key.as_bytes())?.map(|entry| text(&entry.value()?)).transpose()
+        self.map.get(key.as_bytes())?.as_ref().map(value_of).transpose()
     }
 
     /// The answer to a `get`.
@@ -64,11 +69,11 @@ impl State {
         let mut bytes = 0_usize;
         for key in keys {
             let entry = self.map.get(key.as_bytes())?;
-            bytes = bytes.saturating_add(entry.as_ref().map_or(0, Entry::value_len));
+            bytes = bytes.saturating_add(entry.as_ref().map_or(0, value_len));
             if bytes > MAX_TEXT_BYTES && !values.is_empty() {
                 break;
             }
-            values.push(entry.map(|entry| text(&entry.value()?)).transpose()?);
+            values.push(entry.as_ref().map(value_of).transpose()?);
         }
         Ok(ToProgram::Values(values))
     }
@@ -80,7 +85,7 @@ impl State {
         let mut bytes = 0_usize;
         for scanned in self.map.scan(range.from.as_bytes(), range.to.map(String::into_bytes))? {
             let Some(entry) = scanned?.entry else { continue };
-            bytes = bytes.saturating_add(entry.key().len()).saturating_add(entry.value_len());
+            bytes = bytes.saturating_add(entry.key().len()).saturating_add(value_len(&entry));
             if (entries.len() >= limit || bytes > MAX_TEXT_BYTES) && !entries.is_empty() {
                 return Ok(ToProgram::Entries { entries, more: true });
             }
@@ -110,15 +115,16 @@ impl State {
 
     /// The bytes that a key counts for at present.
     fn stored_bytes(&self, key: &str) -> Result<u64, Error> {
-        Ok(self.map.get(key.as_bytes())?.map_or(0, |entry| entry_bytes(key, entry.value_len())))
+        Ok(self.map.get(key.as_bytes())?.map_or(0, |entry| entry_bytes(key, value_len(&entry))))
     }
 
     /// Applies writes in the order of their keys.
     pub fn apply(&mut self, writes: &Writes) -> Result<(), Error> {
         for (key, value) in writes {
-            // The map remembers its last lookup, so the write does not repeat this one.
+            // The map remembers its lookups, so the write does not repeat this one.
             let old = self.stored_bytes(key)?;
             match value {
+                Some(value) if value.len() <= MAX_SHORT_VALUE_BYTES => self.map.put(key.as_bytes(), value.as_bytes(), &[])?,
                 Some(value) => self.map.put(key.as_bytes(), &[], value.as_bytes())?,
                 None => self.map.remove(key.as_bytes())?,
             }
@@ -141,8 +147,8 @@ impl State {
     }
 }
 
-fn entry_bytes(key: &str, value_len: usize) -> u64 {
-    ENTRY_OVERHEAD_BYTES.saturating_add(key.len() as u64).saturating_add(value_len as u64)
+fn entry_bytes(key: &str, value_bytes: usize) -> u64 {
+    ENTRY_OVERHEAD_BYTES.saturating_add(key.len() as u64).saturating_add(value_bytes as u64)
 }
 
 fn written_bytes(key: &str, value: Option<&str>) -> u64 {
@@ -150,7 +156,15 @@ fn written_bytes(key: &str, value: Option<&str>) -> u64 {
 }
 
 fn key_and_value(entry: &Entry<'_>) -> Result<(String, String), Error> {
-    Ok((text(entry.key())?, text(&entry.value()?)?))
+    Ok((text(entry.key())?, value_of(entry)?))
+}
+
+fn value_of(entry: &Entry<'_>) -> Result<String, Error> {
+    if entry.value_len() == 0 { text(entry.metadata()) } else { text(&entry.value()?) }
+}
+
+fn value_len(entry: &Entry<'_>) -> usize {
+    entry.metadata().len().saturating_add(entry.value_len())
 }
 
 fn text(bytes: &[u8]) -> Result<String, Error> {
@@ -177,5 +191,21 @@ impl Snapshot for FrozenState {
 
     fn stored_chunk(&self, index: u32) -> Option<Chunk> {
         Some(self.map.as_ref()?.chunk(index.checked_sub(1)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_moves_between_the_index_and_the_log_as_its_length_changes() {
+        let mut state = State::new(Sizes::TINY);
+        for (length, in_index, used_bytes) in [(0, 0, 65), (64, 64, 129), (65, 0, 130), (1, 1, 66)] {
+            let value = "v".repeat(length);
+            state.apply(&Writes::from([("k".to_owned(), Some(value.clone()))])).unwrap();
+            assert_eq!(state.map.get(b"k").unwrap().unwrap().metadata().len(), in_index);
+            assert_eq!((state.value("k"), state.used_bytes()), (Ok(Some(value)), used_bytes));
+        }
     }
 }

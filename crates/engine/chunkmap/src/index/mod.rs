@@ -5,7 +5,7 @@
 
 mod compaction;
 mod filter;
-mod last_lookup;
+mod lookups;
 mod merge;
 mod pointer;
 mod recent;
@@ -18,7 +18,7 @@ pub(crate) use table::Table;
 use crate::log::{Position, Record};
 use crate::slots::{Pages, Slots};
 use crate::{ChunkStore, Error, Sizes};
-use last_lookup::LastLookup;
+use lookups::Lookups;
 use merge::{Merge, Source};
 use recent::Recent;
 use run::{Member, Run};
@@ -40,7 +40,7 @@ pub(crate) struct Index {
     tables: Slots<Table>,
     /// From new to old. No run is empty.
     runs: Vec<Run>,
-    last_lookup: LastLookup,
+    lookups: Lookups,
 }
 
 impl Index {
@@ -49,7 +49,7 @@ impl Index {
         members.sort_by(|left, right| right.table.run.cmp(&left.table.run).then(left.table.first_key.cmp(&right.table.first_key)));
         let groups = members.chunk_by(|left, right| left.table.run == right.table.run);
         let runs = groups.filter_map(|group| Some(Run::new(group.first()?.table.run, group.to_vec()))).collect();
-        Self { recent: Recent::default(), tail_weight: 0, tail_marks: 0, tables, runs, last_lookup: LastLookup::default() }
+        Self { recent: Recent::default(), tail_weight: 0, tail_marks: 0, tables, runs, lookups: Lookups::new() }
     }
 
     pub const fn tables(&self) -> &Pages<Table> {
@@ -68,10 +68,15 @@ impl Index {
         self.tail_marks
     }
 
-    /// The newest pointer for a key. It may mark a removal.
+    /// The pointer to a key's value. It is never a mark of a removal, so only a write of the key changes it, and compaction does not.
     pub fn get(&self, key: &[u8]) -> Result<Option<Pointer>, Error> {
-        let look_up = || self.recent.get(key).map_or_else(|| run::find(&self.runs, key), |pointer| Ok(Some(pointer.clone())));
-        self.last_lookup.get_or(key, look_up)
+        self.lookups.get_or(key, || {
+            let newest = match self.recent.get(key) {
+                Some(pointer) => Some(pointer.clone()),
+                None => run::find(&self.runs, key)?,
+            };
+            Ok(newest.filter(|pointer| pointer.record().is_some()))
+        })
     }
 
     /// The newest pointer for each key from `start` on.
@@ -90,7 +95,7 @@ impl Index {
 
     /// Indexes a record of the tail.
     pub fn insert(&mut self, record: Record<'_>, position: Position) {
-        self.last_lookup.forget();
+        self.lookups.forget(record.key);
         let pointer = Pointer::to(record, position);
         self.tail_weight =
             self.tail_weight.saturating_add(pointer.encoding().len()).saturating_add(record.size() / RECORD_WEIGHT_DIVISOR);
@@ -121,7 +126,6 @@ impl Index {
     /// Does one step of compaction, if any is needed.
     pub fn compact(&mut self, sizes: &Sizes, store: &dyn ChunkStore) -> Result<(), Error> {
         if let Some(runs) = compaction::due(&self.runs).and_then(|first| self.runs.get_mut(first..)) {
-            self.last_lookup.forget();
             compaction::step(runs, &mut self.tables, sizes, store)?;
             self.runs.retain(|run| !run.members().is_empty());
         }

@@ -90,8 +90,8 @@ impl Log {
         self.header.head.len()
     }
 
-    /// Appends a record to the head, which is sealed at about `segment_bytes`.
-    pub fn append(&mut self, record: Record<'_>, segment_bytes: usize) -> Position {
+    /// Appends a record to the head, which is sealed at about `segment_bytes`. A record that is not live is garbage from the start.
+    pub fn append(&mut self, record: Record<'_>, is_live: bool, segment_bytes: usize) -> Position {
         let slot = self.header.head_slot().unwrap_or_else(|| {
             let slot = self.segments.insert(Segment { chunk: computed(Vec::new()), size: 0, live: 0 });
             self.header.tail.push(slot);
@@ -104,7 +104,7 @@ impl Log {
             head.reserve_exact(segment_bytes.saturating_sub(head.len()).saturating_add(record.size()));
         }
         record.encode(head);
-        let (size, live) = (record.size(), if record.value.is_some() { record.size() } else { 0 });
+        let (size, live) = (record.size(), if is_live { record.size() } else { 0 });
         if let Some(segment) = self.segments.description_mut(slot) {
             (segment.size, segment.live) = (segment.size.saturating_add(size), segment.live.saturating_add(live));
         }
@@ -161,6 +161,10 @@ impl Log {
 
     pub fn value(&self, record: Extent) -> Result<Bytes, Error> {
         let range = record.value_range();
+        // The record of an empty value may be gone.
+        if range.is_empty() {
+            return Ok(Bytes::new());
+        }
         if self.header.head_slot() != Some(record.position.slot) {
             return self.chunk(record.position.slot)?.read(range);
         }

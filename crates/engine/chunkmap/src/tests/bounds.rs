@@ -1,7 +1,7 @@
 //! The bounds on garbage, on the work of one write, and on the bytes that lookups and restarts read.
 
-use super::fixture::{Metered, contents, handles, key, tiny};
-use crate::{ChunkMap, Sizes};
+use super::fixture::{Metered, contents, handles, key, scan, tiny};
+use crate::{ChunkMap, MemoryChunks, Sizes};
 use bytes::Bytes;
 use pbft_random::Rng;
 use std::sync::Arc;
@@ -86,6 +86,32 @@ fn ascending_keys_are_rarely_rewritten() {
     (0..10_000).for_each(|number| map.put(&fixed_key(number), b"", &VALUE).unwrap());
     let (log, index) = stored(&map);
     assert!(store.stored_bytes() as usize <= log + index * 2, "{} for {log} and {index}", store.stored_bytes());
+}
+
+#[test]
+fn a_key_is_not_searched_again_after_other_lookups_and_writes() {
+    let (store, mut map) = Metered::with_map(Sizes::TINY);
+    (0..2_000).for_each(|number| map.put(&fixed_key(number), b"", &VALUE).unwrap());
+    let reads_of_lookups = |map: &ChunkMap| {
+        let before = store.reads();
+        (0..8).for_each(|number| assert!(map.get(&fixed_key(number)).unwrap().is_some()));
+        store.reads() - before
+    };
+    assert!(reads_of_lookups(&map) >= 16);
+    map.put(&fixed_key(8), b"", b"").unwrap();
+    assert_eq!(reads_of_lookups(&map), 0);
+}
+
+#[test]
+fn entries_with_empty_values_leave_only_the_tail_in_the_log() {
+    let sizes = Sizes::TINY.for_values_in_metadata();
+    let (mut map, mut rng) = (ChunkMap::new(sizes, Arc::new(MemoryChunks)), Rng::new(4));
+    (0..5_000).for_each(|_| map.put(&fixed_key(rng.below(2_000)), &VALUE, b"").unwrap());
+    let (log, _) = stored(&map);
+    assert!(log <= sizes.tail_weight, "{log}");
+    let entries = scan(&map, b"", None).unwrap();
+    assert_eq!(Ok(entries.len() as u64), map.key_count());
+    assert!(entries.iter().all(|(_, (metadata, value))| *metadata == VALUE && value.is_empty()));
 }
 
 #[test]

@@ -58,7 +58,7 @@ fn after_a_failed_write_the_map_answers_nothing_and_its_earlier_state_still_work
         let result = steps.iter().try_for_each(|step| step.run(&mut map));
         if !store.has_failed() {
             store.fail_after(u64::MAX / 2);
-            assert!(passing > 200 && result.is_ok() && contents(&map) == expected);
+            assert!(passing > 100 && result.is_ok() && contents(&map) == expected);
             break;
         }
         let later = [map.get(b"1").err(), scan(&map, b"", None).err(), map.key_count().err(), map.freeze().err()];

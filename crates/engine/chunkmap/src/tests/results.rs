@@ -1,6 +1,6 @@
 //! A map gives the results of a `BTreeMap`.
 
-use super::fixture::{Model, Step, assert_holds, contents, fields, key, random_steps, scan, tiny};
+use super::fixture::{Model, Step, assert_holds, contents, fields, handles, key, random_steps, scan, tiny};
 use crate::{ChunkMap, Error, MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES, MemoryChunks, Sizes};
 use pbft_random::Rng;
 use std::sync::Arc;
@@ -20,6 +20,26 @@ fn random_writes_give_the_lookups_and_scans_of_the_model() {
             }
         }
         assert_holds(&map, &model);
+    }
+}
+
+#[test]
+fn a_map_that_drops_the_records_of_empty_values_gives_the_results_of_the_model() {
+    let sizes = Sizes::TINY.for_values_in_metadata().separating();
+    let (mut map, mut model) = (ChunkMap::new(sizes, Arc::new(MemoryChunks)), Model::new());
+    for (index, mut step) in random_steps(5, 400, 6_000).into_iter().enumerate() {
+        if let Step::Put(_, _, value) = &mut step
+            && value.len() < 40
+        {
+            value.clear();
+        }
+        step.run(&mut map).unwrap();
+        step.apply(&mut model);
+        if index % 100 == 99 {
+            assert_holds(&map, &model);
+            assert_eq!(map.check_invariants(), Ok(()));
+            map = ChunkMap::open(sizes, Arc::new(MemoryChunks), &handles(&map)).unwrap();
+        }
     }
 }
 
