@@ -5,16 +5,18 @@
 
 use itertools::Itertools;
 use pbft_message::codec;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-/// The merge holds about this much of each run's keys, and none of its items.
+/// The merge holds about this much of each run's keys and small items, and none of its other items.
 const BLOCK_BYTES: usize = 32 << 10;
+/// An item that takes up to this much memory is stored with its key, which saves a read of its own.
+const MAX_SMALL_BYTES: usize = 2 << 10;
 /// The memory that a key takes besides its encoding.
 const OVERHEAD_BYTES: usize = 192;
 
@@ -23,6 +25,13 @@ pub type SortedItems<T> = Box<dyn Iterator<Item = io::Result<T>> + Send + Sync>;
 /// The place of an encoded value in the file.
 type Extent = Range<u64>;
 
+/// An item as its block lists it.
+#[derive(Serialize, Deserialize)]
+enum Listed<T> {
+    Small(T),
+    At(Extent),
+}
+
 /// A stable sort of items by their keys. Its methods block.
 pub struct ExternalSort<K, T> {
     run_bytes: usize,
@@ -30,7 +39,7 @@ pub struct ExternalSort<K, T> {
     unsorted_bytes: usize,
     file: Option<Arc<File>>,
     file_bytes: u64,
-    /// The blocks of each run. A block lists keys in order, each with the extent of its item.
+    /// The blocks of each run. A block lists keys in order, each with its item.
     runs: Vec<Vec<Extent>>,
 }
 
@@ -71,13 +80,19 @@ where
             return Ok(Box::new(items.into_iter().map(Ok)));
         };
         self.write_run()?;
-        let runs = self.runs.iter().map(|blocks| read_run::<K>(file.clone(), blocks.clone()));
+        let runs = self.runs.iter().enumerate().map(|(number, blocks)| read_run::<K, T>(file.clone(), number, blocks.clone()));
         let merged = runs.kmerge_by(|left, right| match (left, right) {
-            // Of two items with equal keys, the earlier one is earlier in the file.
-            (Ok((left, left_item)), Ok((right, right_item))) => (left, left_item.start) < (right, right_item.start),
+            // Of two items with equal keys, the earlier one is in the earlier run.
+            (Ok((left, left_run, _)), Ok((right, right_run, _))) => (left, left_run) < (right, right_run),
             _ => left.is_err(),
         });
-        Ok(Box::new(merged.map(move |next| read(&file, next?.1))))
+        let items = merged.map(move |next| -> io::Result<T> {
+            match next?.2 {
+                Listed::Small(item) => Ok(item),
+                Listed::At(extent) => read(&file, extent),
+            }
+        });
+        Ok(Box::new(items))
     }
 
     fn sort_in_memory(&mut self) {
@@ -105,7 +120,13 @@ where
                 && let Some((key, item)) = run.next()
             {
                 block_bytes = block_bytes.saturating_add(memory(&key));
-                block.push((key, append(codec::encode(&item))?));
+                let item_bytes = memory(&item);
+                if item_bytes <= MAX_SMALL_BYTES {
+                    block_bytes = block_bytes.saturating_add(item_bytes);
+                    block.push((key, Listed::Small(item)));
+                } else {
+                    block.push((key, Listed::At(append(codec::encode(&item))?)));
+                }
             }
             blocks.push(append(codec::encode(&block))?);
         }
@@ -119,11 +140,14 @@ fn memory(value: &impl Serialize) -> usize {
     codec::encoded_size(value).saturating_add(OVERHEAD_BYTES)
 }
 
-fn read_run<K: Serialize + DeserializeOwned>(
+/// The keys of a run, each with the run's number and its item.
+fn read_run<K: Serialize + DeserializeOwned, T: Serialize + DeserializeOwned>(
     file: Arc<File>,
+    number: usize,
     blocks: Vec<Extent>,
-) -> impl Iterator<Item = io::Result<(K, Extent)>> {
-    blocks.into_iter().map(move |block| read::<Vec<(K, Extent)>>(&file, block)).flatten_ok()
+) -> impl Iterator<Item = io::Result<(K, usize, Listed<T>)>> {
+    let listed = blocks.into_iter().map(move |block| read::<Vec<(K, Listed<T>)>>(&file, block)).flatten_ok();
+    listed.map_ok(move |(key, item)| (key, number, item))
 }
 
 fn read<V: Serialize + DeserializeOwned>(file: &File, extent: Extent) -> io::Result<V> {
@@ -157,6 +181,19 @@ mod tests {
             }
             assert_eq!(sort.file.is_some(), run_bytes != usize::MAX);
         }
+    }
+
+    #[test]
+    fn only_a_large_item_needs_a_read_of_its_own() {
+        let items = ["small".to_owned(), "large".repeat(1000)];
+        let mut sort = ExternalSort::new(MAX_SMALL_BYTES);
+        items.iter().for_each(|item| sort.push(0_u64, item.clone()).unwrap());
+        assert_eq!(sort.sorted().unwrap().collect::<io::Result<Vec<String>>>().unwrap(), items);
+
+        let mut merged = sort.sorted().unwrap();
+        sort.file.as_ref().unwrap().set_len(0).unwrap();
+        assert_eq!(merged.next().unwrap().unwrap(), "small");
+        assert_eq!(merged.next().unwrap().unwrap_err().kind(), io::ErrorKind::UnexpectedEof);
     }
 
     #[test]
