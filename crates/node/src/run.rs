@@ -9,6 +9,7 @@ use crate::memory_bound::memory_bound;
 use crate::network::{self, Network};
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
+use crate::setup::open_files;
 use crate::shared::epoch_state::EpochState;
 use crate::shared::handles::{Publishers, Readers};
 use crate::shared::postings::POSTINGS_FILE;
@@ -59,6 +60,7 @@ pub async fn run_with_keys(run: Run, stop: &CancellationToken) -> Result<Ended, 
     let bandwidth = Bandwidth::new(home.network()?.min_bandwidth);
     // Lock the data directory first, so that a second start reports the lock and not a port in use.
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
+    disk.set_open_chunk_files(open_files::for_chunks(&home)?);
     let roster = Roster::new(chain.clone(), home.signing_key.public(), home.config.replica);
     let publishers = Publishers::new(roster.clone(), clock);
     publishers.snapshots.set_damaged_chunks(damaged_chunks);

@@ -7,6 +7,7 @@ pub mod home;
 pub mod home_error;
 pub mod keys;
 pub mod membership;
+pub mod open_files;
 pub mod pairing;
 mod promotion;
 pub mod recovery;

@@ -38,10 +38,19 @@ pub fn ports(home: &Home, has_client_port: bool) -> Result<Vec<Port>, HomeError>
     Ok(ports)
 }
 
+/// The most file descriptors that the TCP connections can take.
+pub fn max_connections(home: &Home) -> Result<usize, HomeError> {
+    let ports = ports(home, false)?.len();
+    Ok(if ports == 0 { 0 } else { connections(home, ports) })
+}
+
+fn connections(home: &Home, ports: usize) -> usize {
+    MAX_TCP_HANDSHAKES.saturating_mul(ports).saturating_add(home.config.limits.client_connections)
+}
+
 /// Each TCP connection takes a file descriptor, and a replica that cannot open its journal stops.
 fn reserve_files(home: &Home, ports: usize) -> Result<(), HomeError> {
-    let connections = MAX_TCP_HANDSHAKES.saturating_mul(ports).saturating_add(home.config.limits.client_connections);
-    let needed = connections.saturating_add(RESERVED_FILES) as u64;
+    let needed = connections(home, ports).saturating_add(RESERVED_FILES) as u64;
     let too_low = || max_open_files().filter(|limit| *limit < needed);
     if too_low().is_some() {
         raise_max_open_files();

@@ -68,6 +68,19 @@ pub fn prefetch(disk: &mut dyn Disk, digest: &Digest, range: &Range<usize>) {
     disk.prefetch(&name(digest), pages.start.saturating_mul(PAGE_BYTES) as u64, pages.len().saturating_mul(PAGE_BYTES) as u64);
 }
 
+/// The number of the last page that holds a part of a chunk.
+pub const fn last_page_of(range: &Range<usize>) -> usize {
+    pages_of(range).end.saturating_sub(1)
+}
+
+/// Reads and checks the pages that hold a part of a chunk. Returns their offset in the chunk, and all of their contents.
+pub fn read_around(disk: &mut dyn Disk, digest: &Digest, range: &Range<usize>) -> Result<(usize, Vec<u8>), DiskError> {
+    let pages = pages_of(range);
+    let offset = pages.start.saturating_mul(CONTENT_BYTES);
+    let contents = read_pages(disk, digest, pages.start, pages.len().saturating_mul(PAGE_BYTES) as u64, 0..usize::MAX)?;
+    if offset.saturating_add(contents.len()) >= range.end { Ok((offset, contents)) } else { Err(truncated(digest)) }
+}
+
 /// Reads and checks a part of a chunk.
 pub fn read(disk: &mut dyn Disk, digest: &Digest, range: Range<usize>) -> Result<Vec<u8>, DiskError> {
     let pages = pages_of(&range);

@@ -7,6 +7,7 @@ mod cache;
 mod counts;
 mod format;
 mod fresh;
+mod last_pages;
 mod state;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ pub use counts::ChunkCounts;
 pub(crate) use format::{name as chunk_file_name, read_verified as read_chunk_file};
 
 use crate::{Disk, DiskError, Overlay};
+use last_pages::{MAX_SHORT_BYTES, Pages};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error, StoredChunk, chunk_digest};
 use pbft_crypto::Digest;
 use state::State;
@@ -268,13 +270,26 @@ impl fmt::Debug for ChunkFiles {
     }
 }
 
+impl Handle {
+    /// Reads a part from the file. The pages around a short one are kept, because a scan reads its neighbours next.
+    fn read_from_file(&self, range: &Range<usize>) -> Result<Bytes, DiskError> {
+        if range.len() > MAX_SHORT_BYTES {
+            return format::read(&mut **self.files.reader(), &self.digest, range.clone()).map(Bytes::from);
+        }
+        let (offset, contents) = format::read_around(&mut **self.files.reader(), &self.digest, range)?;
+        let pages = Pages { digest: self.digest, offset, contents };
+        let part = pages.copy_part(range).unwrap_or_default();
+        self.files.state().last_pages.insert(range, pages);
+        Ok(part)
+    }
+}
+
 impl StoredChunk for Handle {
     fn read(&self, range: Range<usize>) -> Result<Bytes, Error> {
         if let Some(found) = self.files.state().read_from_memory(self.digest, range.clone()) {
             return found;
         }
-        let read = format::read(&mut **self.files.reader(), &self.digest, range.clone());
-        let bytes = Bytes::from(read.map_err(|error| self.files.fail(&self.digest, error))?);
+        let bytes = self.read_from_file(&range).map_err(|error| self.files.fail(&self.digest, error))?;
         self.files.state().remember(self.digest, range, bytes.clone());
         Ok(bytes)
     }

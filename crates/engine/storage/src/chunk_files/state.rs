@@ -2,6 +2,7 @@
 
 use super::cache::{self, PartCache};
 use super::fresh::FreshChunks;
+use super::last_pages::LastPages;
 use super::{ChunkCounts, format};
 use crate::{Disk, DiskError};
 use pbft_chunkmap::{Bytes, Error, StoredChunk};
@@ -12,6 +13,7 @@ use std::ops::Range;
 
 pub struct State {
     cache: PartCache,
+    pub last_pages: LastPages,
     /// The chunks that have a complete file.
     pub written: BTreeSet<Digest>,
     pub fresh: FreshChunks,
@@ -35,6 +37,7 @@ impl State {
     pub fn new(written: BTreeSet<Digest>) -> Self {
         Self {
             cache: cache::with_capacity(0),
+            last_pages: LastPages::default(),
             written,
             fresh: FreshChunks::default(),
             handles: BTreeMap::new(),
@@ -62,9 +65,11 @@ impl State {
         }
     }
 
-    /// Divides the memory evenly between the cache and the fresh chunks.
+    /// Divides the memory evenly between the caches of reads and the fresh chunks.
     pub fn set_memory(&mut self, bytes: u64) {
-        (self.cache, self.fresh.max_bytes) = (cache::with_capacity(bytes / 2), bytes / 2);
+        self.fresh.max_bytes = bytes / 2;
+        self.last_pages = LastPages::within(bytes / 8);
+        self.cache = cache::with_capacity((bytes / 2).saturating_sub(self.last_pages.max_bytes()));
     }
 
     pub fn contains(&self, digest: &Digest) -> bool {
@@ -110,7 +115,7 @@ impl State {
     pub fn read_from_memory(&self, digest: Digest, range: Range<usize>) -> Option<Result<Bytes, Error>> {
         match self.fresh.get(&digest) {
             Some(bytes) => Some(bytes.read(range)),
-            None => self.cache.get(&(digest, range)).cloned().map(Ok),
+            None => self.last_pages.get(&digest, &range).or_else(|| self.cache.get(&(digest, range)).cloned()).map(Ok),
         }
     }
 

@@ -112,6 +112,38 @@ fn any_part_of_a_chunk_of_any_length_is_read_back() {
 }
 
 #[test]
+fn a_scan_of_short_parts_reads_each_page_once() {
+    let bytes = content(0, LARGE);
+    let (_, files, chunk) = written(&bytes);
+    for start in (0..LARGE).step_by(100) {
+        assert_eq!(chunk.read(start..start + 100), Ok(bytes.slice(start..start + 100)));
+    }
+    assert_eq!(files.counts().cache_misses, 10);
+}
+
+#[test]
+fn the_pages_of_one_chunk_never_answer_for_another() {
+    let files = TestDisk::default().files();
+    // This leaves one place for pages.
+    files.set_cache_bytes(64 << 10);
+    files.state().fresh.max_bytes = 0;
+    for seed in 0..3 {
+        let chunk = files.store(content(seed, 100));
+        assert!(files.persist(chunk.digest()).unwrap());
+        assert_eq!(chunk.read(0..10), Ok(content(seed, 10)));
+    }
+}
+
+#[test]
+fn a_short_read_beyond_the_end_of_a_file_fails() {
+    let bytes = content(0, 10_000);
+    let (disk, files, chunk) = written(&bytes);
+    disk.get().damage(&name(&bytes), |file| file.truncate(4096));
+    assert!(chunk.read(4090..4100).is_err());
+    assert_eq!(files.check().unwrap_err().to_string(), format!("cannot read {}: the file is cut off", name(&bytes)));
+}
+
+#[test]
 fn a_flipped_bit_or_a_cut_at_any_position_is_found() {
     let bytes = content(0, 4092);
     for position in 0..4100 {

@@ -180,6 +180,11 @@ impl FileDisk {
         }
     }
 
+    /// Sets the number of chunk files that all handles of the directory together keep open for reads.
+    pub fn set_open_chunk_files(&self, files: u64) {
+        self.open_chunks.set_capacity(files);
+    }
+
     /// The I/O counters of this handle.
     pub const fn work(&self) -> DiskWork {
         self.work
@@ -190,7 +195,7 @@ impl FileDisk {
             directory: Arc::new(directory),
             subdirectory: None,
             handles: BTreeMap::new(),
-            open_chunks: Arc::new(OpenFiles::within_process_limit()),
+            open_chunks: Arc::new(OpenFiles::new()),
             work: DiskWork::default(),
             slow_reads: SlowReads::default(),
         }

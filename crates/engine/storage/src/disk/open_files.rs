@@ -1,27 +1,24 @@
 //! Keeps some chunk files open, because opening a file costs more than reading a page of it.
 
-use rustix::process::{Resource, getrlimit};
-use std::collections::BTreeMap;
+use quick_cache::unsync::Cache;
 use std::fs::File;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// Half of the file descriptors that a replica keeps free of TCP connections.
-const MAX_FILES: usize = 512;
-/// The set takes at most the process's limit on open files divided by this.
-const LIMIT_DIVISOR: u64 = 8;
+/// Few enough for any usual limit on open files. A replica sets a capacity of its own.
+const DEFAULT_CAPACITY: usize = 32;
 
 /// A bounded set of open files, by name. All handles of a directory share it, so that one can close what another has opened.
 #[derive(Debug)]
-pub(super) struct OpenFiles {
-    files: Mutex<BTreeMap<String, Arc<File>>>,
-    capacity: usize,
-}
+pub(super) struct OpenFiles(Mutex<Cache<String, Arc<File>>>);
 
 impl OpenFiles {
-    pub fn within_process_limit() -> Self {
-        let share = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / LIMIT_DIVISOR;
-        Self { files: Mutex::default(), capacity: usize::try_from(share).unwrap_or(MAX_FILES).min(MAX_FILES) }
+    pub fn new() -> Self {
+        Self(Mutex::new(Cache::new(DEFAULT_CAPACITY)))
+    }
+
+    pub fn set_capacity(&self, files: u64) {
+        self.lock().set_capacity(files);
     }
 
     pub fn get_or_open(&self, name: &str, open: impl FnOnce() -> io::Result<File>) -> io::Result<Arc<File>> {
@@ -31,13 +28,6 @@ impl OpenFiles {
             return Ok(Arc::clone(file));
         }
         let file = Arc::new(open()?);
-        if files.len() >= self.capacity {
-            // The names are digests, so the next one is as good as a random choice.
-            let next = files.range(name.to_owned()..).next().or_else(|| files.first_key_value());
-            if let Some(evicted) = next.map(|(evicted, _)| evicted.clone()) {
-                files.remove(&evicted);
-            }
-        }
         files.insert(name.to_owned(), Arc::clone(&file));
         Ok(file)
     }
@@ -49,8 +39,8 @@ impl OpenFiles {
         drop(file);
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<File>>> {
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Cache<String, Arc<File>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -59,12 +49,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_full_set_closes_the_file_with_the_next_name() {
-        let files = OpenFiles { files: Mutex::default(), capacity: 2 };
-        for (name, expected) in [("a", "a"), ("c", "ac"), ("a", "ac"), ("b", "ab"), ("d", "bd")] {
-            files.get_or_open(name, tempfile::tempfile).unwrap();
-            let open: String = files.lock().keys().cloned().collect();
-            assert_eq!(open, expected);
-        }
+    fn files_stay_open_up_to_the_capacity() {
+        let files = OpenFiles::new();
+        files.set_capacity(40);
+        let open = |number: u32| files.get_or_open(&number.to_string(), tempfile::tempfile).unwrap();
+        let first: Vec<_> = (0..40).map(open).collect();
+        assert!((0..40).zip(&first).all(|(number, file)| Arc::ptr_eq(file, &open(number))));
+        (40..50).for_each(|number| drop(open(number)));
+        assert_eq!(files.lock().len(), 40);
     }
 }
