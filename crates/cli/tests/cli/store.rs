@@ -6,6 +6,7 @@ use pbft_client::ClientHome;
 use pbft_kv::{Election, Error, Lease, Lock, Loss, Store, Watch};
 use pbft_localnet::Signal;
 use pbft_services::kv::{Action, ActionResult, Command, Condition, Cursor, KeyRange, Put, Query, Range, ResponseBody, Transaction};
+use rustix::process::{Pid, kill_process};
 use serde_json::{Value, json};
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -66,6 +67,19 @@ fn the_store_commands_and_the_library_work_on_a_new_cluster() {
     assert_eq!(text(&network, "get kept"), "1");
     network.succeed(&format!("lease revoke {lease}"));
     assert_eq!(keeper.exit_code(), 4);
+    ctrl_c_ends_a_listing_whose_reader_has_stalled(&network);
+}
+
+fn ctrl_c_ends_a_listing_whose_reader_has_stalled(network: &Network) {
+    // The value is larger than a pipe's buffer.
+    assert_eq!(network.json_with_input(&["put", "large"], &vec![b'x'; 200_000]).0, 0);
+    let mut get = command();
+    get.args(["get", "large", "--prefix"]).env("PBFT_HOME", network.client());
+    let mut get = get.stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(get.stdout.take().unwrap());
+    output.fill_buf().unwrap();
+    kill_process(Pid::from_child(&get), Signal::INT).unwrap();
+    assert_eq!(eventually("the listing to end", || get.try_wait().unwrap()).code(), Some(130));
 }
 
 /// Leaves the store at revision 5.

@@ -71,7 +71,11 @@ impl Printer {
 
     /// Prints the rest. `result` holds the other fields of the JSON document as an object.
     pub fn end(mut self, result: Result<Value, Failure>) -> ExitCode {
-        Lines::verbatim(self.rest(&result)).print();
+        let rest = self.rest(&result);
+        // After Ctrl-C, a write that waits for a slow reader may still hold the lock on standard output.
+        if !rest.is_empty() {
+            Lines::verbatim(rest).print();
+        }
         result.map_or_else(|failure| Format::Table.fail(&failure), |_| ExitCode::Yes)
     }
 
