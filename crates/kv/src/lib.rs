@@ -48,6 +48,7 @@ pub use purge::Purged;
 pub use queue::Queue;
 #[doc(hidden)]
 pub use register::RegisterEntries;
+#[doc(hidden)]
 pub use retry::Retries;
 pub use scan::Scan;
 pub use sealing::{Census, Resealed, SEALING_DELAY, SealError, Secret, ValueKey};

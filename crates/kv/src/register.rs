@@ -16,6 +16,7 @@ pub struct RegisterEntries<'a> {
 
 impl Store {
     /// Like [`register`](Self::register), one entry at a time.
+    #[doc(hidden)]
     pub fn register_entries(&self, query: RegisterQuery) -> RegisterEntries<'_> {
         RegisterEntries { store: self, query: Some(query), complete: VecDeque::new(), open: RegisterPage::default() }
     }
