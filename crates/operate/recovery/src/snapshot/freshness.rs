@@ -78,7 +78,8 @@ pub fn current_progress(replica: &Replica) -> Result<Progress, String> {
 }
 
 /// The highest sequence number that the slowest quorum has executed. A request is acknowledged by f + 1 replicas, and every
-/// quorum includes one of them. Choosing the slowest keeps a liar from demanding a sequence number that does not exist.
+/// quorum includes one of them, which reports it unless it lies. Choosing the slowest keeps a liar from demanding a sequence number
+/// that does not exist.
 fn covering(mut executed: Vec<u64>, quorum: usize) -> Option<u64> {
     executed.sort_unstable();
     executed.get(quorum.checked_sub(1)?).copied()
