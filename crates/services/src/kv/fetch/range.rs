@@ -54,7 +54,7 @@ impl RangeJob {
     /// Does one step, and returns the page after the last. The revision must still be readable.
     pub fn step(&mut self, state: &State, counts: &Counts, budget: Budget) -> Option<&RangeResult> {
         if self.page.range.keys.end == RangeEnd::Start {
-            self.page.read_key(state, budget);
+            self.page.read_key(state, budget, self.counting.is_some());
             return Some(&self.page.result);
         }
         if let Some(counting) = &mut self.counting {
@@ -95,9 +95,9 @@ impl Counting {
 
 impl Page {
     /// Reads a range of one key, for which a lookup is cheaper than a walk.
-    fn read_key(&mut self, state: &State, budget: Budget) {
+    fn read_key(&mut self, state: &State, budget: Budget, is_counted: bool) {
         let Some(entry) = state.entry_at(&self.range.keys.start, self.range.revision) else { return };
-        self.result.count = u64::from(self.range.offset == 0);
+        self.result.count = u64::from(is_counted);
         if !self.range.count_only {
             self.offer(&entry, budget);
         }
