@@ -45,6 +45,12 @@ pub(crate) struct PendingRead {
     pub done: oneshot::Sender<(Blob, u64)>,
 }
 
+impl PendingRead {
+    fn is_too_old(&self, now: Duration) -> bool {
+        self.first_sent_at.is_some_and(|first| now.saturating_sub(first) >= MAX_REPEAT_TIME)
+    }
+}
+
 /// A READ message in flight.
 struct Flight {
     tally: ReadTally,
@@ -120,8 +126,10 @@ impl Reads {
             self.next_measurement = now;
             return None;
         }
+        // Reads that are asked again stand at the front, and may need a message each. They must not hold up the others for long.
+        while self.queued.pop_front_if(|read| read.is_too_old(now)).is_some() {}
+        let max_reads = self.queued.front()?.results_per_answer.unwrap_or(usize::MAX);
         let (mut reads, mut bytes) = (Vec::new(), LENGTH_BYTES);
-        let max_reads = self.queued.front().and_then(|first| first.results_per_answer).unwrap_or(usize::MAX);
         while reads.len() < max_reads
             && let Some(mut read) = self.queued.pop_front_if(|read| bytes.saturating_add(cost(read)) <= MAX_READ_BYTES)
         {
@@ -221,7 +229,7 @@ impl Flight {
         if self.accepted_bytes < FULL_ANSWER_BYTES {
             return Vec::new();
         }
-        let is_recent = |read: &PendingRead| now.saturating_sub(read.first_sent_at.unwrap_or(now)) < MAX_REPEAT_TIME;
+        let is_recent = |read: &PendingRead| !read.is_too_old(now);
         let results_per_answer = Some(self.answered_places);
         self.reads.drain(first..).map(|(_, read)| PendingRead { results_per_answer, ..read }).filter(is_recent).collect()
     }

@@ -70,6 +70,18 @@ fn r21_reads_that_are_asked_again_are_spread_over_messages_whose_answers_have_ro
 }
 
 #[test]
+fn r21_reads_that_wait_to_be_asked_again_hold_up_later_ones_only_for_a_second() {
+    let mut reads = after_one_result(100, FULL_ANSWER_BYTES, 1);
+    let _later = push(&mut reads, 1);
+    let (client, configuration) = (ClientId(client_keys()[0].public()), Configuration::of_genesis(genesis(4)));
+    let left = [999, 1000].map(|millis| {
+        let read = reads.next_message(client, &configuration, 3, (Duration::from_millis(millis), TIMEOUT)).unwrap();
+        (read.operations.len(), reads.queued.len())
+    });
+    assert_eq!(left, [(1, 99), (1, 0)]);
+}
+
+#[test]
 fn r21_on_long_links_further_messages_leave_at_intervals() {
     let mut reads = Reads::default();
     reads.update_distance(Duration::ZERO, || Duration::from_millis(160));
