@@ -9,6 +9,10 @@ use pbft_message::codec;
 use pbft_protocol::service::FetchStep;
 use std::collections::VecDeque;
 
+/// A transaction is declined after this many steps. It could otherwise scan the whole store once for each of its ranges, while the
+/// account's other fetches wait.
+const MAX_TRANSACTION_STEPS: u32 = 1024;
+
 /// The work on one response, which equals that of the command if it had been ordered at the revision.
 pub(in crate::kv) struct CommandJob {
     revision: u64,
@@ -17,6 +21,7 @@ pub(in crate::kv) struct CommandJob {
     results: Vec<ActionResult>,
     /// The unused part of the limit on the result's size.
     remaining: usize,
+    steps: u32,
 }
 
 /// A result that is not in the response yet.
@@ -53,11 +58,15 @@ impl CommandJob {
             });
         }
         let is_transaction = matches!(command, Command::Transaction(_));
-        Some(Self { revision, is_transaction, parts, results: Vec::new(), remaining })
+        Some(Self { revision, is_transaction, parts, results: Vec::new(), remaining, steps: 0 })
     }
 
     /// Does one step, in which it reads several single keys or a part of one range. Returns `None` if the command must be ordered.
     pub fn step(&mut self, state: &State, counts: &Counts, budget: Budget) -> Option<FetchStep> {
+        self.steps = self.steps.saturating_add(1);
+        if self.is_transaction && self.steps > MAX_TRANSACTION_STEPS {
+            return None;
+        }
         let mut read = 0_usize;
         while let Some(part) = self.parts.front_mut() {
             if read >= budget.step_bytes {

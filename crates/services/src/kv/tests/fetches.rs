@@ -227,6 +227,18 @@ fn r34_a_command_is_declined_if_it_writes_or_needs_a_revision_that_it_may_not_re
     assert_eq!(ask(comparison, 2), FetchStep::Declined);
 }
 
+#[test]
+fn r34_a_transaction_that_scans_the_store_many_times_is_declined() {
+    let is_declined = [5, 20].map(|scans| {
+        let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 300);
+        let revision = fixture.put("a", "");
+        let count = Action::Range(Range { count_only: true, ..all_from("0", 0) });
+        let question = FetchQuestion::Command(None, transaction(vec![count; scans]), revision);
+        fetch(&mut fixture, &question, |_| {}) == FetchStep::Declined
+    });
+    assert_eq!(is_declined, [false, true]);
+}
+
 fn filled(mut fixture: Fixture, count: usize) -> Fixture {
     fixture.run(transaction((0..count).map(|number| Action::Put(Put::new(format!("{number:04}"), ""))).collect())).unwrap();
     fixture
