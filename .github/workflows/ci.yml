@@ -11,7 +11,7 @@ permissions:
 
 env:
   # The workspace's rust-version. A newer clippy has new lints, which would fail unrelated changes.
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   check:

@@ -7,7 +7,6 @@ use quinn::crypto::rustls::QuicClientConfig;
 use quinn::{ConnectionError, SendStream};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, UnixTime};
 use rustls::sign::CertifiedKey;
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
@@ -46,7 +45,7 @@ impl RawPeer {
     }
 
     async fn connect_with(key: CertifiedKey, alpn: Vec<Vec<u8>>, to: SocketAddr) -> Result<Self, ConnectionError> {
-        let mut tls = rustls::ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut tls = rustls::ClientConfig::builder_with_provider(Arc::new(pbft_network::tls_provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])
             .unwrap()
             .dangerous()
@@ -128,7 +127,7 @@ pub fn frame(bytes: &[u8]) -> Vec<u8> {
 
 fn certified(key: &SecretKey, claimed: PublicKey) -> CertifiedKey {
     let document = [PKCS8_PREFIX.as_slice(), key.seed().as_slice()].concat();
-    let signing = ring::default_provider().key_provider.load_private_key(PrivatePkcs8KeyDer::from(document).into()).unwrap();
+    let signing = pbft_network::tls_provider().key_provider.load_private_key(PrivatePkcs8KeyDer::from(document).into()).unwrap();
     let certificate = CertificateDer::from([SPKI_PREFIX.as_slice(), claimed.as_bytes()].concat());
     CertifiedKey::new(vec![certificate], signing)
 }

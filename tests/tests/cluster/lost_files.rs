@@ -73,7 +73,11 @@ async fn stopped_network() -> (Stored, Value) {
         let newest = || files(&stored.folder.join("net/replica-3"), is_segment).pop();
         let before = newest();
         let write = || (stored.pbft("put filler value"), stored.pbft("status --wait-stable"));
-        eventually("replica 3 begins a segment", async || Some(write()).filter(|_| newest() != before)).await;
+        let is_begun = async || {
+            write();
+            (newest() != before).then_some(())
+        };
+        eventually("replica 3 begins a segment", is_begun).await;
     }
     drain(&stored, &[3]);
     stored.copy("net/replica-3", "old-3");

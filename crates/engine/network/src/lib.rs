@@ -63,5 +63,6 @@ pub use listen::{listen_tcp, try_tcp, try_udp};
 pub use route::{Proxy, ProxyError, Route, RouteConfig, Routes};
 pub use settings::{ClassSettings, SMALL_FRAME, Settings};
 pub use shared::Turn;
+pub use tls::tls_provider;
 pub use tunnel::{MAX_TCP_HANDSHAKES, read_datagram};
 pub use usage::{Traffic, Usage};

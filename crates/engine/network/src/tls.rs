@@ -8,7 +8,7 @@ use pbft_crypto::PublicKey;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption, WantsClientCert};
-use rustls::crypto::{CryptoProvider, ring, verify_tls13_signature_with_raw_key};
+use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{AlwaysResolvesServerRawPublicKeys, NoServerSessionStorage};
@@ -25,9 +25,15 @@ const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0
 /// The DER prefix of the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
 const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
+/// The algorithms of all TLS connections. They include no post-quantum key exchange.
+#[expect(deprecated, reason = "the alternative, aws-lc-rs, adds a large C library to every build")]
+pub fn tls_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// The TLS configuration for accepting connections, restricted to the class `only` if that is given.
 pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Option<Class>) -> Result<QuicServerConfig, Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let verifier = PinnedKeys { expected: None, only, directory: directory.clone(), provider: provider.clone() };
     let key = certified_key(settings, &provider)?;
     let mut tls = rustls::ServerConfig::builder_with_provider(provider)
@@ -43,7 +49,7 @@ pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Op
 
 /// The TLS configuration for dialling the peer with the key `expected`.
 pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected: PublicKey) -> Result<QuicClientConfig, Error> {
-    let key = certified_key(settings, &ring::default_provider())?;
+    let key = certified_key(settings, &tls_provider())?;
     let mut tls =
         pinning_client(directory, expected)?.with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key)));
     tls.alpn_protocols = settings.alpn.clone();
@@ -55,7 +61,7 @@ pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected
 
 /// The outer TLS configuration for accepting tunnels. The QUIC connection inside authenticates the peer.
 pub(crate) fn tunnel_acceptor(settings: &Settings) -> Result<TlsAcceptor, Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let key = certified_key(settings, &provider)?;
     let mut tls = rustls::ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
@@ -79,7 +85,7 @@ fn pinning_client(
     directory: &Directory,
     expected: PublicKey,
 ) -> Result<ConfigBuilder<rustls::ClientConfig, WantsClientCert>, Error> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let verifier = PinnedKeys { expected: Some(expected), only: None, directory: directory.clone(), provider: provider.clone() };
     let builder = rustls::ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)))
@@ -234,7 +240,7 @@ pub(crate) mod tests {
         directory: &Directory,
         expected: PublicKey,
     ) -> QuicClientConfig {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(tls_provider());
         let certificate = certified_key(claimed, &provider).unwrap().cert.clone();
         let key = Arc::new(CertifiedKey::new(certificate, certified_key(held, &provider).unwrap().key.clone()));
         let verifier =
@@ -252,7 +258,7 @@ pub(crate) mod tests {
     #[test]
     fn rustls_derives_the_same_public_key_from_our_encoding() {
         let settings = Settings::new(pbft_crypto::SecretKey::from_seed(&[7; 32]), vec![b"x".to_vec()]);
-        let key = certified_key(&settings, &ring::default_provider()).unwrap();
+        let key = certified_key(&settings, &tls_provider()).unwrap();
         assert_eq!(key.key.public_key().as_deref(), Some(key.cert[0].as_ref()));
         assert_eq!(key_of(&key.cert[0]), Some(settings.identity.public()));
     }

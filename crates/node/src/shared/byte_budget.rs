@@ -32,7 +32,7 @@ impl Default for ByteBudget {
 impl ByteBudget {
     /// Takes `bytes` from the budget, or returns `None` if too little is left.
     pub fn take(&self, bytes: usize) -> Option<Permit> {
-        self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes)).ok()?;
+        self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(bytes)).ok()?;
         Some(Permit { left: self.0.clone(), bytes })
     }
 

@@ -73,7 +73,7 @@ impl Watchdog {
     /// Begins the next step of a watched worker, so that long work does not look like a stall. An idle worker stays idle.
     pub fn progress(&self, worker: Worker) {
         if let Some(step) = self.steps.get(worker as usize) {
-            let _ = step.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |began| (began != 0).then(|| self.now()));
+            let _ = step.try_update(Ordering::Relaxed, Ordering::Relaxed, |began| (began != 0).then(|| self.now()));
         }
     }
 

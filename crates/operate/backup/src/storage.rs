@@ -145,7 +145,7 @@ fn open_bucket(url: &str) -> Result<PrefixStore<AmazonS3>, String> {
         return Err("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod or task a role".to_owned());
     }
     // This fails only if the provider is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = pbft_network::tls_provider().install_default();
     let mut builder = AmazonS3Builder::from_env().with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), REQUEST_TIMEOUT);
     // A bucket with Object Lock refuses uploads without a checksum, and some other servers refuse those with one.
     let omits_checksum = std::env::var(CHECKSUM_VARIABLE).is_ok_and(|value| value.eq_ignore_ascii_case("when_required"));

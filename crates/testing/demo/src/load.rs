@@ -97,7 +97,7 @@ impl Load {
 
 async fn send_requests(writer: Writer, remaining: Arc<AtomicU64>, stop: CancellationToken, pause: Duration) -> Result<(), Failure> {
     let take = |remaining: u64| remaining.checked_sub(1);
-    while !stop.is_cancelled() && remaining.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+    while !stop.is_cancelled() && remaining.try_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
         writer.send_next().await?;
         tokio::time::sleep(pause).await;
     }

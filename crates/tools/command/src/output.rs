@@ -138,7 +138,7 @@ pub fn print_table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIt
 /// The caller escapes the cells, so that the columns have the right width.
 pub fn table<R: Into<comfy_table::Row>>(header: &[&str], rows: impl IntoIterator<Item = R>) -> Table {
     let mut table = Table::new();
-    table.load_preset(UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);
+    table.load_style(UTF8_FULL_CONDENSED).set_header(header).add_rows(rows);
     let coloured = io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     if coloured {
         table.enforce_styling();

@@ -185,7 +185,7 @@ impl<'a> Caller<'a> {
             return Err(Denial::Account);
         }
         // Several roles may cover the interval together.
-        let mut unchecked = Some(&keys.start).filter(|_| !self.is_root());
+        let mut unchecked = (!self.is_root()).then_some(&keys.start);
         while let Some(key) = unchecked {
             unchecked = self.granted_around(right, key, work)?.end.as_ref().filter(|end| !keys.ends_by(end));
         }

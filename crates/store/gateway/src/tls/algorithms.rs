@@ -1,9 +1,9 @@
 //! Adds the ECDSA signatures that `ring` cannot verify: those on P-521, and those with SHA-512.
 
 use p256::ecdsa::signature::hazmat::PrehashVerifier;
+use pbft_network::tls_provider;
 use ring::digest::{Algorithm, SHA256, SHA384, SHA512, digest};
 use rustls::SignatureScheme;
-use rustls::crypto::ring::default_provider;
 use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms};
 use rustls::pki_types::alg_id::{ECDSA_P256, ECDSA_P384, ECDSA_P521, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512};
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};
@@ -23,7 +23,7 @@ static ONLY_IN_CERTIFICATES: Algorithms = &[
 ];
 
 static SUPPORTED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    let WebPkiSupportedAlgorithms { all, mapping } = default_provider().signature_verification_algorithms;
+    let WebPkiSupportedAlgorithms { all, mapping } = tls_provider().signature_verification_algorithms;
     WebPkiSupportedAlgorithms {
         all: [all, WITH_SHA512, ONLY_IN_CERTIFICATES].concat().leak(),
         mapping: [mapping, &[(SignatureScheme::ECDSA_NISTP521_SHA512, WITH_SHA512)]].concat().leak(),
@@ -32,7 +32,7 @@ static SUPPORTED: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
 
 /// `ring`'s provider, with the additional signatures.
 pub fn provider() -> CryptoProvider {
-    CryptoProvider { signature_verification_algorithms: *SUPPORTED, ..default_provider() }
+    CryptoProvider { signature_verification_algorithms: *SUPPORTED, ..tls_provider() }
 }
 
 #[derive(Debug)]
