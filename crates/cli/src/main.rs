@@ -11,12 +11,12 @@ mod public_keys;
 mod replica_key;
 mod session;
 
-// Cargo.toml says why this crate is linked.
 use clap::{CommandFactory, Parser, Subcommand};
 use commands::{
     audit, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, snapshot, status, top, version,
 };
 use pbft_command::{output, usage};
+// Cargo.toml says why this crate is linked.
 use regex_syntax as _;
 
 // jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
