@@ -1,4 +1,5 @@
-//! The log, which holds every write as a record until a later write replaces it.
+//! The log, which holds every write as a record. The record is *live* until a later write replaces it, unless the index alone
+//! [holds the entry](crate::Sizes::for_values_in_metadata).
 //!
 //! The *tail* is the newest segments, whose keys are not yet in the index's tables. Its last segment, the *head*, takes new records.
 //! A segment behind the tail is freed once it has no live record. To get there, the cleaner copies live records to the head.

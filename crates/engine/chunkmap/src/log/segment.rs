@@ -10,7 +10,7 @@ use crate::slots::Item;
 pub(crate) struct Segment {
     pub chunk: Chunk,
     pub size: usize,
-    /// The size of the records that hold a key's current value. The rest is garbage.
+    /// The size of the records that hold a key's current value and must be [kept](crate::Sizes::keeps_record). The rest is garbage.
     pub live: usize,
 }
 

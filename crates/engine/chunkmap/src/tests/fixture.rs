@@ -60,6 +60,19 @@ pub fn random_steps(seed: u64, keys: u64, count: usize) -> Vec<Step> {
     (0..count).map(step).collect()
 }
 
+/// Like [`random_steps`], but most values are empty.
+pub fn steps_with_empty_values(seed: u64, keys: u64, count: usize) -> Vec<Step> {
+    let mut steps = random_steps(seed, keys, count);
+    for step in &mut steps {
+        if let Step::Put(_, _, value) = step
+            && value.len() < 40
+        {
+            value.clear();
+        }
+    }
+    steps
+}
+
 pub fn tiny() -> ChunkMap {
     ChunkMap::new(Sizes::TINY, Arc::new(MemoryChunks))
 }

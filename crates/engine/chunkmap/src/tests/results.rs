@@ -1,6 +1,8 @@
 //! A map gives the results of a `BTreeMap`.
 
-use super::fixture::{Model, Step, assert_holds, contents, fields, handles, key, random_steps, scan, tiny};
+use super::fixture::{
+    Model, Step, assert_holds, contents, fields, handles, key, random_steps, scan, steps_with_empty_values, tiny,
+};
 use crate::{ChunkMap, Error, MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES, MemoryChunks, Sizes};
 use pbft_random::Rng;
 use std::sync::Arc;
@@ -27,18 +29,29 @@ fn random_writes_give_the_lookups_and_scans_of_the_model() {
 fn a_map_that_drops_the_records_of_empty_values_gives_the_results_of_the_model() {
     let sizes = Sizes::TINY.for_values_in_metadata().separating();
     let (mut map, mut model) = (ChunkMap::new(sizes, Arc::new(MemoryChunks)), Model::new());
-    for (index, mut step) in random_steps(5, 400, 6_000).into_iter().enumerate() {
-        if let Step::Put(_, _, value) = &mut step
-            && value.len() < 40
-        {
-            value.clear();
-        }
+    for (index, step) in steps_with_empty_values(5, 400, 6_000).iter().enumerate() {
         step.run(&mut map).unwrap();
         step.apply(&mut model);
         if index % 100 == 99 {
             assert_holds(&map, &model);
             assert_eq!(map.check_invariants(), Ok(()));
             map = ChunkMap::open(sizes, Arc::new(MemoryChunks), &handles(&map)).unwrap();
+        }
+    }
+}
+
+#[test]
+fn long_keys_whose_lookups_are_remembered_in_one_place_are_told_apart() {
+    let keys = [257, 258, 300].map(|length| vec![7; length]);
+    let (mut map, mut model, mut rng) = (tiny(), Model::new(), Rng::new(6));
+    for index in 0..600_u16 {
+        let written = rng.choose(&keys).unwrap().clone();
+        let step = if rng.percent(30) { Step::Remove(written) } else { Step::Put(written, index.to_le_bytes().to_vec(), vec![7]) };
+        step.run(&mut map).unwrap();
+        step.apply(&mut model);
+        for _ in 0..2 {
+            let read = rng.choose(&keys).unwrap();
+            assert_eq!(map.get(read).unwrap().map(|entry| fields(&entry).unwrap()).as_ref(), model.get(read), "step {index}");
         }
     }
 }

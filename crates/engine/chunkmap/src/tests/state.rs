@@ -1,6 +1,6 @@
 //! The chunks are the whole state, and depend only on the writes.
 
-use super::fixture::{Model, assert_holds, contents, handles, random_steps, scan, tiny};
+use super::fixture::{Model, assert_holds, contents, handles, key, random_steps, scan, steps_with_empty_values, tiny};
 use crate::{Chunk, ChunkMap, ChunkStore, Error, MemoryChunks, Sizes};
 use bytes::Bytes;
 use pbft_random::Rng;
@@ -18,6 +18,26 @@ fn a_map_that_is_reopened_before_every_write_has_the_chunks_of_one_that_never_is
             reopened = open(&handles(&reopened)).unwrap();
             [&mut steady, &mut reopened].into_iter().for_each(|map| step.run(map).unwrap());
             assert!(index % 10 != 9 || contents(&steady) == contents(&reopened), "seed {seed}, step {index}");
+        }
+    }
+}
+
+/// Replicas answer different reads and restart at different moments, so they remember different lookups.
+#[test]
+fn remembered_lookups_change_no_chunk() {
+    for sizes in [Sizes::TINY.separating(), Sizes::TINY.for_values_in_metadata().separating()] {
+        let mut reading = ChunkMap::new(sizes, Arc::new(MemoryChunks));
+        let mut reopened = ChunkMap::new(sizes, Arc::new(MemoryChunks));
+        for steps in steps_with_empty_values(6, 200, 3_000).chunks(20) {
+            for number in 0..200 {
+                reading.get(&key(number)).unwrap();
+            }
+            reopened = ChunkMap::open(sizes, Arc::new(MemoryChunks), &handles(&reopened)).unwrap();
+            for step in steps {
+                step.run(&mut reading).unwrap();
+                step.run(&mut reopened).unwrap();
+            }
+            assert!(contents(&reading) == contents(&reopened));
         }
     }
 }
