@@ -197,6 +197,7 @@ impl Snapshot for FrozenState {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_chunkmap::chunk_digest;
 
     #[test]
     fn a_value_moves_between_the_index_and_the_log_as_its_length_changes() {
@@ -207,5 +208,47 @@ mod tests {
             assert_eq!(state.map.get(b"k").unwrap().unwrap().metadata().len(), in_index);
             assert_eq!((state.value("k"), state.used_bytes()), (Ok(Some(value)), used_bytes));
         }
+    }
+
+    #[test]
+    fn a_small_state_of_format_1_has_exactly_these_bytes() {
+        let mut state = State::new(Sizes::STANDARD);
+        state.apply(&Writes::from([("a".to_owned(), Some("s".repeat(64))), ("b".to_owned(), Some("l".repeat(65)))])).unwrap();
+        let map_header: [&[u8]; 8] = [
+            &[2, 0, 0, 0, 0, 0, 0, 0], // keys
+            &[0; 8],                   // the cleaner's position
+            &[1, 0, 0, 0, 1, 0, 0, 0], // the tail is slot 1
+            &[149, 0, 0, 0],           // the size of the head
+            &[1, 0, 0, 0, 0, 0, 0, 0, 64, b'a'],
+            &[b's'; 64],
+            &[1, 0, 0, 0, 65, 0, 0, 0, 0, b'b'],
+            &[b'l'; 65],
+        ];
+        let snapshot = state.snapshot();
+        assert_eq!(snapshot.chunk(0), [1, 0, 0, 0, 3, 1, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(snapshot.chunk(1), map_header.concat());
+        // Only the record of the long value is live.
+        assert_eq!(snapshot.chunk(2), [1, 149, 0, 0, 0, 75, 0, 0, 0]);
+    }
+
+    /// Replicas of different releases must make the same chunks, so a change of these digests needs a new [`FORMAT`].
+    #[test]
+    fn the_upkeep_of_format_1_gives_exactly_these_chunks() {
+        let mut state = State::new(Sizes::STANDARD);
+        let write = |number: usize| {
+            let key = format!("{:0400}", number.wrapping_mul(7919) % 30_011);
+            (key, (!number.is_multiple_of(10)).then(|| "v".repeat(number % 100)))
+        };
+        let numbers = Vec::from_iter(0..50_000);
+        for batch in numbers.chunks(1000) {
+            state.apply(&batch.iter().copied().map(write).collect()).unwrap();
+        }
+        let snapshot = state.snapshot();
+        // These are the chunks that a backup has as files, under their digests.
+        let large = (0..snapshot.chunk_count()).map(|index| snapshot.chunk(index)).filter(|chunk| chunk.len() >= 32 << 10);
+        let prefix = |chunk: Vec<u8>| u64::from_be_bytes(*chunk_digest(&chunk).as_bytes().first_chunk().unwrap());
+        let prefixes: Vec<u64> = large.map(prefix).collect();
+        let combined = prefixes.iter().fold(0, |all, prefix| all ^ prefix);
+        assert_eq!((prefixes.len(), combined), (74, 0x4bcc_28ad_cd41_699a));
     }
 }
