@@ -4,6 +4,7 @@ use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
 use crate::shared::Shared;
 use crate::{connection, socket};
 use quinn::{Connecting, Connection, ConnectionError};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -15,11 +16,38 @@ pub(crate) const MAX_UNVALIDATED: usize = 8;
 /// A failed one still counts for this long, so that forged addresses cause only a few handshakes a second (R19).
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
+/// Decides which handshakes of a socket may run.
+struct Admission {
+    validated: Arc<HandshakeLimiter>,
+    unvalidated: Arc<Semaphore>,
+}
+
+/// The place of one handshake, which is free again on drop.
+enum Permit {
+    Validated { _slot: HandshakeSlot },
+    Unvalidated { _credit: OwnedSemaphorePermit },
+}
+
+impl Admission {
+    fn new() -> Self {
+        Self { validated: Arc::default(), unvalidated: Arc::new(Semaphore::new(MAX_UNVALIDATED)) }
+    }
+
+    fn admit(&self, address: IpAddr, is_validated: bool) -> Option<Permit> {
+        if is_validated {
+            let slot = self.validated.begin(address, socket::MAX_HANDSHAKES)?;
+            return Some(Permit::Validated { _slot: slot });
+        }
+        // The address may be forged, so the handshake must not count against its owner (R19).
+        let credit = self.unvalidated.clone().try_acquire_owned().ok()?;
+        Some(Permit::Unvalidated { _credit: credit })
+    }
+}
+
 impl Shared {
     /// Accepts connections until the endpoint stops.
     pub async fn accept(self: Arc<Self>, quinn: quinn::Endpoint) {
-        let handshake_limiter = Arc::new(HandshakeLimiter::default());
-        let credits = Arc::new(Semaphore::new(MAX_UNVALIDATED));
+        let admission = Admission::new();
         loop {
             let incoming = tokio::select! {
                 () = self.stop.cancelled() => return,
@@ -27,30 +55,26 @@ impl Shared {
             };
             let Some(incoming) = incoming else { return };
             let is_validated = incoming.remote_address_validated();
-            let credit = if is_validated { None } else { credits.clone().try_acquire_owned().ok() };
-            if !is_validated && credit.is_none() {
-                let _ = incoming.retry(); // cannot fail for an address that is not validated
-                continue;
-            }
-            let Some(slot) = handshake_limiter.begin(incoming.remote_address().ip(), socket::MAX_HANDSHAKES) else {
+            if let Some(permit) = admission.admit(incoming.remote_address().ip(), is_validated) {
+                self.tasks.spawn(self.clone().receive(incoming, permit));
+            } else if is_validated {
                 self.counters.too_many_connections.add();
                 incoming.refuse();
-                continue;
-            };
-            self.tasks.spawn(self.clone().receive(incoming, slot, credit));
+            } else {
+                let _ = incoming.retry(); // cannot fail for an address that is not validated
+            }
         }
     }
 
-    /// Completes the TLS handshake of an incoming connection and runs the connection. It has a `credit` if its address is not
-    /// validated.
-    async fn receive(self: Arc<Self>, incoming: quinn::Incoming, slot: HandshakeSlot, credit: Option<OwnedSemaphorePermit>) {
-        let handshake = self.complete_handshake(incoming.accept(), credit.is_none());
+    /// Completes the TLS handshake of an incoming connection and runs the connection.
+    async fn receive(self: Arc<Self>, incoming: quinn::Incoming, permit: Permit) {
+        let is_validated = matches!(permit, Permit::Validated { .. });
+        let handshake = self.complete_handshake(incoming.accept(), is_validated);
         let connection = self.stop.run_until_cancelled(handshake).await.flatten();
-        drop(slot);
         if let Some(connection) = connection {
-            drop(credit);
+            drop(permit);
             connection::run(&self, connection, &self.stop).await;
-        } else if credit.is_some() {
+        } else if !is_validated {
             self.stop.run_until_cancelled(sleep(FAILURE_PAUSE)).await;
         }
     }
@@ -74,5 +98,22 @@ impl Shared {
             Err(_) => self.counters.handshake_failed.add(),
         }
         None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r19_unvalidated_handshakes_take_no_slot_from_the_owner_of_their_address() {
+        let admission = Admission::new();
+        let address = IpAddr::from([127, 0, 0, 1]);
+        let take_all = |is_validated| Vec::from_iter(std::iter::from_fn(|| admission.admit(address, is_validated)));
+        let unvalidated = take_all(false);
+        let validated = take_all(true);
+        assert_eq!((unvalidated.len(), validated.len()), (MAX_UNVALIDATED, socket::MAX_HANDSHAKES / 2));
+        drop(unvalidated);
+        assert_eq!(take_all(false).len(), MAX_UNVALIDATED);
     }
 }

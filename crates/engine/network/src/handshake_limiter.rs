@@ -23,7 +23,7 @@ pub(crate) struct HandshakeSlot {
 }
 
 impl HandshakeLimiter {
-    /// Takes a slot for an address. Returns `None` if that source already holds at least as many slots as remain free of
+    /// Takes a slot for a validated address. Returns `None` if that source already holds at least as many slots as remain free of
     /// `max`.
     pub fn begin(self: &Arc<Self>, address: IpAddr, max: usize) -> Option<HandshakeSlot> {
         let origin = origin(address);

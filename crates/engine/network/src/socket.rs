@@ -35,7 +35,7 @@ const ETHERNET_PACKET_BYTES: u16 = 1_472;
 /// Number of packets that may go unacknowledged. quinn's default of 1 spends a packet on acknowledgements that could travel with
 /// the next message.
 const ACK_THRESHOLD: VarInt = VarInt::from_u32(4);
-/// Maximum number of concurrent TLS handshakes; further ones are refused.
+/// Maximum number of concurrent TLS handshakes with validated addresses; further ones are refused.
 pub(crate) const MAX_HANDSHAKES: usize = 1024;
 /// Buffer limits for connection attempts not yet accepted, each and in total. quinn's defaults are 10 MiB and 100 MiB.
 const INCOMING_BUFFER: u64 = 16 << 10;
