@@ -2,11 +2,12 @@
 
 use super::busy::reply;
 use super::script::{LONG, start};
-use crate::{Error, SealError, Secret};
+use crate::{Error, SealError, Secret, Watch};
 use futures_util::future::try_join_all;
 use pbft_message::{Blob, ClientMessage, ReplicaMessage, codec};
 use pbft_services::kv::{
-    Action, Command, Denial, Interval, Policy, PolicyEdit, Put, Response, ResponseBody, SealedRange, SecretId, StoreError,
+    Action, Command, Cursor, Denial, Entry, Event, Interval, KeyRange, PlacedEvent, Policy, PolicyEdit, Put, Response,
+    ResponseBody, SEALING_OVERHEAD, SealedFormat, SealedRange, SecretId, StoreError, WatchAnswer, WatchPage,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -85,4 +86,41 @@ async fn r38_a_write_that_outlasts_outages_is_sealed_again_after_a_rotation() {
     let response = store.write_until_answered(&Put::new("key", "value").into()).await.unwrap();
     assert_eq!(response.unwrap().body, ResponseBody::Actions(Vec::new()));
     assert_eq!(Vec::from_iter(puts.lock().unwrap().values().copied()), [Some(old), Some(new)]);
+}
+
+#[tokio::test]
+async fn r38_a_watch_returns_the_revisions_that_have_arrived_up_to_a_value_that_does_not_open() {
+    let secret = SecretId([1; 16]);
+    let sealed = [SealedFormat::V1.marker().as_slice(), &secret.0, &[0; SEALING_OVERHEAD]].concat();
+    let put = |revision: u64| {
+        let key = Blob::from(b"key".to_vec());
+        let value = if revision == 5 { sealed.clone() } else { Vec::new() };
+        let entry =
+            Entry { key: key.clone(), value: value.into(), create_revision: 2, mod_revision: revision, version: 1, lease: 0 };
+        PlacedEvent { index: 0, event: Event { revision, key, entry: Some(entry), previous: None, ends_revision: false } }
+    };
+    let page = WatchPage { events: (2..=6).map(put).collect(), next: Cursor::start_of(7), more_through: None };
+    let answer = codec::encode(&WatchAnswer::Page(page));
+    let result = all_sealed_with(secret);
+    let store = start(LONG, move |replica, domain, message| match message {
+        ClientMessage::ServiceQuery { query, .. } => {
+            Some((Duration::ZERO, ReplicaMessage::ServiceAnswer { query, answer: answer.clone().into() }))
+        }
+        ClientMessage::HandOffs { query, .. } if replica == 0 => {
+            Some((Duration::ZERO, ReplicaMessage::HandOffs { query, hand_offs: Vec::new() }))
+        }
+        ClientMessage::Request(request) => Some((Duration::ZERO, reply(&request, domain, std::slice::from_ref(&result)))),
+        _ => None,
+    });
+    let store = store.await;
+    // With the ranges known, the value fails without waiting.
+    store.sealed_ranges().await.unwrap();
+    let mut watch = Watch::new(&store, KeyRange::key("key"), 2);
+    assert!(watch.next_arrived().is_none());
+    assert_eq!(watch.next().await.unwrap().revision, 2);
+    let arrived = std::iter::from_fn(|| watch.next_arrived()).map(|arrived| arrived.revision);
+    assert_eq!(Vec::from_iter(arrived), [3, 4]);
+    assert_eq!(watch.position(), 5);
+    let failure = watch.next().await;
+    assert!(matches!(failure, Err(Error::Seal(SealError::NoSecret { .. }))), "{failure:?}");
 }

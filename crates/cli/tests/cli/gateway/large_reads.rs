@@ -92,3 +92,22 @@ fn watchers_that_are_requested_together_share_their_reads() {
     let pages = metrics.lines().find_map(|line| line.strip_prefix("pbft_gateway_watch_catch_up_pages_total ")).unwrap();
     assert!(pages.parse::<u32>().unwrap() < 200, "{pages}");
 }
+
+#[test]
+fn r26_a_catch_up_of_several_pages_gives_each_event_once_and_then_goes_live() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let key = |number: u8| format!("a{number}");
+    for number in 0..20 {
+        gateway.put(&key(number), value(number));
+    }
+    let mut watch = gateway.watch(json!({ "key": base64("a"), "range_end": base64("b"), "start_revision": 2 }));
+    let mut events = watch.events(20);
+    gateway.put(&key(20), value(20));
+    events.extend(watch.events(1));
+    assert_eq!(events.len(), 21);
+    for (number, event) in (0..=20).zip(&events) {
+        assert_eq!(event["kv"]["key"], base64(key(number)));
+        assert!(event["kv"]["value"] == base64(value(number)), "the value of event {number}");
+    }
+}

@@ -140,7 +140,55 @@ mod tests {
     use crate::budgets::Budgets;
     use crate::watch::index::WatcherId;
     use crate::watch::registry::Interest;
+    use pbft_client::{Client, ClientConfig};
+    use pbft_crypto::SecretKey;
+    use pbft_message::{Genesis, ReplicaEntry};
     use pbft_services::kv::Interval;
+    use std::net::UdpSocket;
+    use std::sync::Arc;
+
+    /// A store whose replicas are these sockets, which never answer.
+    fn store_of(silent: &[UdpSocket; 4]) -> Store {
+        let key = |seed: u8| SecretKey::from_seed(&[seed; 32]);
+        let genesis = Genesis {
+            name: "test".into(),
+            test_network: true,
+            parameters: Default::default(),
+            service: Default::default(),
+            replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect(),
+            operators: Vec::new(),
+            clients: Vec::new(),
+        };
+        let addresses = silent.iter().map(|socket| socket.local_addr().unwrap());
+        Store::new(Client::connect(ClientConfig::new(genesis.into(), key(100), key(101), addresses)).unwrap())
+    }
+
+    fn lagging(prefix: &str, wants_previous: bool, position: u64, policy: u64) -> Lagging {
+        let interest = Arc::new(Interest { keys: Interval::prefix(prefix), wants_previous, start: 2 });
+        Lagging { watcher: WatcherId { stream: 0, id: 0 }, interest, position, rights: RightsVersion { policy, users: 0 } }
+    }
+
+    #[tokio::test]
+    async fn r26_a_paused_feed_continues_only_at_its_position_and_for_its_keys_and_rights() {
+        let silent = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
+        let store = store_of(&silent);
+        let cases = [
+            (vec![lagging("a", false, 5, 1)], true),
+            (vec![lagging("a", false, 8, 1), lagging("a", false, 5, 1)], true),
+            (vec![lagging("a", false, 4, 1)], false),
+            (vec![lagging("a", false, 6, 1)], false),
+            (vec![lagging("a", false, 5, 2)], false),
+            (vec![lagging("a", true, 5, 1)], false),
+            (vec![lagging("a", false, 5, 1), lagging("c", false, 5, 1)], false),
+        ];
+        for (case, (mut group, continues)) in cases.into_iter().enumerate() {
+            let first = source_for(&store, &mut [lagging("a", false, 5, 1)], &mut VecDeque::new());
+            let mut paused = VecDeque::from_iter(first);
+            let source = source_for(&store, &mut group, &mut paused).unwrap();
+            assert_eq!(paused.is_empty(), continues, "case {case}");
+            assert_eq!((source.feed.position(), source.rights), (group[0].position, group[0].rights), "case {case}");
+        }
+    }
 
     #[test]
     fn r26_a_group_is_cancelled_at_once_only_if_each_watcher_has_lost_its_events() {
