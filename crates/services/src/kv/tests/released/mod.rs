@@ -14,4 +14,5 @@ mod version_2;
 mod version_3;
 mod version_4;
 mod version_5;
+mod version_6;
 mod workloads;

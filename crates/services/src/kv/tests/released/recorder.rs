@@ -156,7 +156,7 @@ impl Recorder {
         results.each().next().unwrap().to_vec()
     }
 
-    fn submit(&mut self, sender: u8, operations: &[Vec<u8>]) -> Blobs {
+    pub fn submit(&mut self, sender: u8, operations: &[Vec<u8>]) -> Blobs {
         let timestamp = Timestamp(self.executor.executed().next().0);
         let request = Request { client: entry(sender).signing_key, timestamp, operations: Blobs::new(operations) };
         let Outcome::Executed(results) = self.execute(sender, request) else { panic!("the request was refused") };

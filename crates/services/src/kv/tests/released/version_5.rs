@@ -16,8 +16,8 @@ use pbft_message::{Approval, ClusterOperation};
 const RELEASED: &str = include_str!("version_5.txt");
 
 /// Clients 0 and 1 have the accounts a and b, and `shared/` is append-only.
-fn founded() -> Recorder {
-    let mut genesis = genesis(5, 6 << 20);
+fn founded(version: u32) -> Recorder {
+    let mut genesis = genesis(version, 6 << 20);
     Founders::add_to(&mut genesis, &["a", "b"]);
     let mut recorder = Recorder::new(genesis, Sizes::STANDARD);
     recorder.policy_revision = recorder.executor.policy_revision();
@@ -27,7 +27,7 @@ fn founded() -> Recorder {
 }
 
 /// Has client 0 propose a joint write, and returns the command that approves it.
-fn propose(recorder: &mut Recorder, action: Action) -> Command {
+pub fn propose(recorder: &mut Recorder, action: Action) -> Command {
     recorder.time += SECOND;
     let transaction = vec![Transaction { success: vec![action], ..Transaction::default() }];
     let responses = recorder.commands(0, [Command::Propose { transaction, ttl: 60, sent: recorder.time }]);
@@ -35,8 +35,8 @@ fn propose(recorder: &mut Recorder, action: Action) -> Command {
     Command::Approve { id: write.id, digest: write.digest }
 }
 
-fn register_and_suspension() -> Recorder {
-    let mut recorder = founded();
+pub fn register_and_suspension(version: u32) -> Recorder {
+    let mut recorder = founded(version);
     assert_eq!(recorder.commands(0, ["shared/1", "shared/2"].map(|key| Put::new(key, "first").into())).len(), 2);
     for action in [Action::Put(Put::new("shared/1", "second")), delete(KeyRange::prefix("shared/"))] {
         let approval = propose(&mut recorder, action);
@@ -55,8 +55,8 @@ fn register_and_suspension() -> Recorder {
     recorder
 }
 
-fn sealed_ranges() -> Recorder {
-    let mut recorder = founded();
+pub fn sealed_ranges(version: u32) -> Recorder {
+    let mut recorder = founded(version);
     let keys = Interval::prefix("a/sealed/");
     let put = |secret: u8| Command::from(Put::new("a/sealed/key", [&SealedFormat::V1.marker()[..], &[secret; 100]].concat()));
     for secret in [1, 2] {
@@ -82,7 +82,7 @@ fn version_5_gives_the_results_and_state_roots_of_its_release() {
     recording.add("imports", limits::imports(5));
     recording.add("sizes and work", limits::sizes_and_work(5));
     recording.add("users and joint writes", limits::users_and_joint_writes(5));
-    recording.add("register and suspension", register_and_suspension());
-    recording.add("sealed ranges", sealed_ranges());
+    recording.add("register and suspension", register_and_suspension(5));
+    recording.add("sealed ranges", sealed_ranges(5));
     recording.assert_equals(RELEASED);
 }
