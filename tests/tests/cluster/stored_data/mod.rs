@@ -3,6 +3,8 @@
 mod founders;
 mod networks;
 mod organisations;
+mod program;
+mod safeguards;
 mod sealed;
 
 use pbft_localnet::Process;
