@@ -10,7 +10,11 @@ use tokio::time::{Instant, sleep};
 
 /// The time within which an idle cluster takes a checkpoint when it is asked to.
 const IDLE_CHECKPOINT_TIME: Duration = Duration::from_secs(3);
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The default of `timing.idle_checkpoint`, after which the primary pads the log to the next checkpoint.
+const PADDING_DELAY: Duration = Duration::from_millis(500);
+/// The pause between two queries for reports doubles, because replicas limit the rate of queries (R19).
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
 /// The outcome of [`Store::purge`].
 #[derive(Clone, Debug)]
@@ -88,16 +92,26 @@ impl Store {
 
     /// Waits until a quorum reports the next checkpoint as stable. Returns it with the replicas that do not.
     async fn await_next_checkpoint(&self) -> Result<(SequenceNumber, Vec<ReplicaId>), Error> {
+        let began = Instant::now();
         let now = self.order_any_request().await?;
+        let request_time = began.elapsed();
         let interval = self.client().chain().head().amended().parameters.checkpoint_interval;
         let checkpoint = SequenceNumber(now.0.checked_next_multiple_of(interval).unwrap_or(u64::MAX));
+        if is_worth_filling(checkpoint.above(now), request_time) {
+            self.fill_log(checkpoint).await?;
+        }
         let mut standing = self.await_stable(checkpoint, IDLE_CHECKPOINT_TIME).await;
         if !standing.is_settled {
             // A trickle of requests keeps the primary from padding the log, and would take long to fill it.
-            while self.order_any_request().await? < checkpoint {}
+            self.fill_log(checkpoint).await?;
             standing = self.await_stable(checkpoint, self.client().timeout()).await;
         }
         if standing.has_quorum { Ok((checkpoint, standing.unconfirmed)) } else { Err(PurgeError::NotStable.into()) }
+    }
+
+    async fn fill_log(&self, checkpoint: SequenceNumber) -> Result<(), Error> {
+        while self.order_any_request().await? < checkpoint {}
+        Ok(())
     }
 
     /// Orders a request without effect, and returns its sequence number.
@@ -108,6 +122,7 @@ impl Store {
     async fn await_stable(&self, checkpoint: SequenceNumber, time: Duration) -> Standing {
         let (client, began) = (self.client(), Instant::now());
         let has_reached = |report: &ReplicaReport| report.stable_checkpoint.min(report.executed) >= checkpoint;
+        let mut pause = FIRST_PAUSE;
         loop {
             client.request_checkpoint().await;
             let reports = client.prompt_reports(client.timeout()).await;
@@ -118,9 +133,16 @@ impl Store {
             if is_settled || began.elapsed() >= time {
                 return Standing { unconfirmed, has_quorum, is_settled };
             }
-            sleep(POLL_INTERVAL).await;
+            sleep(pause).await;
+            pause = pause.saturating_mul(2).min(LONGEST_PAUSE);
         }
     }
+}
+
+/// Whether one request for each of the `missing` sequence numbers reaches a checkpoint before the primary would begin to pad the log.
+fn is_worth_filling(missing: u64, request_time: Duration) -> bool {
+    let requests = u32::try_from(missing).unwrap_or(u32::MAX);
+    requests > 0 && request_time.saturating_mul(requests) < PADDING_DELAY
 }
 
 /// The replicas' reports about a checkpoint.
@@ -129,4 +151,16 @@ struct Standing {
     has_quorum: bool,
     /// Whether a quorum has reached it, and so has every other replica that answers.
     is_settled: bool,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn r39_a_client_fills_the_log_itself_only_if_that_is_quicker_than_the_padding() {
+        let fills = |(missing, millis)| is_worth_filling(missing, Duration::from_millis(millis));
+        assert_eq!([(63, 2), (63, 7), (2, 180)].map(fills), [true; 3]);
+        assert_eq!([(0, 2), (63, 8), (3, 180), (1000, 2), (u64::MAX, 1)].map(fills), [false; 5]);
+    }
 }
