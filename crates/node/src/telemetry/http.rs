@@ -10,6 +10,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use pbft_network::listen_tcp;
+use pbft_protocol::Bucket;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
@@ -17,15 +18,17 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 
 /// Maximum number of open connections. A new one evicts the oldest, so idle connections cannot lock others out.
 const MAX_CONNECTIONS: usize = 16;
 /// Length of the kernel's accept queue.
 const BACKLOG: u16 = 64;
-/// Minimum interval between accepts. Each connection carries one request, so this bounds the CPU time spent on HTTP.
+/// Minimum mean interval between accepts. Each connection carries one request, so this bounds the CPU time spent on HTTP.
 const ACCEPT_INTERVAL: Duration = Duration::from_millis(10);
+/// Connections may come this far ahead of that rate, so that a command that reads a few pages does not wait for each.
+const ACCEPT_BURST: Duration = Duration::from_millis(60);
 /// Time allowed for receiving a request and sending its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of the request line and headers.
@@ -68,12 +71,15 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, HttpError> {
 /// Serves requests forever. All endpoints are read-only, and connections are limited in number, rate, duration and request size.
 pub async fn serve(listener: TcpListener, inspector: Arc<Inspector>) {
     let mut connections = VecDeque::new();
-    let mut accept_timer = interval(ACCEPT_INTERVAL);
-    accept_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut accepts = Bucket::default();
+    let started = Instant::now();
     loop {
-        accept_timer.tick().await;
+        let accepted = listener.accept().await;
+        while let Err(wait) = take_turn(&mut accepts, started.elapsed()) {
+            sleep(wait).await;
+        }
         // An accept error concerns a single connection or a temporary shortage.
-        let Ok((stream, _)) = listener.accept().await else { continue };
+        let Ok((stream, _)) = accepted else { continue };
         connections.retain(|connection: &AbortOnDropHandle<_>| !connection.is_finished());
         if connections.len() >= MAX_CONNECTIONS {
             connections.pop_front();
@@ -83,6 +89,11 @@ pub async fn serve(listener: TcpListener, inspector: Arc<Inspector>) {
             handle_connection(stream, inspector.clone()),
         ))));
     }
+}
+
+/// Counts a connection, or returns the time until it may be served.
+fn take_turn(accepts: &mut Bucket, now: Duration) -> Result<(), Duration> {
+    accepts.take(ACCEPT_INTERVAL, ACCEPT_BURST, now)
 }
 
 /// Serves one request. Errors are the client's problem and are ignored.
@@ -137,4 +148,16 @@ fn response(status: StatusCode, content_type: &'static str, body: String) -> Res
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
     response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn six_connections_are_served_at_once_and_then_one_in_ten_milliseconds() {
+        let mut accepts = Bucket::default();
+        let mut served = |millis| (0..100).take_while(|_| take_turn(&mut accepts, Duration::from_millis(millis)).is_ok()).count();
+        assert_eq!([0, 9, 10, 20, 5000].map(&mut served), [6, 0, 1, 1, 6]);
+    }
 }
