@@ -3,6 +3,7 @@
 mod error;
 mod format;
 mod placement;
+mod read_ahead;
 mod reader;
 pub(crate) mod stored;
 #[cfg(test)]

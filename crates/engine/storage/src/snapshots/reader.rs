@@ -2,9 +2,10 @@
 
 use super::error::SnapshotError;
 use super::format::{self, FileDigest, Header, Item, MIN_FILE_BYTES};
+use super::read_ahead::ReadAhead;
 use crate::chunk_files::{chunk_file_name, read_chunk_file};
 use crate::fields::HeaderError;
-use crate::{ChunkFiles, Damage, Disk, Identity};
+use crate::{ChunkFiles, Damage, Disk, DiskError, Identity};
 use pbft_chunkmap::{Bytes, Chunk, chunk_digest};
 use pbft_crypto::Digest;
 use std::io::ErrorKind;
@@ -18,6 +19,7 @@ pub struct SnapshotReader<D> {
     fixed: Header,
     remaining: u32,
     end: u64,
+    ahead: ReadAhead,
     /// The running digest; `None` once the whole file has been read.
     file_digest: Option<FileDigest>,
     header: Vec<u8>,
@@ -39,6 +41,7 @@ impl<D: Disk> SnapshotReader<D> {
             remaining: fixed.chunks,
             fixed,
             end,
+            ahead: ReadAhead::default(),
             file_digest,
             header: Vec::new(),
             attachments: Vec::new(),
@@ -183,9 +186,9 @@ impl<D: Disk> SnapshotReader<D> {
 
     fn read_chunk(&mut self) -> Result<Vec<u8>, SnapshotError> {
         let header_length = format::CHUNK_HEADER as u64;
-        let header = read_at(&mut self.disk, &self.file, self.end, header_length)?;
+        let header = self.read(self.end, header_length)?;
         let length = format::chunk_length(&header).unwrap_or(0);
-        let chunk = read_at(&mut self.disk, &self.file, self.end.saturating_add(header_length), length)?;
+        let chunk = self.read(self.end.saturating_add(header_length), length)?;
         if format::chunk_header(&chunk).is_none_or(|expected| expected != *header) {
             return Err(self.damaged(Damage::Chunk));
         }
@@ -194,6 +197,10 @@ impl<D: Disk> SnapshotReader<D> {
             file_digest.add(&chunk);
         }
         Ok(chunk)
+    }
+
+    fn read(&mut self, offset: u64, length: u64) -> Result<Vec<u8>, SnapshotError> {
+        self.ahead.read(&mut self.disk, &self.file, offset, length).map_err(|error| read_error(error, &self.file, offset))
     }
 
     fn damaged(&self, damage: Damage) -> SnapshotError {
@@ -206,15 +213,13 @@ pub(super) fn unusable_file(digest: &Digest) -> SnapshotError {
     SnapshotError::Damaged { file: chunk_file_name(digest), offset: 0, damage: Damage::Chunk }
 }
 
-/// Reads a part of a snapshot. An unreadable sector is damage, from which a replica recovers, and not a failure of the whole disk.
 fn read_at(disk: &mut impl Disk, file: &str, offset: u64, length: u64) -> Result<Vec<u8>, SnapshotError> {
-    disk.read_at(file, offset, length).map_err(|error| {
-        if error.is_damage() {
-            SnapshotError::Damaged { file: file.to_owned(), offset, damage: Damage::Chunk }
-        } else {
-            error.into()
-        }
-    })
+    disk.read_at(file, offset, length).map_err(|error| read_error(error, file, offset))
+}
+
+/// An unreadable sector is damage, from which a replica recovers, and not a failure of the whole disk.
+fn read_error(error: DiskError, file: &str, offset: u64) -> SnapshotError {
+    if error.is_damage() { SnapshotError::Damaged { file: file.to_owned(), offset, damage: Damage::Chunk } } else { error.into() }
 }
 
 fn read_header<D: Disk>(disk: &mut D, file: &str) -> Result<Header, SnapshotError> {
