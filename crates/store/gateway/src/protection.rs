@@ -60,7 +60,8 @@ impl Protection {
 
     /// Asks a cluster for its protection.
     pub(crate) async fn read(store: &Store) -> Result<Self, Error> {
-        let policy = match store.policy().await {
+        let (report, auth_status) = tokio::join!(Box::pin(store.policy()), Box::pin(store.auth(AuthCommand::Status)));
+        let policy = match report {
             Err(Error::Store(StoreError::Unsupported)) => return Ok(Self::of_etcd(false)),
             report => report?.policy,
         };
@@ -72,7 +73,7 @@ impl Protection {
             account.keys.iter().find(|key| key.client == store.client().id()).map(|key| (id, key.user.is_some()))
         });
         let (own_id, is_bound) = own_key.unwrap_or_default();
-        let is_enabled = match store.auth(AuthCommand::Status).await {
+        let is_enabled = match auth_status {
             Ok((AuthResult::Status { is_enabled, .. }, _)) => is_enabled,
             Ok(_) => return Err(Error::UnexpectedResult),
             // A key that is bound to a user is denied this even while authentication is disabled.

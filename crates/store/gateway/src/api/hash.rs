@@ -5,7 +5,7 @@ use super::responses::{key_value, signed};
 use crate::errors::{EtcdError, gateway_error, to_status};
 use crate::proto::{EmptyRequest, HashRequest, HashResponse};
 use crc32c::{crc32c, crc32c_append};
-use pbft_services::kv::{KeySet, Range};
+use pbft_services::kv::{Entry, KeySet, Range};
 use prost::Message;
 use tonic::{Code, Status};
 
@@ -31,8 +31,7 @@ impl Api {
         for keys in readable.intervals() {
             let mut scan = self.store.as_stored().scan(keys.clone(), revision);
             while let Some(entries) = scan.next().await.map_err(to_status)? {
-                let encoded = entries.into_iter().map(|entry| key_value(entry).encode_length_delimited_to_vec());
-                hash = encoded.fold(hash, |hash, entry| crc32c_append(hash, &entry));
+                hash = append_page(hash, entries);
             }
         }
         let compact_revision = if status.compacted == 0 { -1 } else { signed(status.compacted) };
@@ -64,5 +63,36 @@ impl Api {
             count = count.saturating_add(self.store.range(range).await.map_err(to_status)?.count);
         }
         Ok(count == status.keys)
+    }
+}
+
+/// Encodes the whole page first, which saves an allocation and a call of the checksum for each entry.
+fn append_page(hash: u32, entries: Vec<Entry>) -> u32 {
+    let mut encoded = Vec::new();
+    for entry in entries {
+        // A vector always has room.
+        _ = key_value(entry).encode_length_delimited(&mut encoded);
+    }
+    crc32c_append(hash, &encoded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hash_does_not_depend_on_where_the_pages_end() {
+        let entry = |key: u8| Entry {
+            key: vec![key].into(),
+            value: vec![7].into(),
+            create_revision: 2,
+            mod_revision: 3,
+            version: 4,
+            lease: 0,
+        };
+        let encoded = |key| [12, 0x0a, 1, key, 0x10, 2, 0x18, 3, 0x20, 4, 0x2a, 1, 7];
+        let expected = crc32c_append(9, &[encoded(1), encoded(2)].concat());
+        assert_eq!(append_page(9, vec![entry(1), entry(2)]), expected);
+        assert_eq!(append_page(append_page(9, vec![entry(1)]), vec![entry(2)]), expected);
     }
 }

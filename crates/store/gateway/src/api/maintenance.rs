@@ -45,8 +45,9 @@ impl Api {
 
     /// The protection of the store's keys. Unlike the rest of the status, it needs a login.
     pub async fn protection(&self) -> Result<Protection, Status> {
-        self.rights().await?.readable.map_err(EtcdError::from)?;
-        Protection::read(&self.store).await.map_err(to_status)
+        let (rights, protection) = tokio::join!(self.rights(), Protection::read(&self.store));
+        rights?.readable.map_err(EtcdError::from)?;
+        protection.map_err(to_status)
     }
 
     pub async fn alarm(&self, request: AlarmRequest) -> Result<AlarmResponse, Status> {

@@ -22,7 +22,7 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinError, spawn_blocking};
 use tokio::time::timeout;
 use tonic::{Code, Status};
-use users::read_users;
+use users::{ensure_root, read_users};
 
 /// The most bytes in one message.
 const BLOB_BYTES: usize = 64 << 10;
@@ -35,8 +35,12 @@ pub async fn serve(api: Arc<Api>, mut inbound: Inbound, outbound: Outbound) -> R
 async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let (_permit, readable) = api.begin_scan().await?;
     api.check_whole_store(&readable).await?;
-    let protection = api.protection().await?;
-    let users = read_users(api, protection.has_logins()).await?;
+    let (protection, users) = tokio::join!(Box::pin(api.protection()), Box::pin(read_users(api)));
+    let protection = protection?;
+    let mut users = users?;
+    if protection.has_logins() {
+        ensure_root(&mut users);
+    }
 
     let (records, received) = mpsc::channel(1);
     // The other half is for the pages that are being read.
