@@ -12,7 +12,9 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Allowance for the time that a peer's report takes to appear in `/status`.
 const REPORT_DELAY: Duration = Duration::from_millis(200);
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The pause between two looks at the answers doubles, because nearby peers answer at once.
+const FIRST_PAUSE: Duration = Duration::from_millis(2);
+const LONGEST_PAUSE: Duration = Duration::from_millis(20);
 
 /// The replica to back up. It may be running or stopped.
 #[derive(Clone, Debug)]
@@ -51,6 +53,7 @@ pub fn current_progress(replica: &Replica) -> Result<Progress, String> {
     let chain = Chain::new(replica.genesis.clone()).extend(&hand_offs).map_err(|error| error.to_string())?;
     let quorum = chain.head().amended().quorum();
     let mut acknowledged = None;
+    let mut pause = FIRST_PAUSE;
     loop {
         let polled = first_round.and_then(|round| Some(poll_peers(address).ok()?.executed_since(round))).unwrap_or_default();
         let since_interval = started.elapsed().saturating_sub(interval);
@@ -73,7 +76,8 @@ pub fn current_progress(replica: &Replica) -> Result<Progress, String> {
             let acknowledged = SequenceNumber(acknowledged.ok_or("the replica does not hear from a quorum")?);
             return Ok(Progress { acknowledged, stable: SequenceNumber(status.stable_checkpoint), epoch_start: chain.start() });
         }
-        std::thread::sleep(POLL_INTERVAL);
+        std::thread::sleep(pause);
+        pause = pause.saturating_mul(2).min(LONGEST_PAUSE);
     }
 }
 
