@@ -8,6 +8,7 @@ use pbft_crypto::PublicKey;
 use quinn::crypto::rustls::{QuicClientConfig, QuicServerConfig};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption, WantsClientCert};
+use rustls::crypto::ring::{self, kx_group};
 use rustls::crypto::{CryptoProvider, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -28,7 +29,9 @@ const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 
 /// The algorithms of all TLS connections. They include no post-quantum key exchange.
 #[expect(deprecated, reason = "the alternative, aws-lc-rs, adds a large C library to every build")]
 pub fn tls_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
+    // The default order begins with P-384, which adds about half to the processor time of a short command.
+    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
+    CryptoProvider { kx_groups, ..ring::default_provider() }
 }
 
 /// The TLS configuration for accepting connections, restricted to the class `only` if that is given.
@@ -232,6 +235,7 @@ impl ClientCertVerifier for PinnedKeys {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use rustls::NamedGroup;
 
     /// Claims one party's public key and signs with another's secret key.
     pub fn impostor_client_config(
@@ -253,6 +257,12 @@ pub(crate) mod tests {
             .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key)));
         tls.alpn_protocols = claimed.alpn.clone();
         QuicClientConfig::try_from(tls).unwrap()
+    }
+
+    #[test]
+    fn the_cheapest_key_exchange_is_offered_first() {
+        let groups: Vec<NamedGroup> = tls_provider().kx_groups.iter().map(|group| group.name()).collect();
+        assert_eq!(groups, [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1]);
     }
 
     #[test]
