@@ -39,8 +39,7 @@ pub fn pbftd_with_fail_points() -> Command {
 /// Hard-links the compiled packages into another target folder.
 fn link_artifacts(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).expect("a folder");
-    let parts = ["deps", "build", ".fingerprint"].map(|part| from.join(part));
-    let linked = Command::new("cp").arg("-al").args(parts).arg(to).status().expect("cp runs");
+    let linked = Command::new("cp").arg("-al").arg(from.join("build")).arg(to).status().expect("cp runs");
     assert!(linked.success(), "{} cannot be linked to {}", from.display(), to.display());
 }
 
@@ -71,10 +70,10 @@ fn build(target: &Path, binaries: &[&str], with: impl FnOnce(&mut Command) -> &m
     target.join(folder)
 }
 
-/// target/PROFILE, derived from this test's path, target/PROFILE/deps/NAME-HASH.
+/// target/PROFILE, derived from this test's path, target/PROFILE/build/PACKAGE/HASH/out/NAME-HASH.
 fn profile_folder() -> PathBuf {
     let test = std::env::current_exe().expect("the test's own path");
-    test.parent().and_then(Path::parent).expect("a target folder").to_owned()
+    test.ancestors().nth(5).expect("a target folder").to_owned()
 }
 
 fn target_folder() -> PathBuf {

@@ -14,10 +14,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tree::root;
 
-/// Every package that `from` reaches through normal and build dependencies, in any feature and on any platform.
+const PLATFORMS: [&str; 3] = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu", "aarch64-apple-darwin"];
+
+/// Every package that `from` reaches through normal and build dependencies, in any feature and on any supported platform.
 fn reached(from: &str) -> BTreeSet<String> {
     let output = Command::new(env!("CARGO"))
         .args(["metadata", "--format-version", "1", "--locked", "--all-features"])
+        .args(PLATFORMS.map(|platform| format!("--filter-platform={platform}")))
         .current_dir(root())
         .output()
         .unwrap();
