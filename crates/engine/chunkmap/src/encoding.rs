@@ -2,8 +2,13 @@
 
 use crate::Error;
 use bytes::Bytes;
+use std::hint::black_box;
 
 const TRUNCATED: Error = Error::Malformed("a field lies outside its chunk");
+
+const CACHE_LINE_BYTES: usize = 64;
+/// Enough for a block with keys of usual length. A search skips most of a longer list.
+const MAX_PRELOAD_BYTES: usize = 6 << 10;
 
 /// Appends a length or an offset as 4 bytes. The limits on writes keep every chunk far below 4 GiB.
 pub(crate) fn put_length(output: &mut Vec<u8>, length: usize) {
@@ -14,6 +19,14 @@ pub(crate) fn put_length(output: &mut Vec<u8>, length: usize) {
 pub(crate) fn put_string(output: &mut Vec<u8>, string: &[u8]) {
     put_length(output, string.len());
     output.extend_from_slice(string);
+}
+
+/// Brings bytes that are about to be searched into the processor's cache. These loads overlap, whereas each step of a binary search
+/// would wait for memory on its own.
+pub(crate) fn preload(bytes: &[u8]) {
+    if bytes.len() <= MAX_PRELOAD_BYTES {
+        black_box(bytes.iter().step_by(CACHE_LINE_BYTES).fold(0_u8, |sum, byte| sum ^ byte));
+    }
 }
 
 /// Takes fields from the front of a byte string.
@@ -84,6 +97,13 @@ impl List {
         self.bytes.get(start..end).ok_or(TRUNCATED)
     }
 
+    /// The bytes of all items but the first.
+    pub fn after_first(&self) -> Result<&[u8], Error> {
+        let mut fields = Reader(&self.bytes);
+        let _count = fields.length()?;
+        self.bytes.get(fields.length()?..).ok_or(TRUNCATED)
+    }
+
     /// An item that shares the list's memory.
     pub fn shared_item(&self, index: usize) -> Result<Bytes, Error> {
         self.item(index).map(|item| self.bytes.slice_ref(item))
@@ -101,5 +121,19 @@ impl List {
             }
         }
         Ok(low)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_after_the_first_item_are_those_of_the_others() {
+        let mut bytes = Vec::new();
+        List::encode(&mut bytes, ["filter", "one", "two"].into_iter().map(str::as_bytes));
+        assert_eq!(List::decode(bytes.clone().into()).unwrap().after_first(), Ok(b"onetwo".as_slice()));
+        bytes.truncate(20);
+        assert_eq!(List::decode(bytes.into()).unwrap().after_first(), Err(TRUNCATED));
     }
 }

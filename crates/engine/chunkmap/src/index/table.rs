@@ -6,7 +6,7 @@
 use super::filter::{self, Probe};
 use super::pointer::Pointer;
 use crate::chunk::{Chunk, ChunkStore};
-use crate::encoding::{List, Reader, put_length, put_string};
+use crate::encoding::{List, Reader, preload, put_length, put_string};
 use crate::slots::Item;
 use crate::{Error, Sizes};
 use std::sync::Arc;
@@ -84,7 +84,9 @@ impl Table {
 
     fn block(&self, summary: &List, index: usize) -> Result<List, Error> {
         let mut line = Reader(summary.item(index)?);
-        List::decode(self.chunk.read(line.length()?..line.length()?)?)
+        let bytes = self.chunk.read(line.length()?..line.length()?)?;
+        preload(&bytes);
+        List::decode(bytes)
     }
 }
 
@@ -127,6 +129,7 @@ pub(crate) struct Cursor<'a> {
 
 impl<'a> Cursor<'a> {
     fn seek(table: &'a Table, summary: List, start: &[u8]) -> Result<Self, Error> {
+        preload(summary.after_first()?);
         let block_index = summary.search(FIRST_BLOCK, start, last_key_of)?;
         let block = table.block(&summary, block_index)?;
         Ok(Self { table, summary, pointer_index: block.search(0, start, Pointer::key_of)?, block, block_index })
