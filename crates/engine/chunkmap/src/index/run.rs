@@ -4,7 +4,7 @@ use super::filter::Probe;
 use super::merge::Source;
 use super::pointer::Pointer;
 use super::table::Table;
-use crate::Error;
+use crate::{Error, key_prefix};
 use pbft_invariant::deduct;
 use std::iter::once;
 use std::ops::Range;
@@ -21,6 +21,8 @@ pub(super) struct Run {
     pub number: u64,
     /// In the order of their keys.
     members: Vec<Member>,
+    /// The prefix of each member's last key. A search of these touches much less memory than one of the members.
+    last_prefixes: Vec<u128>,
     size: u64,
     /// The indices of the members that are mostly marks.
     marking: Vec<usize>,
@@ -28,7 +30,8 @@ pub(super) struct Run {
 
 impl Run {
     pub fn new(number: u64, members: Vec<Member>) -> Self {
-        Self { number, size: size_of(&members), marking: marking(&members), members }
+        let last_prefixes = members.iter().map(last_prefix).collect();
+        Self { number, last_prefixes, size: size_of(&members), marking: marking(&members), members }
     }
 
     pub fn members(&self) -> &[Member] {
@@ -47,6 +50,7 @@ impl Run {
     /// Replaces a range of members, and returns them.
     pub fn splice(&mut self, range: Range<usize>, members: Vec<Member>) -> Vec<Member> {
         self.size = self.size.saturating_add(size_of(&members));
+        self.last_prefixes.splice(range.clone(), members.iter().map(last_prefix));
         let removed: Vec<Member> = self.members.splice(range, members).collect();
         deduct(&mut self.size, size_of(&removed));
         self.marking = marking(&self.members);
@@ -72,7 +76,11 @@ impl Run {
 
     /// The index of the first member whose last key is at least `key`.
     pub fn first_reaching(&self, key: &[u8]) -> usize {
-        self.members.partition_point(|member| *member.table.last_key < *key)
+        let prefix = key_prefix(key);
+        let start = self.last_prefixes.partition_point(|last| *last < prefix);
+        let end = self.last_prefixes.partition_point(|last| *last <= prefix);
+        let with_same_prefix = self.members.get(start..end).unwrap_or_default();
+        start.saturating_add(with_same_prefix.partition_point(|member| *member.table.last_key < *key))
     }
 }
 
@@ -85,6 +93,10 @@ pub(super) fn scan_table<'a>(table: &'a Table, start: &[u8]) -> Source<'a> {
 
 pub(super) fn size_of(members: &[Member]) -> u64 {
     members.iter().map(|member| member.table.size as u64).sum()
+}
+
+fn last_prefix(member: &Member) -> u128 {
+    key_prefix(&member.table.last_key)
 }
 
 fn marking(members: &[Member]) -> Vec<usize> {
@@ -110,4 +122,28 @@ pub(super) fn drop_needless_removals(
         }
     }
     Ok(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::{Position, Record};
+    use crate::{MemoryChunks, Sizes};
+
+    fn member(key: &str) -> Member {
+        let record = Record { key: key.as_bytes(), metadata: &[], value: Some(&[]) };
+        let pointer = Pointer::to(record, Position { slot: 1, offset: 0 });
+        let table = Table::build_all(&[pointer], 0, &Sizes::TINY, &MemoryChunks).remove(0);
+        Member { slot: 1, table }
+    }
+
+    #[test]
+    fn members_are_told_apart_by_more_than_their_prefixes_before_and_after_a_splice() {
+        let keys = ["a", "a\0", "a long shared prefix 1", "a long shared prefix 2", "a long shared prefix 3", "b", "c"];
+        let places = |run: &Run| keys.map(|key| run.first_reaching(key.as_bytes()));
+        let mut run = Run::new(0, [1, 2, 4, 5].map(|index| member(keys[index])).into());
+        assert_eq!(places(&run), [0, 0, 1, 2, 2, 3, 4]);
+        run.splice(0..1, vec![member(keys[0]), member(keys[1])]);
+        assert_eq!(places(&run), [0, 1, 2, 3, 3, 4, 5]);
+    }
 }
