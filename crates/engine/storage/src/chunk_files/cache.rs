@@ -4,7 +4,7 @@ use pbft_chunkmap::Bytes;
 use pbft_crypto::Digest;
 use quick_cache::Weighter;
 use quick_cache::unsync::{Cache, DefaultLifecycle};
-use std::hash::{BuildHasherDefault, DefaultHasher};
+use rustc_hash::FxBuildHasher;
 use std::ops::Range;
 
 /// The memory of a cached part beyond its bytes.
@@ -12,8 +12,9 @@ const ENTRY_OVERHEAD: u64 = 160;
 
 pub type Part = (Digest, Range<usize>);
 
-/// The hasher has no random key, so that a simulated run makes the same reads every time.
-pub type PartCache = Cache<Part, Bytes, BySize, BuildHasherDefault<DefaultHasher>>;
+/// The hasher has no random key, so that a simulated run makes the same reads every time. It can be a simple one, because a digest
+/// is already evenly spread.
+pub type PartCache = Cache<Part, Bytes, BySize, FxBuildHasher>;
 
 #[derive(Clone, Debug)]
 pub struct BySize;
@@ -25,5 +26,5 @@ impl Weighter<Part, Bytes> for BySize {
 }
 
 pub fn with_capacity(bytes: u64) -> PartCache {
-    Cache::with(bytes, BySize, BuildHasherDefault::default(), DefaultLifecycle::default())
+    Cache::with(bytes, BySize, FxBuildHasher, DefaultLifecycle::default())
 }

@@ -5,12 +5,13 @@
 use pbft_chunkmap::Bytes;
 use pbft_crypto::Digest;
 use pbft_invariant::deduct;
+use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]
 pub struct FreshChunks {
     /// Each chunk with the number of its arrival.
-    chunks: BTreeMap<Digest, (u64, Bytes)>,
+    chunks: FxHashMap<Digest, (u64, Bytes)>,
     arrivals: u64,
     unwritten: Queue,
     written: Queue,
