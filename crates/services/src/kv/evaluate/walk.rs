@@ -25,7 +25,9 @@ impl Walk {
         let stop = if self.revision < state.revision { state.history.nth_key(&bounds, max_keys) } else { None };
         let window = KeyRange { start: self.rest.start.clone(), end: stop.map_or_else(|| self.rest.end.clone(), RangeEnd::before) };
         let view = View { state, pending: &Pending::new(), work: &Work::new(u64::MAX) };
-        for (taken, entry) in view.scan(&window, self.revision).filter_map(|found| view.entry(found)).enumerate() {
+        // A scan of the current entries is faster, because it merges nothing.
+        let revision = if self.revision < state.revision { self.revision } else { 0 };
+        for (taken, entry) in view.scan(&window, revision).filter_map(|found| view.entry(found)).enumerate() {
             if taken >= max_keys || !take(&entry) {
                 self.rest.start = entry.key().into();
                 return false;
