@@ -32,10 +32,10 @@ impl KeyValueStore {
                 return self.fetch_command((client, login.as_ref()), &command, revision, progress);
             }
             FetchQuestion::Range(_, range @ Range { sort: None, .. }) => {
-                job(progress, || RangeJob::new(range, counts))?.step(state, counts, budget).map(codec::encode)
+                job(progress, || RangeJob::new(range, counts))?.step_encoded(state, counts, budget)
             }
             FetchQuestion::Part(_, range @ Range { sort: None, .. }) => {
-                job(progress, || RangeJob::new(range, counts).without_count())?.step(state, counts, budget).map(codec::encode)
+                job(progress, || RangeJob::new(range, counts).without_count())?.step_encoded(state, counts, budget)
             }
             FetchQuestion::Outline(_, range @ Range { sort: None, .. }) => {
                 job(progress, || OutlineJob::new(range))?.step(state, budget).map(codec::encode)

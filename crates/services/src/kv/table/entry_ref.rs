@@ -78,6 +78,17 @@ impl<'a> EntryRef<'a> {
         Entry { key: entry.key().into(), value: Blob(entry.value()), create_revision, mod_revision, version, lease }
     }
 
+    /// Appends the encoding of [`to_entry`](Self::to_entry), without building that entry.
+    pub fn encode_into(&self, output: &mut Vec<u8>) {
+        let Self::InMap(entry) = self else { return output.extend_from_slice(self.load().encoding()) };
+        let value = entry.value();
+        for field in [entry.key(), &*value] {
+            output.extend_from_slice(&(field.len() as u64).to_le_bytes());
+            output.extend_from_slice(field);
+        }
+        output.extend_from_slice(entry.encoded_metadata());
+    }
+
     /// Like [`load`](Self::load), with the encoded stamp of a current entry.
     pub fn load_with_stamp(&self) -> (StoredEntry, Bytes) {
         let Self::InMap(entry) = self else { return (self.load(), Bytes::new()) };
