@@ -106,6 +106,8 @@ fn malformed(error: bincode::error::DecodeError) -> DecodeError {
 struct Bytes<'a>(&'a mut Vec<u8>);
 
 impl Writer for &mut Bytes<'_> {
+    // Otherwise each integer that another crate encodes costs a call of `memmove`.
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         self.0.extend_from_slice(bytes);
         Ok(())
@@ -128,6 +130,8 @@ struct Comparison<'a> {
 }
 
 impl Writer for &mut Comparison<'_> {
+    // Otherwise each integer that another crate decodes costs a call of `memcmp`.
+    #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         // A value that borrows from the input is written from the same address, and need not be compared.
         let is_same = |(start, _): &(&[u8], &[u8])| std::ptr::eq(*start, bytes) || *start == bytes;
