@@ -1,6 +1,7 @@
 """The workloads of the benchmark `calls` with many calls in flight, many watchers or a large store."""
 
 import contextlib
+import itertools
 import json
 import time
 from functools import partial
@@ -94,13 +95,14 @@ def lists(trial: Trial) -> Turns:
 def scans(trial: Trial) -> Turns:
     trial.fill_store()
     file = trial.path("snapshot.db")
-    while True:
+    # `pbft bench` draws the same keys in every run with the same number of keys, and the caches would have them.
+    for keys in itertools.count(trial.size, -1):
         yield
         output = trial.command("Maintenance/HashKV, by etcdctl", trial.etcdctl("endpoint", "hashkv", "-w", "json"))
         expect(json.loads(output)[0]["HashKV"]["hash"], "the hash is missing")
         trial.command("Maintenance/Snapshot, by etcdctl", trial.etcdctl("snapshot", "save", file))
         expect_snapshot(trial, file)
-        options = f"--clients=4 --in-flight=64 --keys={trial.size} --payload=32 --reads=100 --fill=false"
+        options = f"--clients=4 --in-flight=64 --keys={max(keys, 1)} --payload=32 --reads=100 --fill=false"
         trial.load("KV/Range, random keys", options)
 
 
