@@ -90,9 +90,11 @@ impl<'a> Writer<'a> {
 
     fn leaf(&mut self, flags: u32, pairs: &[Pair]) -> io::Result<Child> {
         let lengths = pairs.iter().map(|(key, value)| key.len().saturating_add(value.len()));
-        let element =
-            |((key, value), offset): (&Pair, u32)| [flags, offset, key.len() as u32, value.len() as u32].map(u32::to_le_bytes);
-        let elements: Vec<u8> = pairs.iter().zip(offsets(lengths)).flat_map(element).flatten().collect();
+        let mut elements = Vec::with_capacity(pairs.len().saturating_mul(ELEMENT_BYTES));
+        for ((key, value), offset) in pairs.iter().zip(offsets(lengths)) {
+            let fields = [flags, offset, key.len() as u32, value.len() as u32].map(u32::to_le_bytes);
+            elements.extend_from_slice(fields.as_flattened());
+        }
         let parts: Vec<&[u8]> =
             [&elements].into_iter().chain(pairs.iter().flat_map(|(key, value)| [key, value])).map(Vec::as_slice).collect();
         Ok((pairs.first().map(|(key, _)| key.clone()).unwrap_or_default(), self.page(LEAF, pairs.len(), &parts)?))
