@@ -449,7 +449,7 @@ impl Driver {
             }
             Inbound::Frame { peer, connection, bytes, .. } => {
                 let Some(replica) = self.members.id_of(&peer) else { return };
-                match codec::decode(&bytes) {
+                match codec::decode_shared(&Blob(bytes)) {
                     Ok(message) => self.on_message(replica, peer, message),
                     Err(error) => self.endpoint.close(connection, &error.to_string()),
                 }

@@ -5,6 +5,7 @@
 //! bincode 2.0.1 is unmaintained (RUSTSEC-2025-0141). The version is pinned and only decodes our own types. Every decoded value is
 //! re-encoded and compared with the input, so a value has exactly one encoding.
 
+use crate::Blob;
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bincode::enc::write::Writer;
 use bincode::error::EncodeError;
@@ -68,6 +69,11 @@ pub fn decode<'a, T: Serialize + Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, 
         return Err(DecodeError::NotCanonical);
     }
     Ok(value)
+}
+
+/// Like [`decode`], but a large [`Blob`] that is at least half of `bytes` shares their memory, and is neither copied nor compared.
+pub fn decode_shared<'a, T: Serialize + Deserialize<'a>>(bytes: &'a Blob) -> Result<T, DecodeError> {
+    bytes.lend(|| decode(bytes))
 }
 
 /// A zero-copy iterator over an encoded list of byte strings. Stops at the first malformed entry.

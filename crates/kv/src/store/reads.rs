@@ -64,7 +64,7 @@ impl Store {
         } else {
             self.unless_failing(self.client.fetch(question)).await?
         };
-        Ok(page.and_then(|page| codec::decode(&page).ok()))
+        Ok(page.and_then(|page| codec::decode_shared(&page).ok()))
     }
 
     /// Awaits `fetches` until the cluster fails to answer. While it answers, a slow fetch is only waiting for its turn.
