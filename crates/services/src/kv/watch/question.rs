@@ -110,11 +110,13 @@ impl PageAssembler {
     /// Adds the page that starts at the cursor. Returns the revisions with events that it completes.
     pub fn extend(&mut self, page: WatchPage) -> Vec<Revision> {
         let mut complete = Vec::new();
-        for PlacedEvent { event, .. } in page.events {
+        let mut events = page.events.into_iter();
+        while let Some(PlacedEvent { event, .. }) = events.next() {
             complete.extend(self.finish_before(event.revision));
             if self.partial.is_empty() {
-                // Most revisions have one event, and a vector would start with room for four.
-                self.partial.reserve_exact(1);
+                // Events are large, so a growing vector would copy much and leave much unused.
+                let others = events.as_slice().iter().take_while(|next| next.event.revision == event.revision).count();
+                self.partial.reserve_exact(others.saturating_add(1));
             }
             self.partial.push(event);
         }
@@ -127,5 +129,22 @@ impl PageAssembler {
         let last = self.partial.last_mut().filter(|last| last.revision < revision)?;
         last.ends_revision = true;
         Some(Revision { revision: last.revision, events: std::mem::take(&mut self.partial) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revision_within_one_page_has_no_spare_room() {
+        let placed = |(revision, index)| {
+            let event = Event { revision, key: b"a".as_slice().into(), entry: None, previous: None, ends_revision: false };
+            PlacedEvent { index, event }
+        };
+        let events = [(2, 0), (3, 0), (3, 1), (3, 2), (4, 0)].map(placed).into();
+        let revisions = PageAssembler::new(2).extend(WatchPage { events, next: Cursor::start_of(5), more_through: None });
+        let sizes: Vec<_> = revisions.iter().map(|revision| (revision.events.len(), revision.events.capacity())).collect();
+        assert_eq!(sizes, [(1, 1), (3, 3), (1, 1)]);
     }
 }
