@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn r22_the_invariants_hold_in_the_risky_moments_of_a_change() {
-        expect_reached(Workload::Membership, &[14, 28, 67, 70], &DURING_CHANGES);
+        expect_reached(Workload::Membership, &[14, 67, 70, 93], &DURING_CHANGES);
     }
 
     #[test]
