@@ -9,7 +9,7 @@ use crate::errors::gateway_error;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_HEADER_BYTES, MAX_METRICS_CONNECTIONS};
 use crate::metrics::GaugeGuard;
 use crate::tls::Accepted;
-use crate::transport::{Encoding, error_response};
+use crate::transport::{Encoding, Gathering, error_response};
 use futures_util::future::select_all;
 use hyper::Request;
 use hyper::body::Incoming;
@@ -180,7 +180,7 @@ async fn serve_http(
         let response = Box::pin(routes::respond(request, site.clone(), connection.clone(), shared.clone()));
         async { Ok::<_, Infallible>(response.await) }
     });
-    let mut serving = pin!(builder.serve_connection(TokioIo::new(AnyAuthority::new(io)), service));
+    let mut serving = pin!(builder.serve_connection(TokioIo::new(AnyAuthority::new(Gathering::new(io))), service));
     // An error concerns only this client, which sees it too.
     if shared.stopping.run_until_cancelled(deferred(serving.as_mut())).await.is_none() {
         serving.as_mut().graceful_shutdown();

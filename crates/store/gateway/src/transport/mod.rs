@@ -4,6 +4,7 @@
 //! large message is charged to a budget from its first byte until the socket has taken its last.
 
 mod encoding;
+mod gathering;
 mod inbound;
 mod outbound;
 mod range_spool;
@@ -11,6 +12,7 @@ mod send_budget;
 mod splitter;
 
 pub use encoding::{Encoding, RequestMessage, ResponseMessage};
+pub use gathering::Gathering;
 pub use inbound::Inbound;
 pub use outbound::{Body, Encoded, Outbound, error_response, page_response, spooled_response, unary_response};
 pub use range_spool::RangeSpool;
