@@ -52,7 +52,7 @@ class Trial(contextlib.ExitStack):
         return int(parse(self.call("KV/Put", {1: key, 2: value})[1])[3])
 
     def start_load(self, options: str) -> Process:
-        command = ["pbft", "bench", f"--etcd={self.endpoint.url}", "--clients=1", "-o", "json"]
+        command = ["pbft", "bench", f"--etcd={self.endpoint.url}", "--overwrite", "--clients=1", "-o", "json"]
         command += [f"--warmup={WARMUP_SECONDS}s", f"--duration={self.seconds}s", *options.split()]
         return self.space.spawn(f"load-{len(self.space.processes)}", *command)
 
