@@ -10,6 +10,7 @@ use pbft_gateway::import::{CopyError, ImportError, ImportOptions, SourceConfig, 
 use pbft_gateway_program::DEFAULT_ADDRESS;
 use pbft_kv::Store;
 use pbft_process::ExitCode;
+use pbft_services::kv::StoreError;
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -103,14 +104,28 @@ impl Import {
         };
         progress.end();
         result.map_err(|error| {
-            let has_own_remedy = matches!(error, ImportError::SourceChanged | ImportError::Protection(_));
+            let remedy = remedy_for_copied_keys(&error, last.keeps_revisions);
             let mut failure = failure(&store, error);
-            if last.keys > 0 && !has_own_remedy {
-                let remedy = if last.keeps_revisions { "to resume it" } else { "with --overwrite" };
-                failure.message.push_str(&format!("; {} keys were copied and stay: repeat the import {remedy}", last.keys));
+            if last.keys > 0
+                && let Some(remedy) = remedy
+            {
+                failure.message.push_str(&format!("; {} keys were copied and stay: {remedy}", last.keys));
             }
             failure
         })
+    }
+}
+
+/// The way to finish an import that has failed after it copied some keys, unless the error names its own.
+const fn remedy_for_copied_keys(error: &ImportError, keeps_revisions: bool) -> Option<&'static str> {
+    match error {
+        ImportError::SourceChanged | ImportError::Protection(_) => None,
+        // Another write has ended the import, which therefore cannot be resumed.
+        ImportError::Store(pbft_kv::Error::Store(StoreError::NotEmpty)) => {
+            Some("delete all keys and repeat the import, or repeat it with --overwrite, which gives new revisions")
+        }
+        _ if keeps_revisions => Some("repeat the import to resume it"),
+        _ => Some("repeat the import with --overwrite"),
     }
 }
 
@@ -202,4 +217,16 @@ fn show(Output { summary, .. }: &Output) {
         "etcd's revisions are not valid here, so restart the applications"
     };
     print_text(&format!("the store is at revision {revision}; {consequence}"));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_import_that_another_write_has_ended_is_not_offered_for_resuming() {
+        let remedy = |error| remedy_for_copied_keys(&ImportError::Store(pbft_kv::Error::Store(error)), true).unwrap();
+        assert!(remedy(StoreError::NotEmpty).starts_with("delete all keys and repeat the import"));
+        assert_eq!(remedy(StoreError::Unsupported), "repeat the import to resume it");
+    }
 }
