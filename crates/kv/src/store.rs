@@ -1,5 +1,6 @@
 //! [`Store`], which sends commands.
 
+mod clock;
 mod line;
 pub(crate) mod reads;
 mod resend;
@@ -8,6 +9,7 @@ pub use line::Place;
 
 use crate::sealing::Sealing;
 use crate::{Error, Retries};
+use clock::ReplicaClock;
 use line::{Line, Weight};
 use pbft_client::{Client, Receipt};
 use pbft_services::kv::{
@@ -31,6 +33,7 @@ pub struct Store {
     login: Option<Arc<Login>>,
     line: Arc<Line>,
     place: Place,
+    clock: Arc<ReplicaClock>,
     /// Whether commands wait for a busy store beyond the client's timeout.
     is_patient: bool,
     pub(crate) sealing: Sealing,
@@ -51,6 +54,7 @@ impl Store {
             login: None,
             line: Arc::new(Line::new()),
             place: Place::default(),
+            clock: Arc::default(),
             is_patient: false,
             sealing: Sealing::new(),
             is_as_stored: false,
@@ -142,8 +146,8 @@ impl Store {
     }
 
     /// Runs a command, at most once. Concurrent commands share requests. A write is repeated only after a refusal, never after an
-    /// unknown outcome. Ranges and read-only transactions are ordered only if they must be (R21). Read large ranges
-    /// with [`pages`](Self::pages).
+    /// unknown outcome. Ranges, read-only transactions, and reads of the status, leases, policy and users are ordered only if
+    /// they must be (R21). Read large ranges with [`pages`](Self::pages).
     ///
     /// A deletion from an empty key or prefix fails with [`StoreError::EmptyKey`]. `KeyRange::all` names every key.
     ///
@@ -273,6 +277,12 @@ impl Store {
     /// The store's current revision.
     pub async fn revision(&self) -> Result<u64, Error> {
         Ok(self.execute(&Command::Status).await?.revision)
+    }
+
+    /// The response to [`Command::Status`], which is always ordered. It therefore shows that the cluster can order writes.
+    #[doc(hidden)]
+    pub async fn ordered_status(&self) -> Result<Response, Error> {
+        self.order(&Command::Status).await
     }
 
     /// Creates a lease of `ttl` seconds; `id` 0 lets the store choose. Returns it with the store's revision.

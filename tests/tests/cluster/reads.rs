@@ -97,3 +97,25 @@ async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_repl
     }
     assert_eq!(read_unordered(&reader).await, (60, 61));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn r21_the_status_and_a_time_to_live_are_not_ordered_but_a_health_check_is() {
+    let network = Network::started(&plan_with_timeout(NEVER)).await;
+    let store = Store::new(network.client(0));
+    store.grant(7, 600).await.unwrap();
+    let next_sequence = async || store.client().operation(Command::Status.encode()).await.unwrap().sequence.0;
+    // The first time to live is ordered, and so is a read that a loaded machine answers late.
+    let read_between_requests = async || {
+        let before = next_sequence().await;
+        assert_eq!(store.revision().await.unwrap(), 1);
+        assert_eq!(store.leases().await.unwrap(), (vec![7], 1));
+        let (lease, _) = store.time_to_live(7, false).await.unwrap();
+        assert!((300..=600).contains(&lease.ttl), "{lease:?}");
+        (next_sequence().await == before + 1).then_some(())
+    };
+    eventually("reports take no sequence number", read_between_requests).await;
+
+    let before = next_sequence().await;
+    store.ordered_status().await.unwrap();
+    assert!(next_sequence().await > before + 1);
+}

@@ -5,7 +5,7 @@ use crate::Error;
 use pbft_message::codec;
 use pbft_services::kv::{
     Action, ActionResult, Command, DEFERRAL_STORE_VERSION, DeferrableRead, FetchQuestion, Invocation, RangeEnd, Response,
-    ResponseBody, Transaction,
+    ResponseBody, TimedRead, Transaction, UNORDERED_REPORTS_STORE_VERSION,
 };
 use tokio::time::sleep;
 
@@ -33,10 +33,8 @@ impl Store {
 
     /// Tries to run a command in one round trip.
     pub(crate) async fn read_unordered(&self, command: &Command) -> Result<Option<Answer>, Error> {
-        if self.keeps_receipts() || !command.is_read() || !matches!(command, Command::Action(_) | Command::Transaction(_)) {
-            return Ok(None);
-        }
-        let read = self.client.try_read_lasting(self.encode_read(command), holds_in_between);
+        let Some(operation) = self.encode_read(command) else { return Ok(None) };
+        let read = self.client.try_read_lasting(operation, holds_in_between);
         let Some((result, revision)) = read.await else { return Ok(None) };
         if result.is_empty() {
             return Ok(Some(Answer::Deferred(revision)));
@@ -44,7 +42,29 @@ impl Store {
         Ok(Some(Answer::Whole(Response::decode(&result)?.at_revision(revision))))
     }
 
-    fn encode_read(&self, command: &Command) -> Vec<u8> {
+    /// Returns `None` if the command must be ordered.
+    fn encode_read(&self, command: &Command) -> Option<Vec<u8>> {
+        if self.keeps_receipts() || !command.is_read() {
+            return None;
+        }
+        match command {
+            Command::Action(_) | Command::Transaction(_) => Some(self.encode_key_read(command)),
+            _ if !command.is_report() || !self.may_read_reports() => None,
+            Command::TimeToLive { .. } => {
+                let time = self.clock.now(&self.client)?;
+                Some(TimedRead { time, invocation: &self.encode(command) }.encode())
+            }
+            _ => Some(self.encode(command)),
+        }
+    }
+
+    /// An attempt that the replicas are sure to decline would cost a round trip, and spoil the reads behind it.
+    fn may_read_reports(&self) -> bool {
+        let chain = self.client.chain();
+        chain.head().service_version() >= UNORDERED_REPORTS_STORE_VERSION && !chain.head().is_operator(self.client.id())
+    }
+
+    fn encode_key_read(&self, command: &Command) -> Vec<u8> {
         let invocation = self.encode(command);
         if self.client.chain().head().service_version() < DEFERRAL_STORE_VERSION {
             return invocation;

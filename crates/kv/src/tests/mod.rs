@@ -6,6 +6,7 @@ mod busy;
 mod feed;
 mod lists;
 mod lock;
+mod reports;
 mod resend;
 mod script;
 mod sealing;

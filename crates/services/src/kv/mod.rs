@@ -63,8 +63,6 @@ pub use access::{
     MAX_USER_NAME_BYTES, Move, Policy, PolicyEdit, PolicyError, Right, SEALING_OVERHEAD, SealedFormat, SealedRange, SealedRanges,
     SecretId, Transition,
 };
-#[doc(hidden)]
-pub use command::DeferrableRead;
 pub use command::{
     AccountStatus, AccountUsage, Action, ActionResult, ApprovedAction, AuthCommand, AuthError, AuthResult, Author, ChangedKey,
     Command, Condition, ConfigurationRecord, Cursor, Denial, Event, EventPage, ImportPage, Invocation, JointError, JointRecord,
@@ -73,6 +71,8 @@ pub use command::{
     RegisterQuery, RegisterScope, Response, ResponseBody, Rights, RightsVersion, RoleCommand, Sort, SortField, StoreError,
     TimedHistory, Transaction, UserCommand,
 };
+#[doc(hidden)]
+pub use command::{DeferrableRead, TimedRead};
 pub use command::{Purge, PurgeCursor, PurgeProgress, Reseal};
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
@@ -94,12 +94,12 @@ pub use result::{Entry, KvError, KvResult, StepResult};
 #[doc(hidden)]
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;
-#[doc(hidden)]
-pub use version::DEFERRAL_STORE_VERSION;
 pub use version::{
     ACCESS_STORE_VERSION, NEWEST_STORE_VERSION, PURGE_STORE_VERSION, REGISTER_STORE_VERSION, SEALING_STORE_VERSION,
     STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION,
 };
+#[doc(hidden)]
+pub use version::{DEFERRAL_STORE_VERSION, UNORDERED_REPORTS_STORE_VERSION};
 #[doc(hidden)]
 pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};
 #[doc(hidden)]

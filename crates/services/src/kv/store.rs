@@ -17,6 +17,7 @@ mod purge;
 mod purged_results;
 mod queries;
 mod reads;
+mod reports;
 mod reseal;
 mod version_1;
 mod watches;

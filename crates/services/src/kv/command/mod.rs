@@ -17,6 +17,7 @@ mod request;
 mod reseal;
 mod response;
 mod target;
+mod timed;
 
 pub use auth::{AuthCommand, AuthError, AuthResult, Login, Permission, ROOT, RoleCommand, UserCommand};
 pub use author::Author;
@@ -40,3 +41,4 @@ pub use request::{Action, Command, Condition, Operand, Put, Range, Sort, SortFie
 pub use reseal::Reseal;
 pub use response::{ActionResult, LeaseInfo, RangeResult, Response, ResponseBody};
 pub use target::{KeyRange, LeaseId};
+pub use timed::TimedRead;

@@ -282,6 +282,17 @@ impl Command {
         )
     }
 
+    /// Whether the command describes the store, its leases or its access rules. Such a command needs no ordering (R21).
+    #[doc(hidden)]
+    pub const fn is_report(&self) -> bool {
+        match self {
+            Self::Status | Self::Zones | Self::TimeToLive { .. } | Self::Leases | Self::LeasesByExpiry => true,
+            Self::Policy | Self::AppendOnly | Self::SealedRanges | Self::Rights => true,
+            Self::Auth(command) => command.is_read(),
+            _ => false,
+        }
+    }
+
     /// Whether the command is read-only in every state of the store.
     pub fn is_read(&self) -> bool {
         let is_read = |action: &Action| matches!(action, Action::Range(_) | Action::Nested(_));

@@ -145,15 +145,17 @@ impl State {
         Ok(Rights { version: self.access.rights_version(client), readable })
     }
 
-    pub(super) fn run_auth(&mut self, call: &Call<'_>, command: &AuthCommand) -> Result<AuthResult, StoreError> {
+    pub(super) fn read_users(&self, call: &Call<'_>, command: &AuthCommand) -> Result<AuthResult, StoreError> {
+        let data = self.access.data(call.writer.account).ok_or(Denial::Account)?;
+        if !matches!(command, AuthCommand::Credentials(_) | AuthCommand::Status) {
+            call.work.pay(Task::Return(data.users.bytes))?;
+        }
+        call.deliver(data.users.answer(command)?)
+    }
+
+    pub(super) fn change_users(&mut self, call: &Call<'_>, command: &AuthCommand) -> Result<AuthResult, StoreError> {
         let (account, work) = (call.writer.account, call.work);
         let data = self.access.data(account).ok_or(Denial::Account)?;
-        if command.is_read() {
-            if !matches!(command, AuthCommand::Credentials(_) | AuthCommand::Status) {
-                work.pay(Task::Return(data.users.bytes))?;
-            }
-            return call.deliver(data.users.answer(command)?);
-        }
         work.pay(Task::ChangeAccount(data.bytes()))?;
         let users = data.users.changed(command, account)?;
         self.access.change(account, |data| data.users = users);

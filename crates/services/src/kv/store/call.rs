@@ -12,7 +12,7 @@ pub(super) struct Call<'a> {
     /// Whether the sender has all of its account's rights.
     pub is_root: bool,
     pub login: Option<&'a Login>,
-    /// The time of the batch.
+    /// The time of the batch, or that which an unordered read names.
     pub time: u64,
     pub work: &'a Work,
     /// The meter for deleting ranges. It is `work`, unless the sender is trusted with large deletions.

@@ -6,9 +6,8 @@ use crate::kv::access::Writer;
 use crate::kv::evaluate::{Evaluated, Evaluation, Outcome};
 use crate::kv::refusal::Refusal;
 use crate::kv::work::{MAX_DELETION_WORK, Task, Work};
-use crate::kv::{AccountUsage, Command, JointWrite, LeaseId, LeaseInfo, Login, Response, ResponseBody, StoreError};
-use pbft_message::Blob;
-use pbft_protocol::service::{Context, Usage};
+use crate::kv::{Command, JointWrite, Login, Response, ResponseBody, StoreError};
+use pbft_protocol::service::Context;
 
 /// An upper bound on the encoded size of a response without its lists.
 pub(super) const RESPONSE_BYTES: usize = 80;
@@ -73,40 +72,6 @@ impl KeyValueStore {
                 work.pay(state.entries.lease_size(id).ending(state.rules()))?;
                 state.revoke(id, Some(writer)).map(|()| ResponseBody::Done)
             }
-            Command::TimeToLive { id, keys: false } => state.time_to_live(id, time).map(ResponseBody::Lease),
-            Command::TimeToLive { id, keys: true } => {
-                let size = state.entries.lease_size(id);
-                work.pay(Task::List(size.keys))?;
-                let lease = state.time_to_live(id, time)?;
-                let bytes = size.keys.saturating_mul(8).saturating_add(size.key_bytes);
-                if bytes > remaining {
-                    return Err(StoreError::ResultTooLarge);
-                }
-                work.pay(Task::ReturnList(bytes))?;
-                let keys = state.entries.lease_keys(id, work);
-                if keys.len() < size.keys {
-                    return Err(StoreError::Busy);
-                }
-                Ok(ResponseBody::Lease(LeaseInfo { keys: keys.iter().map(|key| Blob::from(&**key)).collect(), ..lease }))
-            }
-            Command::Leases | Command::LeasesByExpiry => {
-                let count = state.leases.count_of(writer.account);
-                if count.saturating_mul(8) > remaining {
-                    return Err(StoreError::ResultTooLarge);
-                }
-                work.pay(Task::List(count))?;
-                work.pay(Task::ReturnList(count.saturating_mul(8)))?;
-                let mut ids: Vec<LeaseId> = state.leases.of(writer.account).collect();
-                if *command == Command::Leases {
-                    ids.sort_unstable();
-                }
-                Ok(ResponseBody::Leases(ids))
-            }
-            Command::Status => {
-                let AccountUsage { used_bytes: bytes, quota_bytes: quota, leases, .. } = state.account_usage(writer.account);
-                let (compacted, usage) = (state.history.highest_floor().compacted, Usage { bytes, quota, ..state.usage() });
-                Ok(ResponseBody::Status { compacted, keys: state.entries.len(), leases, usage })
-            }
             Command::History { ref key, through } => {
                 state.key_history(call, key, through).map(|timed| ResponseBody::History(timed.page))
             }
@@ -116,16 +81,13 @@ impl KeyValueStore {
             }
             Command::Reseal(ref reseal) => state.reseal(call, reseal).map(ResponseBody::Resealed),
             Command::Purge(ref purge) => self.purge(call, purge).map(ResponseBody::Purged),
-            Command::AppendOnly => call.deliver(&state.access.policy().append_only).cloned().map(ResponseBody::AppendOnly),
-            Command::SealedRanges => call.deliver(&state.access.policy().sealed).cloned().map(ResponseBody::SealedRanges),
-            Command::Zones => {
-                let (zones, purged) = (state.history.zones(), &state.history.purged);
-                work.pay(Task::List(zones.iter().count().saturating_add(purged.len())))?;
-                call.deliver(purged.apply_to(zones)).map(ResponseBody::Zones)
+            Command::Auth(ref command) if !command.is_read() => state.change_users(call, command).map(ResponseBody::Auth),
+            Command::Status | Command::Zones | Command::TimeToLive { .. } | Command::Leases | Command::LeasesByExpiry => {
+                state.answer_report(command, call)
             }
-            Command::Policy => call.deliver(state.policy_report(work)?).map(ResponseBody::Policy),
-            Command::Rights => call.deliver(state.rights(writer.client, call.login, work)?).map(ResponseBody::Rights),
-            Command::Auth(ref command) => state.run_auth(call, command).map(ResponseBody::Auth),
+            Command::Policy | Command::AppendOnly | Command::SealedRanges | Command::Rights | Command::Auth(_) => {
+                state.answer_report(command, call)
+            }
             Command::Propose { ref transaction, ttl, sent } => state.propose(call, transaction, ttl, sent).map(joint),
             Command::Approve { id, digest } => state.approve(call, id, digest).map(joint),
             Command::JointWrite { id } => state.joint_write(call, id).map(joint),

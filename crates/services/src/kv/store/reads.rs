@@ -1,11 +1,14 @@
 //! Evaluates reads without ordering (R21). Their results hold 0 in place of the store's revision.
 
 use super::KeyValueStore;
+use super::call::Call;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::operation_draft::Draft;
-use crate::kv::work::{Task, Work};
-use crate::kv::{Command, DeferrableRead, KvResult, Operation, Response, ResponseBody, StepResult, StoreError};
+use crate::kv::work::Work;
+use crate::kv::{
+    Command, DeferrableRead, Invocation, KvResult, Operation, Response, ResponseBody, StepResult, StoreError, TimedRead,
+};
 use pbft_message::{Blobs, ClientId, codec};
 use pbft_protocol::service::Readout;
 
@@ -28,13 +31,34 @@ impl KeyValueStore {
     }
 
     fn read_whole(&self, client: ClientId, operation: &[u8], work: &Work, remaining: usize) -> Option<Vec<u8>> {
+        if let Some(TimedRead { time, invocation }) = TimedRead::decode(operation) {
+            let (login, command) = self.command(invocation).filter(|(_, command)| command.is_report())?;
+            return self.read_report(client, &Invocation { login, command }, time, work, remaining);
+        }
         if let Some((login, command)) = self.command(operation) {
+            // Only a time to live depends on the time.
+            if command.is_report() && !matches!(command, Command::TimeToLive { .. }) {
+                return self.read_report(client, &Invocation { login, command }, 0, work, remaining);
+            }
             self.state.authorise((client, login.as_ref()), &command, work).ok()?;
             return self.read_command(&command, work, remaining).ok();
         }
         let operation = Operation::decode(operation).ok()?;
         self.authorise_operation(client, &operation, work).ok()?;
         self.read_operation(&operation, work, remaining)
+    }
+
+    fn read_report(&self, client: ClientId, invocation: &Invocation, time: u64, work: &Work, remaining: usize) -> Option<Vec<u8>> {
+        let command = &invocation.command;
+        let login = invocation.login.as_ref();
+        command.check(&self.limits).ok()?;
+        let caller = self.state.authorise((client, login), command, work).ok()?;
+        let remaining = remaining.checked_sub(RESPONSE_BYTES)?;
+        let call = Call { writer: caller.writer(), is_root: caller.is_root(), login, time, work, deletions: work, remaining };
+        let result = self.state.answer_report(command, &call).map(|body| Response { revision: 0, body });
+        // These errors describe the state. The others may come from this read's limits, which a request does not have.
+        let is_final = matches!(result, Ok(_) | Err(StoreError::LeaseNotFound | StoreError::Auth(_)));
+        is_final.then(|| codec::encode(&result))
     }
 
     /// A small result for which the answer has no room is declined, because asking again costs less than a fetch.
@@ -62,16 +86,9 @@ impl KeyValueStore {
         (!may_be_short).then(|| result.encode())
     }
 
-    /// Leases and the status change without a new revision, so they are not read.
     fn read_command(&self, command: &Command, work: &Work, remaining: usize) -> Result<Vec<u8>, StoreError> {
         if command.check(&self.limits).is_err() || !command.is_read() {
             return Err(StoreError::Unsupported);
-        }
-        if *command == Command::SealedRanges {
-            let sealed = &self.state.access.policy().sealed;
-            work.pay(Task::Return(codec::encoded_size(sealed)))?;
-            let response = Response { revision: 0, body: ResponseBody::SealedRanges(sealed.clone()) };
-            return Ok(codec::encode(&Ok::<_, StoreError>(response)));
         }
         let remaining = remaining.checked_sub(RESPONSE_BYTES).ok_or(StoreError::ResultTooLarge)?;
         let evaluation = Evaluation::new(&self.state, work, remaining);

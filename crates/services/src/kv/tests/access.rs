@@ -356,3 +356,14 @@ fn r28_a_watch_learns_nothing_of_the_selected_keys_that_it_may_not_read() {
     let under = |policy| WatchQuestion { rights: RightsVersion { policy, users: 0 }, ..question("", 2) };
     assert_eq!([0, 1, 2].map(|policy| answer(&fixture, &under(policy))), ["Some(RightsChanged)", "a@3 to 4", "None"]);
 }
+
+#[test]
+fn r28_an_unordered_report_shows_nothing_of_another_account() {
+    let mut fixture = Fixture::with_accounts();
+    fixture.by(1).run(Command::Grant { id: 7, ttl: 60, sent: 0 }).unwrap();
+    let time_to_live = TimedRead { time: 0, invocation: &Command::TimeToLive { id: 7, keys: true }.encode() }.encode();
+    assert!(matches!(fixture.by(3).read_unordered(&time_to_live), Some(Ok(_))));
+    assert_eq!(fixture.by(2).read_unordered(&time_to_live), None);
+    let leases = fixture.by(2).read_unordered(&Command::Leases.encode());
+    assert_eq!(leases.unwrap().unwrap().body, ResponseBody::Leases(Vec::new()));
+}

@@ -1,7 +1,7 @@
 //! Hash and HashKV, with which operators compare endpoints, and the check that they and snapshots cover the whole store.
 
-use super::Api;
 use super::responses::{key_value, signed};
+use super::{Api, turn};
 use crate::errors::{EtcdError, gateway_error, to_status};
 use crate::proto::{EmptyRequest, HashRequest, HashResponse};
 use crc32c::{crc32c, crc32c_append};
@@ -17,9 +17,13 @@ impl Api {
     /// The checksum of all entries, as of one revision. It depends neither on the history nor on the
     /// secrets that this gateway holds.
     pub async fn hash_keys(&self, request: HashRequest) -> Result<HashResponse, Status> {
-        let (_permit, readable) = self.begin_scan().await?;
+        let (readable, status) = tokio::try_join!(self.readable_keys(), self.store_status())?;
+        let (_permit, status) = match self.common.scans.try_acquire() {
+            Ok(permit) => (permit, status),
+            // The revision may be compacted while this call waits for its turn.
+            Err(_) => (turn(&self.common.scans).await?, self.store_status().await?),
+        };
         self.check_whole_store(&readable).await?;
-        let status = self.store_status().await?;
         let revision = match u64::try_from(request.revision) {
             Ok(0) | Err(_) => status.revision,
             Ok(revision) if revision > status.revision => return Err(EtcdError::FutureRevision.into()),

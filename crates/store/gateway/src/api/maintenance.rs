@@ -54,7 +54,8 @@ impl Api {
         if request.action() == AlarmAction::Activate {
             return Err(gateway_error(Code::Unimplemented, "alarms cannot be activated by hand"));
         }
-        let status = self.store_status().await?;
+        // `etcdctl endpoint health` sends only a get and this call, and then reports that the cluster commits.
+        let status = self.ordered_status().await?;
         let is_listed = self.is_full(&status) && request.alarm() != AlarmType::Corrupt;
         if is_listed && request.action() == AlarmAction::Deactivate {
             *lock(&self.common.last_refusal) = None;

@@ -70,7 +70,7 @@ struct Common {
     scans: Semaphore,
 }
 
-/// The store's revisions and size, from one ordered read.
+/// The store's revisions and size, from one read.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StoreStatus {
     pub revision: u64,
@@ -182,17 +182,15 @@ impl Api {
         if !self.is_store() {
             return Box::pin(self.probe()).await.map(|()| StoreStatus::default());
         }
-        match self.store.execute(&Command::Status).await.map_err(to_status)? {
-            Response { revision, body: ResponseBody::Status { compacted, keys, usage, .. } } => Ok(StoreStatus {
-                revision,
-                compacted,
-                keys,
-                bytes: usage.bytes,
-                history_bytes: usage.history_bytes,
-                quota: usage.quota,
-            }),
-            _ => Err(unexpected_result()),
+        status_of(self.store.execute(&Command::Status).await.map_err(to_status)?)
+    }
+
+    /// Like [`store_status`](Self::store_status), for health checks: it fails unless the cluster orders requests.
+    pub async fn ordered_status(&self) -> Result<StoreStatus, Status> {
+        if !self.is_store() {
+            return self.store_status().await;
         }
+        status_of(self.store.ordered_status().await.map_err(to_status)?)
     }
 
     /// The keys that the caller may read.
@@ -202,8 +200,13 @@ impl Api {
 
     /// Waits for the turn to read all keys of the caller. Returns the permit, and those keys.
     pub async fn begin_scan(&self) -> Result<(SemaphorePermit<'_>, KeySet), Status> {
-        let [_, readable] = self.rights().await?.readable.map_err(EtcdError::from)?;
+        let readable = self.readable_keys().await?;
         Ok((turn(&self.common.scans).await?, readable))
+    }
+
+    async fn readable_keys(&self) -> Result<KeySet, Status> {
+        let [_, readable] = self.rights().await?.readable.map_err(EtcdError::from)?;
+        Ok(readable)
     }
 
     pub async fn execute(&self, command: Command) -> Result<Response, Status> {
@@ -219,6 +222,13 @@ impl Api {
         }
         result.map_err(to_status)
     }
+}
+
+fn status_of(response: Response) -> Result<StoreStatus, Status> {
+    let Response { revision, body: ResponseBody::Status { compacted, keys, usage, .. } } = response else {
+        return Err(unexpected_result());
+    };
+    Ok(StoreStatus { revision, compacted, keys, bytes: usage.bytes, history_bytes: usage.history_bytes, quota: usage.quota })
 }
 
 /// Repeats a read, or another call that is safe to repeat, for as long as the cluster is unavailable.

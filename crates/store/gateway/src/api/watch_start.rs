@@ -9,7 +9,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 use tonic::Status;
 
-/// A read serves for this many round trips, which is about as long as another would take.
+/// A read serves for this many round trips, which is about as long as an ordered one would take.
 const ROUND_TRIPS: u32 = 2;
 /// Within a site, it serves for as long as it took, up to this time.
 const MAX_LOCAL_LIFETIME: Duration = Duration::from_millis(5);

@@ -70,7 +70,7 @@ impl ClusterMetrics {
             self.has_leader.set(0);
         }
         if let Ok(_permit) = api.admit() {
-            let (status, counts) = tokio::join!(timeout(SCRAPE_TIMEOUT, api.store_status()), view_change_counts(client));
+            let (status, counts) = tokio::join!(timeout(SCRAPE_TIMEOUT, api.ordered_status()), view_change_counts(client));
             self.has_leader.set(matches!(status, Ok(Ok(_))).into());
             if let Ok(Ok(status)) = status {
                 self.revision.set(signed(status.revision));

@@ -72,5 +72,5 @@ pub async fn run_checks(api: &Api, checks: &[&str], parameters: &[&str]) -> (Sta
 /// Whether the NOSPACE alarm is active. Fails unless the cluster orders a read.
 async fn is_full(api: &Api) -> Result<bool, Status> {
     let _permit = api.admit()?;
-    Ok(api.is_full(&api.store_status().await.map_err(|status| api.explain(status))?))
+    Ok(api.is_full(&api.ordered_status().await.map_err(|status| api.explain(status))?))
 }

@@ -10,11 +10,13 @@ use crate::api::Api;
 use crate::database::{Contents, Layout, Record, write_database};
 use crate::errors::gateway_error;
 use crate::limits::DOWNLOAD_STALL_TIMEOUT;
+use crate::protection::Protection;
 use crate::proto::{EmptyRequest, SnapshotResponse};
 use crate::transport::{Inbound, Outbound};
 use crate::version::ETCD_CLUSTER_VERSION;
 use capture::{Captured, capture};
 use pbft_kv::ExternalSort;
+use pbft_services::kv::KeySet;
 use ring::digest::{Context, SHA256};
 use std::io::{self, BufWriter, ErrorKind, Write};
 use std::sync::Arc;
@@ -34,8 +36,7 @@ pub async fn serve(api: Arc<Api>, mut inbound: Inbound, outbound: Outbound) -> R
 
 async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let (_permit, readable) = api.begin_scan().await?;
-    api.check_whole_store(&readable).await?;
-    let (protection, users) = tokio::join!(Box::pin(api.protection()), Box::pin(read_users(api)));
+    let (protection, users) = tokio::join!(Box::pin(protection_of_whole_store(api, &readable)), Box::pin(read_users(api)));
     let protection = protection?;
     let mut users = users?;
     if protection.has_logins() {
@@ -52,8 +53,7 @@ async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
     let Captured { revision, leases } = captured?;
 
     // The policy may have changed meanwhile.
-    api.check_whole_store(&readable).await?;
-    if api.protection().await? != protection {
+    if Box::pin(protection_of_whole_store(api, &readable)).await? != protection {
         return Err(gateway_error(Code::Aborted, "the protection of the keys has changed during the snapshot: repeat it"));
     }
 
@@ -66,6 +66,12 @@ async fn send_snapshot(api: &Api, outbound: &Outbound) -> Result<(), Status> {
         sent.map_err(|_| gateway_error(Code::DeadlineExceeded, "the client has stopped reading the snapshot"))??;
     }
     file_result(encoding.await)
+}
+
+/// The protection of the store's keys. Fails unless `readable` holds all of them.
+async fn protection_of_whole_store(api: &Api, readable: &KeySet) -> Result<Protection, Status> {
+    let (check, protection) = tokio::join!(api.check_whole_store(readable), api.protection());
+    check.and(protection)
 }
 
 fn file_result<T>(result: Result<io::Result<T>, JoinError>) -> Result<T, Status> {
