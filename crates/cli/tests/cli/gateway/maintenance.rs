@@ -81,3 +81,16 @@ fn a_watcher_that_catches_up_reports_the_revision_that_it_has_reached_and_option
     }
     assert_eq!(watch.next(), json!({ "header": "4" }));
 }
+
+#[test]
+fn every_health_check_is_ordered() {
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[]);
+    let next_sequence = || network.json(&["put", "mark", "1"]).1["sequence"].as_u64().unwrap();
+    let before = next_sequence();
+    for _ in 0..3 {
+        assert_eq!(["/health", "/readyz"].map(|path| gateway.get(path).0), [200, 200]);
+        gateway.call("maintenance/alarm", json!({}));
+    }
+    assert!(next_sequence() > before + 9);
+}
