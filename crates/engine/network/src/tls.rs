@@ -26,17 +26,20 @@ const SPKI_PREFIX: [u8; 12] = [0x30, 0x2a, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0
 /// The DER prefix of the 32-byte seed in a PKCS#8 document (RFC 8410, section 7).
 const PKCS8_PREFIX: [u8; 16] = [0x30, 0x2e, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2b, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20];
 
-/// The algorithms of all TLS connections. They include no post-quantum key exchange.
+/// The algorithms of TLS connections with other programs. They include no post-quantum key exchange.
 #[expect(deprecated, reason = "the alternative, aws-lc-rs, adds a large C library to every build")]
 pub fn tls_provider() -> CryptoProvider {
-    // The default order begins with P-384, which adds about half to the processor time of a short command.
-    let kx_groups = vec![kx_group::X25519, kx_group::SECP256R1, kx_group::SECP384R1];
-    CryptoProvider { kx_groups, ..ring::default_provider() }
+    ring::default_provider()
+}
+
+/// Replicas and clients offer only X25519. If it could, a rustls server would ask for P-384, which is slow and costs a round trip.
+fn peer_provider() -> CryptoProvider {
+    CryptoProvider { kx_groups: vec![kx_group::X25519], ..tls_provider() }
 }
 
 /// The TLS configuration for accepting connections, restricted to the class `only` if that is given.
 pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Option<Class>) -> Result<QuicServerConfig, Error> {
-    let provider = Arc::new(tls_provider());
+    let provider = Arc::new(peer_provider());
     let verifier = PinnedKeys { expected: None, only, directory: directory.clone(), provider: provider.clone() };
     let key = certified_key(settings, &provider)?;
     let mut tls = rustls::ServerConfig::builder_with_provider(provider)
@@ -52,7 +55,7 @@ pub(crate) fn server_config(settings: &Settings, directory: &Directory, only: Op
 
 /// The TLS configuration for dialling the peer with the key `expected`.
 pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected: PublicKey) -> Result<QuicClientConfig, Error> {
-    let key = certified_key(settings, &tls_provider())?;
+    let key = certified_key(settings, &peer_provider())?;
     let mut tls =
         pinning_client(directory, expected)?.with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(key)));
     tls.alpn_protocols = settings.alpn.clone();
@@ -64,7 +67,7 @@ pub(crate) fn client_config(settings: &Settings, directory: &Directory, expected
 
 /// The outer TLS configuration for accepting tunnels. The QUIC connection inside authenticates the peer.
 pub(crate) fn tunnel_acceptor(settings: &Settings) -> Result<TlsAcceptor, Error> {
-    let provider = Arc::new(tls_provider());
+    let provider = Arc::new(peer_provider());
     let key = certified_key(settings, &provider)?;
     let mut tls = rustls::ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
@@ -88,7 +91,7 @@ fn pinning_client(
     directory: &Directory,
     expected: PublicKey,
 ) -> Result<ConfigBuilder<rustls::ClientConfig, WantsClientCert>, Error> {
-    let provider = Arc::new(tls_provider());
+    let provider = Arc::new(peer_provider());
     let verifier = PinnedKeys { expected: Some(expected), only: None, directory: directory.clone(), provider: provider.clone() };
     let builder = rustls::ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)))
@@ -235,7 +238,7 @@ impl ClientCertVerifier for PinnedKeys {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use rustls::NamedGroup;
+    use rustls::{HandshakeKind, NamedGroup};
 
     /// Claims one party's public key and signs with another's secret key.
     pub fn impostor_client_config(
@@ -244,7 +247,7 @@ pub(crate) mod tests {
         directory: &Directory,
         expected: PublicKey,
     ) -> QuicClientConfig {
-        let provider = Arc::new(tls_provider());
+        let provider = Arc::new(peer_provider());
         let certificate = certified_key(claimed, &provider).unwrap().cert.clone();
         let key = Arc::new(CertifiedKey::new(certificate, certified_key(held, &provider).unwrap().key.clone()));
         let verifier =
@@ -259,16 +262,22 @@ pub(crate) mod tests {
         QuicClientConfig::try_from(tls).unwrap()
     }
 
-    #[test]
-    fn the_cheapest_key_exchange_is_offered_first() {
-        let groups: Vec<NamedGroup> = tls_provider().kx_groups.iter().map(|group| group.name()).collect();
-        assert_eq!(groups, [NamedGroup::X25519, NamedGroup::secp256r1, NamedGroup::secp384r1]);
+    #[tokio::test]
+    async fn peers_agree_on_x25519_without_a_second_hello() {
+        let settings = Settings::new(pbft_crypto::SecretKey::from_seed(&[7; 32]), vec![b"x".to_vec()]);
+        let connector = tunnel_connector(&Directory::default(), settings.identity.public()).unwrap();
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let accepting = tunnel_acceptor(&settings).unwrap().accept(far);
+        let (client, _server) = tokio::try_join!(connector.connect("replica.test".try_into().unwrap(), near), accepting).unwrap();
+        let (_, session) = client.get_ref();
+        assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), NamedGroup::X25519);
+        assert_eq!(session.handshake_kind(), Some(HandshakeKind::Full));
     }
 
     #[test]
     fn rustls_derives_the_same_public_key_from_our_encoding() {
         let settings = Settings::new(pbft_crypto::SecretKey::from_seed(&[7; 32]), vec![b"x".to_vec()]);
-        let key = certified_key(&settings, &tls_provider()).unwrap();
+        let key = certified_key(&settings, &peer_provider()).unwrap();
         assert_eq!(key.key.public_key().as_deref(), Some(key.cert[0].as_ref()));
         assert_eq!(key_of(&key.cert[0]), Some(settings.identity.public()));
     }
