@@ -5,7 +5,7 @@ use super::call::Call;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::evaluate::{Evaluation, Outcome};
 use crate::kv::operation_draft::Draft;
-use crate::kv::work::Work;
+use crate::kv::work::{Task, Work};
 use crate::kv::{
     Command, DeferrableRead, Invocation, KvResult, Operation, Response, ResponseBody, StepResult, StoreError, TimedRead,
 };
@@ -53,12 +53,27 @@ impl KeyValueStore {
         let login = invocation.login.as_ref();
         command.check(&self.limits).ok()?;
         let caller = self.state.authorise((client, login), command, work).ok()?;
+        self.pay_for_unpriced_work(command, work).ok()?;
         let remaining = remaining.checked_sub(RESPONSE_BYTES)?;
         let call = Call { writer: caller.writer(), is_root: caller.is_root(), login, time, work, deletions: work, remaining };
         let result = self.state.answer_report(command, &call).map(|body| Response { revision: 0, body });
         // These errors describe the state. The others may come from this read's limits, which a request does not have.
         let is_final = matches!(result, Ok(_) | Err(StoreError::LeaseNotFound | StoreError::Auth(_)));
         is_final.then(|| codec::encode(&result))
+    }
+
+    /// Charges the work that a report's ordered price omits. That price decides replicated results, so it cannot change.
+    fn pay_for_unpriced_work(&self, command: &Command, work: &Work) -> Result<(), StoreError> {
+        match command {
+            Command::Status => {
+                work.pay(Task::List(self.state.history.zones().iter().count()))?;
+                work.pay(Task::List(self.state.history.purged.len()))?;
+                work.pay(Task::List(self.state.access.policy().accounts.len()))
+            }
+            // The number of a lease's keys is in the index.
+            Command::TimeToLive { keys: true, .. } => work.pay(Task::Find(0)),
+            _ => Ok(()),
+        }
     }
 
     /// A small result for which the answer has no room is declined, because asking again costs less than a fetch.

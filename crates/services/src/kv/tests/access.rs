@@ -13,7 +13,7 @@ use super::import::{entry, page};
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use crate::kv::*;
 use pbft_crypto::SecretKey;
-use pbft_message::{ClientEntry, ClientId, MembershipError, MembershipOperation, PolicyRefusal, codec};
+use pbft_message::{Blobs, ClientEntry, ClientId, MembershipError, MembershipOperation, PolicyRefusal, codec};
 use pbft_protocol::service::{AccessControl, Clients, Clock, PreauthorisedClients, Queries, Quota, Reads, Service};
 
 fn client(number: u8) -> ClientId {
@@ -366,4 +366,15 @@ fn r28_an_unordered_report_shows_nothing_of_another_account() {
     assert_eq!(fixture.by(2).read_unordered(&time_to_live), None);
     let leases = fixture.by(2).read_unordered(&Command::Leases.encode());
     assert_eq!(leases.unwrap().unwrap().body, ResponseBody::Leases(Vec::new()));
+}
+
+#[test]
+fn r21_unordered_reports_pay_for_their_scans_and_searches() {
+    let mut fixture = Fixture::with_accounts();
+    let ResponseBody::Zones(zones) = fixture.by(1).run(Command::Zones).unwrap().body else { panic!("not zones") };
+    let answered = |operation: &[u8]| fixture.store.read(client(1), &Blobs::new(&vec![operation; 4000]), 1 << 20).results.len();
+    // A read may do 100,000 units of work. Each zone and each of the three accounts costs 8, and a search costs 96.
+    assert_eq!(answered(&Command::Status.encode()), 100_000 / (8 * (zones.iter().count() + 3)));
+    let time_to_live = TimedRead { time: 0, invocation: &Command::TimeToLive { id: 7, keys: true }.encode() }.encode();
+    assert_eq!(answered(&time_to_live), 100_000 / 96);
 }
