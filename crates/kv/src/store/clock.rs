@@ -71,6 +71,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::script::{LONG, start};
 
     #[test]
     fn r21_a_liar_cannot_move_the_time_beyond_the_correct_clocks() {
@@ -78,5 +79,22 @@ mod tests {
         assert_eq!(vouched_time(vec![11, 0, 10], 1), Some(10));
         assert_eq!(vouched_time(vec![12, u64::MAX, 10, 11], 1), Some(12));
         assert_eq!(vouched_time(vec![10, 0], 1), None);
+    }
+
+    #[tokio::test]
+    async fn r21_a_reading_advances_until_it_expires_by_either_clock() {
+        let store = start(LONG, |_, _, _| None).await;
+        let time_after = |monotonic_age: Duration, wall_age: Duration| {
+            let now = Moment::now();
+            let monotonic = now.monotonic.checked_sub(monotonic_age).unwrap();
+            let wall = now.wall.checked_sub(wall_age).unwrap();
+            let clock = ReplicaClock::default();
+            *lock(&clock.latest) = Some(Reading { time: 5_000_000, asked_at: Moment { monotonic, wall } });
+            clock.now(store.client())
+        };
+        let second = Duration::from_secs(1);
+        assert!(matches!(time_after(second, second), Some(6_000_000..15_000_000)));
+        assert_eq!(time_after(LIFETIME, second), None);
+        assert_eq!(time_after(second, LIFETIME), None, "the machine was suspended");
     }
 }

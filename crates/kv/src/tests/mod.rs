@@ -8,5 +8,5 @@ mod lists;
 mod lock;
 mod reports;
 mod resend;
-mod script;
+pub(crate) mod script;
 mod sealing;

@@ -192,4 +192,23 @@ mod tests {
         let received = sender.send_request(request).await.unwrap().into_body();
         assert_eq!(received.collect().await.unwrap().to_bytes(), body);
     }
+
+    #[tokio::test]
+    async fn an_http_1_response_of_the_size_of_a_frame_arrives_whether_or_not_the_connection_stays_open() {
+        let body: Bytes = (0..=250_u8).cycle().take(16_400).collect();
+        let response = Full::new(body.clone());
+        let service = service_fn(move |_| std::future::ready(Ok::<_, Infallible>(Response::new(response.clone()))));
+        let (near, far) = duplex(5000);
+        let serving = server::conn::http1::Builder::new();
+        tokio::spawn(serving.serve_connection(TokioIo::new(Gathering::new(far)), service));
+
+        let (mut sender, connection) = client::conn::http1::handshake(TokioIo::new(near)).await.unwrap();
+        tokio::spawn(connection);
+        for persistence in ["keep-alive", "keep-alive", "close"] {
+            let request = Request::get("/").header("connection", persistence).body(Empty::<Bytes>::new()).unwrap();
+            sender.ready().await.unwrap();
+            let received = sender.send_request(request).await.unwrap().into_body();
+            assert_eq!(received.collect().await.unwrap().to_bytes(), body, "{persistence}");
+        }
+    }
 }
