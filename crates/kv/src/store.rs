@@ -276,6 +276,7 @@ impl Store {
 
     /// The store's current revision.
     pub async fn revision(&self) -> Result<u64, Error> {
+        // Unlike an empty transaction, the status needs no login.
         Ok(self.execute(&Command::Status).await?.revision)
     }
 
@@ -298,6 +299,16 @@ impl Store {
     /// Describes a lease, with its keys if `keys` is set.
     pub async fn time_to_live(&self, id: LeaseId, keys: bool) -> Result<(LeaseInfo, u64), Error> {
         self.lease(&Command::TimeToLive { id, keys }).await
+    }
+
+    /// Describes a lease that may belong to another account. The command is always ordered, because replicas decline an unordered
+    /// read that is denied, and with it the reads of other callers that follow in the same message.
+    #[doc(hidden)]
+    pub async fn ordered_time_to_live(&self, id: LeaseId) -> Result<LeaseInfo, Error> {
+        match self.order(&Command::TimeToLive { id, keys: false }).await?.body {
+            ResponseBody::Lease(lease) => Ok(lease),
+            _ => Err(Error::UnexpectedResult),
+        }
     }
 
     /// The ids of the account's leases, by expiry. Before store version 3, they are in ascending order.

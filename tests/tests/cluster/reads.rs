@@ -86,6 +86,8 @@ async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_repl
     network.start_byzantine(replica(3), "wrong-replier");
     network.wait_for_connections().await;
     let (writer, reader) = (network.client(0), network.client(1));
+    let writing_store = Store::new(writer.clone());
+    let reading_store = Store::new(reader.clone());
     for number in 1..=60 {
         match number % 20 {
             5 => network.pause(replica(2)),
@@ -94,6 +96,11 @@ async fn r21_a_read_sees_every_completed_write_despite_a_liar_and_a_lagging_repl
         }
         put(&writer, number).await;
         assert_eq!(value(&reader.read(get_command("key")).await.unwrap()), number);
+        // A grant leaves the revision alone, so a stale list of leases has the current revision.
+        writing_store.grant(0, 3600).await.unwrap();
+        let (leases, revision) = reading_store.leases().await.unwrap();
+        assert_eq!((leases.len() as u64, revision), (number, number + 1));
+        assert_eq!(reading_store.revision().await.unwrap(), number + 1);
     }
     assert_eq!(read_unordered(&reader).await, (60, 61));
 }
@@ -117,5 +124,9 @@ async fn r21_the_status_and_a_time_to_live_are_not_ordered_but_a_health_check_is
 
     let before = next_sequence().await;
     store.ordered_status().await.unwrap();
+    assert!(next_sequence().await > before + 1);
+
+    let before = next_sequence().await;
+    assert_eq!(store.ordered_time_to_live(7).await.unwrap().granted_ttl, 600);
     assert!(next_sequence().await > before + 1);
 }

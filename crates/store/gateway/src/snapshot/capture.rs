@@ -146,8 +146,8 @@ impl Capture<'_> {
     async fn look_up_leases(&self) -> Result<BTreeMap<LeaseId, Option<u64>>, Status> {
         let ids = std::mem::take(&mut *lock(&self.unknown_leases));
         let look_up = |id: LeaseId| async move {
-            match self.store.time_to_live(id, false).await {
-                Ok((lease, _)) => Ok((id, Some(lease.granted_ttl))),
+            match self.store.ordered_time_to_live(id).await {
+                Ok(lease) => Ok((id, Some(lease.granted_ttl))),
                 Err(Error::Store(StoreError::LeaseNotFound)) => Ok((id, None)),
                 Err(Error::Store(StoreError::Denied(Denial::Lease))) => Ok((id, Some(FOREIGN_TTL))),
                 Err(error) => Err(to_status(error)),
