@@ -265,7 +265,8 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn peers_agree_on_x25519_without_a_second_hello() {
         let settings = Settings::new(pbft_crypto::SecretKey::from_seed(&[7; 32]), vec![b"x".to_vec()]);
-        let connector = tunnel_connector(&Directory::default(), settings.identity.public()).unwrap();
+        let key = settings.identity.public();
+        let connector = tunnel_connector(&Directory::new([(key, Class::Replica)]), key).unwrap();
         let (near, far) = tokio::io::duplex(1 << 16);
         let accepting = tunnel_acceptor(&settings).unwrap().accept(far);
         let (client, _server) = tokio::try_join!(connector.connect("replica.test".try_into().unwrap(), near), accepting).unwrap();

@@ -103,7 +103,7 @@ impl Store {
         }
     }
 
-    /// Runs an empty transaction, which needs no rights.
+    /// Runs an empty transaction, which needs no right to any key.
     async fn probe(&self) -> Result<(), Error> {
         let command = Command::Transaction(vec![Transaction::default()]);
         if self.read_unordered(&command).await?.is_none() {

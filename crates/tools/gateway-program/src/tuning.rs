@@ -70,7 +70,7 @@ impl Tuning {
             client.refresh_chain(client.timeout()).await;
         } else if wanted > allowed() {
             // Any request tells the client of a change that has raised the limit.
-            let _ = Store::new(client.clone()).revision().await;
+            let _ = Store::new(client.clone()).ordered_status().await;
         }
         if wanted > allowed() {
             return Err(Failure::configuration(format!(
