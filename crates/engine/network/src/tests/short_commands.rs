@@ -37,12 +37,14 @@ async fn a_client_tells_the_replica_and_leaves_without_waiting() {
     let over_tcp = Routes::try_from(vec![RouteConfig::new("a:1", format!("tcp://{port}"))]).unwrap().to("a:1");
     for route in [Route::udp(replica.address()), over_tcp] {
         let replica_key = replica.key();
+        let is_tunnel = !route.is_udp();
         let command = spawn_blocking(move || run_short_command(replica_key, route));
         let Inbound::Up { connection, .. } = replica.next_client().await else { panic!("not Up") };
         replica.endpoint.send_to(connection, Lane::Votes, Bytes::from_static(b"result")).unwrap();
         command.await.unwrap();
         let Inbound::Down { reason, .. } = replica.next_client().await else { panic!("not Down") };
-        assert!(reason.contains("shut down"), "{reason}");
+        // The end of a TCP connection tells the replica too, and may overtake the closing packet.
+        assert!(reason.contains("shut down") || (is_tunnel && reason == "connection lost: closed"), "{reason}");
     }
 }
 
