@@ -230,6 +230,7 @@ impl ExecutionThread {
     }
 
     fn apply(&mut self, effect: ExecutionEffect) {
+        self.state.set_executed(self.execution.executed());
         match effect {
             ExecutionEffect::Reply(replies) => {
                 self.attestations.attest(self.clock.now().monotonic, &replies, &self.execution, &self.sender);

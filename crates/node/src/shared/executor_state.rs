@@ -1,6 +1,7 @@
 //! The figures of the service's state, as the executor thread publishes them.
 
 use crate::shared::publisher::{Publisher, lock};
+use pbft_message::SequenceNumber;
 use pbft_protocol::service::AccountMetrics;
 use pbft_storage::ChunkCounts;
 use std::sync::Mutex;
@@ -11,6 +12,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 pub struct ExecutorState {
     chunk_counts: Mutex<ChunkCounts>,
     accounts: Mutex<Vec<AccountMetrics>>,
+    executed: AtomicU64,
     policy_revision: AtomicU64,
     transfer_waits: AtomicBool,
 }
@@ -23,6 +25,11 @@ impl ExecutorState {
 
     pub fn accounts(&self) -> Vec<AccountMetrics> {
         lock(&self.accounts).clone()
+    }
+
+    /// The last executed sequence number. It is published before that batch's replies leave.
+    pub fn executed(&self) -> SequenceNumber {
+        SequenceNumber(self.executed.load(Ordering::Acquire))
     }
 
     pub fn policy_revision(&self) -> u64 {
@@ -42,6 +49,10 @@ impl Publisher<ExecutorState> {
 
     pub fn set_accounts(&self, accounts: Vec<AccountMetrics>) {
         *lock(&self.accounts) = accounts;
+    }
+
+    pub fn set_executed(&self, sequence: SequenceNumber) {
+        self.executed.store(sequence.0, Ordering::Release);
     }
 
     /// Returns the previous value.

@@ -22,7 +22,7 @@ impl Inspector {
             active: status.appears_active(),
             learner: status.non_voting == Some(NonVotingReason::Learner),
             alarm: status.alarm(),
-            executed: status.executed,
+            executed: self.executed(),
             stable_checkpoint: status.stable_checkpoint,
             state_root: status.state_root.unwrap_or(Digest::ZERO),
             peers_up: condition.peers.iter().filter(|peer| peer.up).map(|peer| peer.replica).collect(),

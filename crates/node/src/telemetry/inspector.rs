@@ -10,7 +10,7 @@ use crate::telemetry::queue_gauge::QueueGauge;
 use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
 use crate::telemetry::slow_signer::{SignerSpeed, SlowSigner};
 use pbft_crypto::PublicKey;
-use pbft_message::{Chain, Genesis, Lie, PeerAddresses, ReplicaId};
+use pbft_message::{Chain, Genesis, Lie, PeerAddresses, ReplicaId, SequenceNumber};
 use pbft_network::{Class, Endpoint, Usage};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::NonVotingReason;
@@ -111,6 +111,12 @@ impl Inspector {
     /// The other replicas.
     pub(super) fn peers(&self) -> impl Iterator<Item = (ReplicaId, PublicKey)> {
         self.readers.epoch.roster().others.clone().into_iter()
+    }
+
+    /// The last executed sequence number. It covers every reply, as a backup requires, even while the core is busy or blocked.
+    pub(super) fn executed(&self) -> SequenceNumber {
+        let known_to_core = self.readers.status.current().executed;
+        known_to_core.max(self.readers.executor.executed())
     }
 
     /// Asks the peers how far they have executed, unless they were asked a moment ago.

@@ -155,7 +155,7 @@ fn status(inspector: &Inspector) -> StatusPage {
         active: status.appears_active(),
         view_changes: status.view_changes,
         alarm: status.alarm(),
-        executed: status.executed.0,
+        executed: inspector.executed().0,
         stable_checkpoint: status.stable_checkpoint.0,
         state_root: status.state_root.map(|root| root.to_string()),
         requests_executed: readers.meters.requests_executed.get(),

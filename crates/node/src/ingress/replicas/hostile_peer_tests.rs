@@ -14,6 +14,7 @@ use crate::pipeline::sender::{MessageSender, SenderParts};
 use crate::setup::config::{LimitsConfig, ReplicaConfig, TimingConfig};
 use crate::setup::home::Home;
 use crate::shared::core_status::{CoreStatus, ReplicaStatus};
+use crate::shared::executor_state::ExecutorState;
 use crate::shared::handles::{Publishers, Readers};
 use crate::shared::held_evidence::HeldEvidence;
 use crate::shared::publisher::Publisher;
@@ -78,6 +79,7 @@ struct Fixture {
     ingress: Ingress,
     status: Publisher<CoreStatus>,
     evidence: Publisher<HeldEvidence>,
+    executor_state: Publisher<ExecutorState>,
     domain: Domain,
     core: Receiver<CoreMessage>,
     executor: Receiver<ExecutorMessage>,
@@ -128,7 +130,7 @@ impl Fixture {
         let pool = rayon::ThreadPoolBuilder::new().num_threads(1).build().unwrap();
         let verifier =
             Verifier::new(authenticator, || Authenticator::with_memory(genesis.clone(), 1000), pool, readers.meters.clone());
-        let Publishers { status, evidence, postings, .. } = publishers;
+        let Publishers { status, evidence, postings, executor: executor_state, .. } = publishers;
         let queries =
             Queries { inspector, evidence: readers.evidence, epoch: readers.epoch.clone(), postings, sender: sender.clone() };
         let ingress = Ingress {
@@ -164,7 +166,7 @@ impl Fixture {
             last_heard: readers.last_heard,
             watchdog: readers.watchdog,
         };
-        Self { ingress, status, evidence, domain, core, executor: questions, connection, from_clients, _peer: peer }
+        Self { ingress, status, evidence, executor_state, domain, core, executor: questions, connection, from_clients, _peer: peer }
     }
 
     fn signer(&self, id: u8) -> Signer {
@@ -473,4 +475,12 @@ async fn r19_clients_cannot_use_up_the_relaying_that_operators_need() {
         (0..150).filter_map(|_| relays.issue_ticket(open, 0)).count()
     });
     assert_eq!(passed, [100, 100, 0, 100]);
+}
+
+#[tokio::test]
+async fn a_report_covers_the_batches_that_the_executor_has_answered_while_the_core_is_blocked() {
+    let fixture = Fixture::new().await;
+    fixture.status.set_current(ReplicaStatus { executed: SequenceNumber(6), ..ReplicaStatus::default() });
+    fixture.executor_state.set_executed(SequenceNumber(7));
+    assert_eq!(fixture.ingress.clients.queries.inspector.report().executed, SequenceNumber(7));
 }
