@@ -71,15 +71,17 @@ fn the_store_commands_and_the_library_work_on_a_new_cluster() {
 }
 
 fn ctrl_c_ends_a_listing_whose_reader_has_stalled(network: &Network) {
-    // The value is larger than a pipe's buffer.
-    assert_eq!(network.json_with_input(&["put", "large"], &vec![b'x'; 200_000]).0, 0);
-    let mut get = command();
-    get.args(["get", "large", "--prefix"]).env("PBFT_HOME", network.client());
-    let mut get = get.stdout(Stdio::piped()).spawn().unwrap();
-    let mut output = BufReader::new(get.stdout.take().unwrap());
-    output.fill_buf().unwrap();
-    kill_process(Pid::from_child(&get), Signal::INT).unwrap();
-    assert_eq!(eventually("the listing to end", || get.try_wait().unwrap()).code(), Some(130));
+    // Both values exceed a pipe's buffer. The first is printed at the end of a JSON listing, and the second while it runs.
+    for (bytes, format) in [(200_000, "table"), (200_000, "json"), (1_200_000, "json")] {
+        assert_eq!(network.json_with_input(&["put", "large"], &vec![b'x'; bytes]).0, 0);
+        let mut get = command();
+        get.args(["get", "large", "--prefix", "-o", format]).env("PBFT_HOME", network.client());
+        let mut get = get.stdout(Stdio::piped()).spawn().unwrap();
+        let mut output = BufReader::new(get.stdout.take().unwrap());
+        output.fill_buf().unwrap();
+        kill_process(Pid::from_child(&get), Signal::INT).unwrap();
+        assert_eq!(eventually("the listing to end", || get.try_wait().unwrap()).code(), Some(130), "{bytes} bytes as {format}");
+    }
 }
 
 /// Leaves the store at revision 5.

@@ -1,15 +1,20 @@
 //! Prints a listing of any length in bounded memory, as text or as one JSON document.
 
 use super::stream::Lines;
+use pbft_command::client_home::run_until_interrupted;
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, failure_json, record_write_error};
 use pbft_process::{ExitCode, escape_json, escape_lines};
 use serde::Serialize;
 use serde_json::Value;
 use std::mem::take;
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// Output is held back up to this size, so that a short listing that fails prints nothing but the failure.
 const HELD_BYTES: usize = 1 << 20;
+/// After Ctrl-C, the reader has this long to take the end of the output.
+const INTERRUPTED_PATIENCE: Duration = Duration::from_millis(500);
 
 /// The output of one listing. Its JSON document has the list first, and then the other fields, among them `ok`.
 pub struct Printer {
@@ -72,11 +77,13 @@ impl Printer {
     /// Prints the rest. `result` holds the other fields of the JSON document as an object.
     pub fn end(mut self, result: Result<Value, Failure>) -> ExitCode {
         let rest = self.rest(&result);
-        // After Ctrl-C, a write that waits for a slow reader may still hold the lock on standard output.
-        if !rest.is_empty() {
-            Lines::verbatim(rest).print();
-        }
-        result.map_or_else(|failure| Format::Table.fail(&failure), |_| ExitCode::Yes)
+        let is_interrupted = result.as_ref().is_err_and(|failure| failure.exit == ExitCode::Interrupted);
+        let patience = if is_interrupted { INTERRUPTED_PATIENCE } else { Duration::MAX };
+        let printed = run_until_interrupted(async {
+            let _ = timeout(patience, Lines::verbatim(rest).send()).await;
+            Ok(())
+        });
+        result.and(printed).map_or_else(|failure| Format::Table.fail(&failure), |()| ExitCode::Yes)
     }
 
     fn take_if_full(&mut self) -> Option<String> {
