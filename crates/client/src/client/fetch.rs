@@ -46,6 +46,13 @@ impl Client {
         self.fetch_now(question).await
     }
 
+    /// Like [`fetch`](Self::fetch), with turns of its own, so that the get of a key does not queue behind lists.
+    #[doc(hidden)]
+    pub async fn fetch_short(&self, question: Vec<u8>) -> Option<Blob> {
+        let _turn = self.fetcher.short_turns.acquire().await;
+        self.fetch_now(question).await
+    }
+
     async fn plan_fetch(&self, members: &Genesis) -> FetchPlan {
         let mut sources = self.fetcher.sources.lock().await;
         if !self.distance().is_zero() {

@@ -209,6 +209,12 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.fetch_from(peer, question, progress)
     }
 
+    /// Whether the service expects the work on a fetch to be short (R34).
+    #[doc(hidden)]
+    pub fn is_short_fetch(&self, question: &[u8]) -> bool {
+        self.executor.is_short_fetch(question)
+    }
+
     /// The service's [total of costly work](pbft_protocol::service::Quota::extra_replay_bytes).
     #[doc(hidden)]
     pub fn extra_replay_bytes(&self) -> u64 {

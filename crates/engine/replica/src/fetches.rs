@@ -18,6 +18,7 @@ struct Job<A> {
     asker: A,
     account: Option<u8>,
     fetch: Fetch,
+    is_short: bool,
     progress: FetchProgress,
     arrival: Duration,
     /// The last executed sequence number when the state was last found too old.
@@ -25,12 +26,13 @@ struct Job<A> {
 }
 
 impl<A: Copy> Job<A> {
-    fn party(&self) -> Party<A> {
-        Party::of(self.asker, self.account)
+    /// The fetches of one queue run one after another.
+    fn queue(&self) -> (Party<A>, bool) {
+        (Party::of(self.asker, self.account), self.is_short)
     }
 }
 
-/// All fetches. Each account has one in progress, and these take turns. `A` identifies a connection.
+/// All fetches. Each account has one short fetch and one other in progress, and these take turns. `A` identifies a connection.
 pub struct Fetches<A> {
     waiting: WaitingList<A, Job<A>>,
     running: VecDeque<Job<A>>,
@@ -44,9 +46,10 @@ impl<A> Default for Fetches<A> {
 
 impl<A: Copy + PartialEq> Fetches<A> {
     /// Adds a fetch at monotonic time `now`. A repetition leaves the original its place and its progress.
-    pub fn push(&mut self, now: Duration, asker: A, account: Option<u8>, fetch: Fetch) {
+    pub fn push(&mut self, now: Duration, asker: A, account: Option<u8>, fetch: Fetch, is_short: bool) {
         if !self.waiting.iter().chain(&self.running).any(|job| job.asker == asker && job.fetch.query == fetch.query) {
-            self.waiting.push(now, asker, account, Job { asker, account, fetch, progress: None, arrival: now, behind_at: None });
+            let job = Job { asker, account, fetch, is_short, progress: None, arrival: now, behind_at: None };
+            self.waiting.push(now, asker, account, job);
         }
     }
 
@@ -84,7 +87,7 @@ impl<A: Copy + PartialEq> Fetches<A> {
 
     fn start_next(&mut self, now: Duration, executed: SequenceNumber) {
         while self.running.len() < MAX_JOBS {
-            let has_turn = |job: &Job<A>| self.running.iter().all(|other| other.party() != job.party());
+            let has_turn = |job: &Job<A>| self.running.iter().all(|other| other.queue() != job.queue());
             let Some((_, job)) = self.waiting.take_first(now, |job| job.behind_at != Some(executed) && has_turn(job)) else {
                 return;
             };
@@ -98,9 +101,13 @@ impl<A: Copy + PartialEq> Fetches<A> {
 mod tests {
     use super::*;
 
-    /// Adds a fetch that takes `steps` steps.
+    fn fetch_of(steps: u8) -> Fetch {
+        Fetch { query: 1, question: vec![steps].into(), digest_only: false }
+    }
+
+    /// Adds a fetch that takes `steps` steps, and is not known to be short.
     fn push(fetches: &mut Fetches<u8>, asker: u8, account: u8, steps: u8) {
-        fetches.push(Duration::ZERO, asker, Some(account), Fetch { query: 1, question: vec![steps].into(), digest_only: false });
+        fetches.push(Duration::ZERO, asker, Some(account), fetch_of(steps), false);
     }
 
     /// The askers in the order of their steps.
@@ -124,6 +131,17 @@ mod tests {
             push(&mut fetches, asker, account, steps);
         }
         assert_eq!(turns(&mut fetches), [1, 3, 1, 3, 1, 2]);
+    }
+
+    #[test]
+    fn r34_short_fetches_do_not_wait_for_the_scans_of_their_account() {
+        let mut fetches = Fetches::default();
+        push(&mut fetches, 1, 0, 4);
+        push(&mut fetches, 2, 0, 2);
+        for asker in [3, 4] {
+            fetches.push(Duration::ZERO, asker, Some(0), fetch_of(1), true);
+        }
+        assert_eq!(turns(&mut fetches), [1, 3, 1, 4, 1, 1, 2, 2]);
     }
 
     #[test]

@@ -79,10 +79,10 @@ impl Store {
         let question = FetchQuestion::Command(self.login().cloned(), command.clone(), revision).encode();
         // Other responses may be larger than a page, so a replica has room for fewer of them.
         let is_get = matches!(command, Command::Action(Action::Range(range)) if range.keys.end == RangeEnd::Start);
-        let page = if is_get && self.client.is_distant() {
-            self.unless_failing(self.client.fetch_ahead(question)).await?
-        } else {
-            self.unless_failing(self.client.fetch(question)).await?
+        let page = match (is_get, self.client.is_distant()) {
+            (true, true) => self.unless_failing(self.client.fetch_ahead(question)).await?,
+            (true, false) => self.unless_failing(self.client.fetch_short(question)).await?,
+            (false, _) => self.unless_failing(self.client.fetch(question)).await?,
         };
         Ok(page.and_then(|page| codec::decode_shared(&page).ok()))
     }

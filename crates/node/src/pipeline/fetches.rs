@@ -32,7 +32,8 @@ impl FetchServer {
     /// Works for one slice. Returns whether work may be left.
     pub fn serve(&mut self, slice: TimeSlice, execution: &Execution, sender: &MessageSender) -> bool {
         for (asker, fetch) in self.arrivals.try_iter().take(self.arrivals.len()) {
-            self.fetches.push(slice.began, asker, execution.account_of_peer(asker.peer), fetch);
+            let is_short = execution.is_short_fetch(&fetch.question);
+            self.fetches.push(slice.began, asker, execution.account_of_peer(asker.peer), fetch, is_short);
         }
         let work =
             |asker: Asker, question: &[u8], progress: &mut FetchProgress| execution.fetch_from(asker.peer, question, progress);

@@ -17,6 +17,11 @@ pub trait Queries {
         FetchStep::Declined
     }
 
+    /// Whether the work on a fetch is short whatever the size of the state. Such a fetch does not wait for its account's others.
+    fn is_short_fetch(&self, _question: &[u8]) -> bool {
+        false
+    }
+
     /// Whether operators may ask a question, because its answer reveals none of the service's data. It does not affect execution,
     /// so a later build may allow more.
     fn is_open_to_operators(&self, _question: &[u8]) -> bool {

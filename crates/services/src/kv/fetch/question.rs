@@ -1,7 +1,7 @@
 //! The questions of fetches, and the steps that a client takes before and after one.
 
 use super::Rank;
-use crate::kv::{Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, RightsVersion, WatchQuestion};
+use crate::kv::{Action, Command, Cursor, Event, KeyRange, Login, Range, RangeEnd, RangeResult, RightsVersion, WatchQuestion};
 use pbft_message::codec;
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +57,22 @@ impl FetchQuestion {
                 Some((login.as_ref(), range))
             }
             Self::Events(_) | Self::Watched(..) | Self::Command(..) => None,
+        }
+    }
+
+    /// Whether it asks for the response of a command whose actions each read one key.
+    pub(crate) fn reads_single_keys(&self) -> bool {
+        let is_short = |action: &Action| match action {
+            Action::Range(range) => range.keys.end == RangeEnd::Start,
+            // The actions of a nested transaction are in the same list.
+            _ => matches!(action, Action::Nested(_)),
+        };
+        match self {
+            Self::Command(_, Command::Action(action), _) => is_short(action),
+            Self::Command(_, Command::Transaction(all), _) => {
+                all.iter().flat_map(|one| one.success.iter().chain(&one.failure)).all(is_short)
+            }
+            _ => false,
         }
     }
 

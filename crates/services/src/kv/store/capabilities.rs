@@ -5,7 +5,7 @@ use super::prefetch::MAX_PREFETCH_BYTES;
 use crate::kv::fetch::Counts;
 use crate::kv::snapshot;
 use crate::kv::version::StoreVersion;
-use crate::kv::{AccountStatus, Command, Operation, Query};
+use crate::kv::{AccountStatus, Command, FetchQuestion, Operation, Query};
 use pbft_chunkmap::{Chunk, ChunkStore, Error as StorageError};
 use pbft_message::{AccessEvent, Blobs, ClientId, Genesis, PolicyRefusal, codec};
 use pbft_protocol::service::{
@@ -35,6 +35,10 @@ impl Queries for KeyValueStore {
 
     fn fetch(&self, client: ClientId, question: &[u8], progress: &mut FetchProgress) -> FetchStep {
         self.fetch_step(client, question, progress)
+    }
+
+    fn is_short_fetch(&self, question: &[u8]) -> bool {
+        codec::decode::<FetchQuestion>(question).is_ok_and(|question| question.reads_single_keys())
     }
 
     fn is_open_to_operators(&self, question: &[u8]) -> bool {

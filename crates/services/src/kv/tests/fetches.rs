@@ -279,3 +279,21 @@ fn r09_ordered_scans_bring_a_snapshot_forward_and_puts_do_not() {
     fixture.range(all_from("0", 0));
     assert!((2_000..5_000).contains(&fixture.store.extra_replay_bytes()), "{}", fixture.store.extra_replay_bytes());
 }
+
+#[test]
+fn r34_only_the_fetches_of_single_keys_are_short() {
+    let store = tiny(NEWEST_STORE_VERSION).store;
+    let [key, prefix] = [KeyRange::key("a"), KeyRange::prefix("a")].map(Range::new);
+    let [get, list] = [key.clone(), prefix].map(Action::Range);
+    let branches = |success: &Action, failure: &Action| {
+        Command::Transaction(vec![Transaction {
+            success: vec![success.clone()],
+            failure: vec![failure.clone()],
+            ..Transaction::default()
+        }])
+    };
+    let commands = [Command::Action(get.clone()), branches(&get, &get), Command::Action(list.clone()), branches(&get, &list)];
+    let are_short = commands.map(|command| store.is_short_fetch(&FetchQuestion::Command(None, command, 1).encode()));
+    assert_eq!(are_short, [true, true, false, false]);
+    assert!(!store.is_short_fetch(b"\xff"));
+}

@@ -18,7 +18,10 @@ impl World {
             ClientMessage::ServiceQuery { query, question } => {
                 running.queries.push(now, None, ServiceQuery { asker, query, question })
             }
-            ClientMessage::Fetch(fetch) => running.fetches.push(now, asker, None, fetch),
+            ClientMessage::Fetch(fetch) => {
+                let is_short = running.execution.is_short_fetch(&fetch.question);
+                running.fetches.push(now, asker, None, fetch, is_short)
+            }
             ClientMessage::Read(read) => self.on_read(asker, process, read),
             ClientMessage::Attest { query, client, timestamp } => {
                 let query = AttestationQuery { asker, query, request: (client, timestamp) };

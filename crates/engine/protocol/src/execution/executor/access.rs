@@ -68,6 +68,12 @@ impl<S: Service> BatchExecutor<S> {
         if self.storage_failure().is_some() { FetchStep::Behind } else { step }
     }
 
+    /// See [`Queries::is_short_fetch`](crate::service::Queries::is_short_fetch).
+    #[doc(hidden)]
+    pub fn is_short_fetch(&self, question: &[u8]) -> bool {
+        self.service.as_queries().is_some_and(|queries| queries.is_short_fetch(question))
+    }
+
     /// Whether an operator's operation goes to the service, as the one that reads the policy does.
     pub(super) fn is_for_service(&self, operation: &[u8]) -> bool {
         self.service.as_access_control().is_some_and(|access| access.policy().is_some() && access.is_status_operation(operation))
