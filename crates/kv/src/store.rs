@@ -4,6 +4,7 @@ mod clock;
 mod line;
 pub(crate) mod reads;
 mod resend;
+mod rests;
 
 pub use line::Place;
 
@@ -16,14 +17,17 @@ use pbft_services::kv::{
     ACCESS_STORE_VERSION, Action, ActionResult, Command, Denial, Entry, Invocation, KeyRange, LeaseId, LeaseInfo, Login, Put,
     Range, RangeEnd, RangeResult, Response, ResponseBody, StoreError,
 };
+use rests::Rests;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 /// The least time for which a command is repeated while the store is busy. It covers several of the costliest commands.
 const MIN_BUSY_TIME: Duration = Duration::from_secs(5);
 /// A patient store waits this many timeouts for the deletion of a range, which may have a million keys.
 const DELETION_TIMEOUTS: u32 = 6;
+/// The round trips that an ordered command takes besides its execution.
+const ORDERING_ROUND_TRIPS: u32 = 2;
 
 /// A client of the key-value store. Clones share the connections.
 #[derive(Clone)]
@@ -33,6 +37,7 @@ pub struct Store {
     login: Option<Arc<Login>>,
     line: Arc<Line>,
     place: Place,
+    rests: Arc<Rests>,
     clock: Arc<ReplicaClock>,
     /// Whether commands wait for a busy store beyond the client's timeout.
     is_patient: bool,
@@ -54,6 +59,7 @@ impl Store {
             login: None,
             line: Arc::new(Line::new()),
             place: Place::default(),
+            rests: Arc::default(),
             clock: Arc::default(),
             is_patient: false,
             sealing: Sealing::new(),
@@ -74,6 +80,12 @@ impl Store {
     #[must_use]
     pub fn with_place(&self, place: &Place) -> Self {
         Self { place: place.clone(), ..self.clone() }
+    }
+
+    /// Records a call of one of a gateway's callers. While several are active, costly commands leave time for the others.
+    #[doc(hidden)]
+    pub fn record_call(&self, caller: &Place) {
+        self.rests.record_call(Instant::now(), caller);
     }
 
     /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
@@ -201,12 +213,13 @@ impl Store {
         let mut retries = Retries::within(patience);
         let _front;
         // A lease could expire while its renewal stands in line.
-        if is_busy(&result) && !matches!(command, Command::Renew { .. }) {
+        let is_costly = is_busy(&result) && !matches!(command, Command::Renew { .. });
+        if is_costly {
             if turn.is_none() {
                 turn =
                     timeout(patience, self.line.turn(&self.place, Weight::of_refused(command))).await.or(Err(StoreError::Busy))?;
             }
-            result = self.send(self.encode(command), true).await;
+            result = self.send_costly(command).await;
             if is_busy(&result) {
                 _front = timeout(patience, self.line.front()).await.or(Err(StoreError::Busy))?;
             }
@@ -214,9 +227,21 @@ impl Store {
         while let Err(error) = &result
             && retries.wait_after_error(error, command).await
         {
-            result = self.send(self.encode(command), true).await;
+            result = if is_costly { self.send_costly(command).await } else { self.send(self.encode(command), true).await };
         }
         drop(turn);
+        result
+    }
+
+    /// Repeats a command that was refused as busy.
+    async fn send_costly(&self, command: &Command) -> Result<Response, Error> {
+        self.rests.wait().await;
+        let began = Instant::now();
+        let result = self.send(self.encode(command), true).await;
+        if !is_busy(&result) {
+            let travel = self.client.distance().saturating_mul(ORDERING_ROUND_TRIPS);
+            self.rests.record_run(Instant::now(), began.elapsed().saturating_sub(travel));
+        }
         result
     }
 

@@ -21,6 +21,12 @@ pub(super) struct Line {
 #[derive(Clone, Debug, Default)]
 pub struct Place(Arc<Mutex<()>>);
 
+impl PartialEq for Place {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
 /// The part of the line's room that a command takes, in actions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Weight(usize);

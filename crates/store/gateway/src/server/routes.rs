@@ -51,6 +51,7 @@ pub async fn respond(
     }
     let base = if connection.is_authenticated.load(Ordering::Relaxed) { &shared.api } else { &shared.anonymous };
     let mut api = shared.api.for_caller(base, request.headers(), connection.common_name.get());
+    api.store().record_call(&connection.place);
     // Only these calls do bulk work. The others share one place, which saves a copy of the store.
     if matches!((method.service, method.name), (KV, "Txn" | "DeleteRange")) {
         api = Arc::new(api.with_place(&connection.place));
