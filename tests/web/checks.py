@@ -25,6 +25,18 @@ MADE_UP_ROUND = """(async ([hasFastPath, view, preparers, committers]) => {
     return [quorumsAt(round, Infinity, 1).map(({ kind, signers }) => `${kind}:${signers.join("")}`).join(" "), summaryOf(round)];
 })(arguments)"""
 
+# Builds a change to view 1 from messages of these kinds, and returns its outcome, its tone, and whether the diagram follows it.
+MADE_UP_VIEW_CHANGE = """(async (kinds) => {
+    const modules = await Promise.all(["rounds", "describe"].map((name) => import(`./${name}.js`)));
+    const { roundsOf, outcomeOf, isWorthFollowing } = Object.assign({}, ...modules);
+    const messages = [...kinds]
+        .flatMap((kind) => [1, 2, 3].map((from) => ({ kind, from, to: 0, view: 1, fields: {} })))
+        .map((message, id) => ({ ...message, id, sent: id, received: id + 1 }));
+    const [round] = roundsOf("view-1", messages, { n: 4, f: 1, quorum: 3, hasFastPath: true });
+    const { text, tone } = outcomeOf(round);
+    return [text, tone, isWorthFollowing(round)];
+})(arguments)"""
+
 
 def put(page: Page, key: str, value: str) -> None:
     """Puts a value and waits until the diagram has played the request."""
@@ -79,6 +91,12 @@ def commit_paths(page: Page, _: Devnet) -> None:
     ]:
         found, summary = page.evaluate(MADE_UP_ROUND, *arguments)
         expect_equal(name, (found, [word for word in ("skipped", "raced", "NEW-VIEW") if word in summary]), (signers, words))
+
+
+def rotation_is_no_trouble(page: Page, _: Devnet) -> None:
+    change = ["view-change", "new-view"]
+    expect_equal("a rotation", page.evaluate(MADE_UP_VIEW_CHANGE, *change), ["turn of 1", "", False])
+    expect_equal("a change after suspicions", page.evaluate(MADE_UP_VIEW_CHANGE, "suspect", *change), ["primary 1", "warn", True])
 
 
 def keyboard_and_mouse(page: Page, _: Devnet) -> None:

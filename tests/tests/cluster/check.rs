@@ -213,6 +213,26 @@ fn check_predicts_that_a_newcomer_waits_while_no_replica_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
+async fn a_newcomer_outlasts_an_outage_at_its_first_start_and_then_joins() {
+    let stored = Stored::unpack("89946c9", "later");
+    let replicas = stored.start();
+    stored.pbft("status --wait-stable");
+    let address = free_port();
+    let keygen = format!("keygen --replica --output new --join net/client-0 --listen {address}");
+    let keys = pbft().args(keygen.split(' ')).current_dir(&stored.folder).output();
+    fs::write(stored.folder.join("new.toml"), keys.unwrap().stdout).unwrap();
+    stored.pbft(&format!("member add new.toml --address {address} --home net/operator"));
+    drop(replicas);
+
+    let mut newcomer = stored.start_home("new");
+    eventually("the newcomer waits", async || newcomer.log().find("join_waiting")).await;
+    assert_eq!(newcomer.exit_status(), None);
+    let _replicas = stored.start();
+    eventually("the newcomer is ready", async || (stored.run("pbftd healthcheck --home new").0 == 0).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn check_ends_with_the_verdict_that_a_removed_replica_can_run_no_more() {
     let stored = Stored::unpack("89946c9", "later");
     let mut replicas = stored.start();

@@ -11,6 +11,7 @@ mod locks;
 mod maintenance;
 mod options;
 mod outages;
+mod rotation;
 mod state;
 mod streams;
 

@@ -42,7 +42,7 @@ impl Process {
     }
 
     /// The process ID.
-    pub(crate) fn pid(&self) -> u32 {
+    pub fn pid(&self) -> u32 {
         self.child.id()
     }
 

@@ -78,6 +78,30 @@ fn clients_leave_the_gateway_its_own_files_and_its_metrics() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+#[ignore = "a long scenario"]
+fn concurrent_large_lists_stay_within_the_bound_on_memory() {
+    const BOUND_MIB: u64 = 128;
+    let network = Network::start(None);
+    let gateway = Gateway::start(&network, "net/client-1", &[&format!("--max-memory={BOUND_MIB}MiB")]);
+    for number in 0..32 {
+        gateway.put(&format!("k{number}"), vec![7; 500_000]);
+    }
+    // Together, the responses have twice the size of the bound.
+    let list = || gateway.call("kv/range", json!({ "key": base64("k"), "range_end": base64("l") }));
+    std::thread::scope(|scope| {
+        for _ in 0..12 {
+            scope.spawn(|| assert_eq!(list()["kvs"].as_array().unwrap().len(), 32));
+        }
+    });
+
+    let status = std::fs::read_to_string(format!("/proc/{}/status", gateway.process.pid())).unwrap();
+    assert_contains(&status, "Name:\tpbft-gateway");
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
+    assert!(peak.trim().parse::<u64>().unwrap() <= BOUND_MIB << 10, "{peak} kB");
+}
+
+#[test]
 fn the_minimum_version_of_tls_is_enforced() {
     // A ClientHello of TLS 1.2, for ECDSA on P-256 with AES-128-GCM.
     let extensions = [0, 10, 0, 4, 0, 2, 0, 23, 0, 11, 0, 2, 1, 0, 0, 13, 0, 4, 0, 2, 4, 3];

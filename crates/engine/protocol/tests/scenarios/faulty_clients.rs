@@ -125,6 +125,26 @@ fn r24_the_offers_of_one_client_do_not_crowd_out_those_of_another() {
 }
 
 #[test]
+fn r10_clients_that_flood_each_backup_with_offers_depose_no_primary() {
+    let mut cluster = cluster_with_offers();
+    let timeouts = |cluster: &Cluster| [0, 1, 2, 3].map(|id| cluster.replica(id).progress().timeout);
+    let before = timeouts(&cluster);
+    let offered = "x".repeat(1 << 10);
+    for round in 1..=4 {
+        for (client, backup) in (0..3).zip(1..) {
+            for _ in 0..255 {
+                cluster.submit_as(client, [backup], &offered);
+            }
+        }
+        cluster.run(3);
+        cluster.submit_as(0, 1..4, &offered);
+        cluster.run_until(400, |cluster| cluster.all_executed(round * (3 * 255 + 1)));
+        cluster.run(400);
+    }
+    assert_eq!((cluster.suspicions(), timeouts(&cluster)), (0, before));
+}
+
+#[test]
 fn r18_a_backlog_that_the_primary_has_refused_is_relayed_again_beside_a_trickle_of_other_requests() {
     let mut cluster = cluster_with_offers();
     cluster.delay = Box::new(|_, _, _| MS * 10);
