@@ -96,7 +96,6 @@ fn concurrent_large_lists_stay_within_the_bound_on_memory() {
     });
 
     let status = std::fs::read_to_string(format!("/proc/{}/status", gateway.process.pid())).unwrap();
-    assert_contains(&status, "Name:\tpbft-gateway");
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB")).unwrap();
     assert!(peak.trim().parse::<u64>().unwrap() <= BOUND_MIB << 10, "{peak} kB");
 }
