@@ -163,6 +163,9 @@ def known_evidence_is_not_drawn_as_lost(page: Page, _: Devnet) -> None:
     page.choose("#target", int(page.find('.replica[data-role="primary"]').get_attribute("data-key")))
     page.command("#lie")
     page.command("#put")
+    # The diagram may have moved on to the request, which the next primary finishes.
+    wait_until("the conflict, below its view change", lambda: page.texts("#rounds li.warn ~ li.bad"))
+    page.click("#rounds li.warn")
     wait_until("the view change", lambda: page.text("#round-title").startswith("Change to view") and page.arrows("new-view"))
     expect(page.arrows("evidence") > 0, "no evidence is drawn")
     wait_equal("undelivered evidence", lambda: page.arrows("evidence", ".lost"), 0)

@@ -1,7 +1,7 @@
 // The devnet's controls: requests, load, faults and membership.
 
 import { control, hasStore } from "./api.js";
-import { byId, html, onClick, renderList, setAttributes, setEnabled, setOptions, setText } from "./dom.js";
+import { byId, html, onClick, renderList, setAttributes, setEnabled, setOptions, setText, setVisible } from "./dom.js";
 import { capitalize } from "./format.js";
 
 /** @import { State } from "./types.js" */
@@ -53,8 +53,8 @@ export class Controls {
     const { replicas, strategies, busy } = state;
     const previous = this.#state;
     this.#state = state;
-    byId("store-fields").hidden = !hasStore(state);
-    byId("call-fields").hidden = hasStore(state);
+    setVisible(byId("store-fields"), hasStore(state));
+    setVisible(byId("call-fields"), !hasStore(state));
     setText(byId("put"), hasStore(state) ? "Put" : "Call");
     setText(byId("get"), hasStore(state) ? "Get" : "Read");
     setOptions(byId("target"), replicas.map(({ id, role }) => [id, `Replica ${id}${role === "primary" ? " (primary)" : ""}`]));
