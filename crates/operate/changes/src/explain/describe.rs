@@ -134,10 +134,17 @@ fn effects_of(amendment: &Amendment, current: &Configuration, next: &Configurati
             effects
         }
         _ => vec![
-            format!("Set the protocol version to {} (now {}).", next.protocol_version(), current.protocol_version()),
-            format!("Set the service version to {} (now {}).", next.service_version(), current.service_version()),
+            version_line("protocol", current.protocol_version().into(), next.protocol_version().into()),
+            version_line("service", current.service_version(), next.service_version()),
         ],
     }
+}
+
+fn version_line(subject: &str, current: u32, next: u32) -> String {
+    if next == current {
+        return format!("Keep the {subject} version at {current}.");
+    }
+    format!("Set the {subject} version to {next} (now {current}).")
 }
 
 fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuration) -> Description {

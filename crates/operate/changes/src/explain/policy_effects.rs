@@ -137,7 +137,7 @@ impl<'a> Comparison<'a, '_> {
             losses.push(format!("{} of its quota of {}", share(account.quota_bytes), size::display(earlier.quota_bytes)));
         }
         if account.max_leases < earlier.max_leases {
-            losses.push(format!("{} of its {} leases", share(account.max_leases), earlier.max_leases));
+            losses.push(format!("{} of its allowance of {} leases", share(account.max_leases), earlier.max_leases));
         }
         let gone = earlier.keys.iter().filter(|key| find_key(account, key.client).is_none());
         losses.extend(gone.map(|key| format!("client {}", key.client)));

@@ -36,6 +36,7 @@ fn founded() -> Policy {
     let mut edits = Vec::new();
     for (name, number) in [("alpha", ALPHA), ("delta", DELTA)] {
         edits.extend([edit(name, AccountEdit::Create), edit(name, AccountEdit::Quota(2048)), add_key(name, number)]);
+        edits.push(edit(name, AccountEdit::Leases(5)));
         for prefix in [format!("{name}/"), "shared/".to_owned()] {
             edits.extend(RIGHTS.map(|right| edit(name, AccountEdit::Grant(right, Interval::prefix(&prefix)))));
         }
@@ -82,6 +83,7 @@ fn a_change_at_the_cost_of_an_account_is_a_warning_until_its_owner_signs() {
         (vec![add_key("alpha", STRANGER)], format!(r#"client {stranger}, which is on no card, can then act as "alpha""#)),
         (vec![edit("alpha", AccountEdit::RevokeKey(own))], format!(r#""alpha" loses client {own}, and then has no client"#)),
         (vec![edit("alpha", AccountEdit::Quota(0))], r#""alpha" loses all of its quota of 2 KiB"#.to_owned()),
+        (vec![edit("alpha", AccountEdit::Leases(0))], r#""alpha" loses all of its allowance of 5 leases"#.to_owned()),
         (vec![edit("alpha", AccountEdit::Quota(1))], r#""alpha" loses part of its quota of 2 KiB"#.to_owned()),
         (
             vec![edit("alpha", AccountEdit::Revoke(Right::Write, Interval::prefix("alpha/")))],
