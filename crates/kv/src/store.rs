@@ -1,33 +1,31 @@
 //! [`Store`], which sends commands.
 
 mod clock;
+mod competition;
 mod line;
 pub(crate) mod reads;
 mod resend;
-mod rests;
 
 pub use line::Place;
 
 use crate::sealing::Sealing;
 use crate::{Error, Retries};
 use clock::ReplicaClock;
+use competition::Competition;
 use line::{Line, Weight};
 use pbft_client::{Client, Receipt};
 use pbft_services::kv::{
     ACCESS_STORE_VERSION, Action, ActionResult, Command, Denial, Entry, Invocation, KeyRange, LeaseId, LeaseInfo, Login, Put,
     Range, RangeEnd, RangeResult, Response, ResponseBody, StoreError,
 };
-use rests::Rests;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// The least time for which a command is repeated while the store is busy. It covers several of the costliest commands.
 const MIN_BUSY_TIME: Duration = Duration::from_secs(5);
 /// A patient store waits this many timeouts for the deletion of a range, which may have a million keys.
 const DELETION_TIMEOUTS: u32 = 6;
-/// The round trips that an ordered command takes besides its execution.
-const ORDERING_ROUND_TRIPS: u32 = 2;
 
 /// A client of the key-value store. Clones share the connections.
 #[derive(Clone)]
@@ -36,8 +34,9 @@ pub struct Store {
     receipts: Option<Arc<dyn Fn(Receipt) + Send + Sync>>,
     login: Option<Arc<Login>>,
     line: Arc<Line>,
-    place: Place,
-    rests: Arc<Rests>,
+    /// The caller's own place in the line, if it is one of a gateway's.
+    place: Option<Place>,
+    competition: Arc<Competition>,
     clock: Arc<ReplicaClock>,
     /// Whether commands wait for a busy store beyond the client's timeout.
     is_patient: bool,
@@ -58,8 +57,8 @@ impl Store {
             receipts: None,
             login: None,
             line: Arc::new(Line::new()),
-            place: Place::default(),
-            rests: Arc::default(),
+            place: None,
+            competition: Arc::default(),
             clock: Arc::default(),
             is_patient: false,
             sealing: Sealing::new(),
@@ -79,13 +78,7 @@ impl Store {
     #[doc(hidden)]
     #[must_use]
     pub fn with_place(&self, place: &Place) -> Self {
-        Self { place: place.clone(), ..self.clone() }
-    }
-
-    /// Records a call of one of a gateway's callers. While several are active, costly commands leave time for the others.
-    #[doc(hidden)]
-    pub fn record_call(&self, caller: &Place) {
-        self.rests.record_call(Instant::now(), caller);
+        Self { place: Some(place.clone()), ..self.clone() }
     }
 
     /// A store on the same connections that passes a [`Receipt`] of every executed command to `keep`. Each command then has a
@@ -194,12 +187,25 @@ impl Store {
     }
 
     pub(crate) async fn order(&self, command: &Command) -> Result<Response, Error> {
+        let Some(place) = &self.place else { return self.order_in_turn(command).await };
+        let ordering = async {
+            tokio::select! {
+                biased;
+                result = self.order_in_turn(command) => result,
+                never = self.report_competition(place) => match never {},
+            }
+        };
+        // The box keeps the future of every other command small.
+        Box::pin(ordering).await
+    }
+
+    async fn order_in_turn(&self, command: &Command) -> Result<Response, Error> {
         // More than a batch has room for would only be refused, and would delay the small commands that share its request.
         let mut turn = None;
         if self.is_patient
             && let Some(weight) = Weight::of_bulk(command, || !self.client.distance().is_zero())
         {
-            turn = self.line.turn(&self.place, weight).await;
+            turn = self.line.turn(self.place.as_ref(), weight).await;
         }
         let mut result = self.send(self.encode(command), is_range_read(command)).await;
         if matches!(result, Err(Error::Store(StoreError::ResultTooLarge))) && !is_range_read(command) {
@@ -213,13 +219,13 @@ impl Store {
         let mut retries = Retries::within(patience);
         let _front;
         // A lease could expire while its renewal stands in line.
-        let is_costly = is_busy(&result) && !matches!(command, Command::Renew { .. });
-        if is_costly {
+        if is_busy(&result) && !matches!(command, Command::Renew { .. }) {
             if turn.is_none() {
-                turn =
-                    timeout(patience, self.line.turn(&self.place, Weight::of_refused(command))).await.or(Err(StoreError::Busy))?;
+                turn = timeout(patience, self.line.turn(self.place.as_ref(), Weight::of_refused(command)))
+                    .await
+                    .or(Err(StoreError::Busy))?;
             }
-            result = self.send_costly(command).await;
+            result = self.send(self.encode(command), true).await;
             if is_busy(&result) {
                 _front = timeout(patience, self.line.front()).await.or(Err(StoreError::Busy))?;
             }
@@ -227,21 +233,9 @@ impl Store {
         while let Err(error) = &result
             && retries.wait_after_error(error, command).await
         {
-            result = if is_costly { self.send_costly(command).await } else { self.send(self.encode(command), true).await };
+            result = self.send(self.encode(command), true).await;
         }
         drop(turn);
-        result
-    }
-
-    /// Repeats a command that was refused as busy.
-    async fn send_costly(&self, command: &Command) -> Result<Response, Error> {
-        self.rests.wait().await;
-        let began = Instant::now();
-        let result = self.send(self.encode(command), true).await;
-        if !is_busy(&result) {
-            let travel = self.client.distance().saturating_mul(ORDERING_ROUND_TRIPS);
-            self.rests.record_run(Instant::now(), began.elapsed().saturating_sub(travel));
-        }
         result
     }
 

@@ -15,6 +15,8 @@ const DISTANT_BATCHES: usize = 4;
 pub(super) struct Line {
     room: Semaphore,
     front: Mutex<()>,
+    /// The place of all callers that have none of their own.
+    common: Place,
 }
 
 /// One caller's place in the line of a store. Its commands stand there one at a time, in the order of their arrival.
@@ -51,12 +53,12 @@ impl Weight {
 
 impl Line {
     pub fn new() -> Self {
-        Self { room: Semaphore::new(BATCH_PUTS), front: Mutex::new(()) }
+        Self { room: Semaphore::new(BATCH_PUTS), front: Mutex::new(()), common: Place::default() }
     }
 
     /// Waits for a turn. The result is never `None`, because the semaphore stays open.
-    pub async fn turn(&self, place: &Place, Weight(weight): Weight) -> Option<SemaphorePermit<'_>> {
-        let _place = place.0.lock().await;
+    pub async fn turn(&self, place: Option<&Place>, Weight(weight): Weight) -> Option<SemaphorePermit<'_>> {
+        let _place = place.unwrap_or(&self.common).0.lock().await;
         self.room.acquire_many(u32::try_from(weight.min(BATCH_PUTS)).ok()?).await.ok()
     }
 
@@ -98,7 +100,7 @@ mod tests {
         let places = [Place::default(), Place::default()];
         let served = RefCell::new(Vec::new());
         let run = async |caller: usize| {
-            let _turn = line.turn(&places[caller], Weight(usize::MAX)).await;
+            let _turn = line.turn(Some(&places[caller]), Weight(usize::MAX)).await;
             served.borrow_mut().push(caller);
             yield_now().await;
         };

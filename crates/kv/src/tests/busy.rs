@@ -1,6 +1,6 @@
 //! Tests that the commands of a patient store wait in line while the store is busy.
 
-use super::script::{LONG, start};
+use super::script::{LONG, start, start_with_store};
 use crate::Place;
 use pbft_message::{
     Blobs, ClientMessage, Domain, Epoch, Outcome, ReplicaMessage, Reply, Request, SequenceNumber, Signed, View, codec,
@@ -9,8 +9,9 @@ use pbft_services::kv::{Action, Command, KeyRange, Response, ResponseBody, Store
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 /// A store that is busy until it has run a renewal, which it does at the third attempt.
 #[derive(Default)]
@@ -90,38 +91,20 @@ async fn only_a_few_commands_are_repeated_at_once_and_a_renewal_passes_the_other
 }
 
 #[tokio::test]
-async fn r19_costly_commands_leave_half_of_the_time_to_competing_callers() {
-    const RUN: Duration = Duration::from_millis(100);
-    // Each command is refused once. The log has the arrival of each request, by timestamp.
-    let arrivals = Arc::new(Mutex::new(BTreeMap::new()));
-    let log = arrivals.clone();
-    let store = start(LONG, move |_, domain, message| {
+async fn r19_a_slow_command_beside_another_callers_call_reports_the_competition() {
+    let reported = Arc::new(Notify::new());
+    let notifier = reported.clone();
+    let store = start_with_store(6, move |_, _, message| {
         let ClientMessage::Request(request) = message else { return None };
-        let mut log = log.lock().unwrap();
-        log.entry(request.timestamp).or_insert_with(Instant::now);
-        let runs = log.range(..request.timestamp).count() % 2 == 1;
-        let done = Response { revision: 1, body: ResponseBody::Done };
-        let result = codec::encode(&runs.then_some(done).ok_or(StoreError::Busy));
-        Some((if runs { RUN } else { Duration::ZERO }, reply(&request, domain, &[result])))
+        if request.operations.each().any(|operation| Command::decode(operation) == Some(Command::Compete)) {
+            notifier.notify_one();
+        }
+        None
     });
-    let store = store.await.patient();
-    let other_callers = async {
-        loop {
-            store.record_call(&Place::default());
-            sleep(RUN / 10).await;
-        }
-    };
-    let costly = async {
-        for revision in 0..2 {
-            store.execute(&Command::Compact { revision }).await.unwrap();
-        }
-    };
+    let store = store.await.with_place(&Place::default());
+    store.record_call(&Place::default());
     tokio::select! {
-        () = other_callers => {}
-        () = costly => {}
+        () = reported.notified() => {}
+        result = store.order(&Command::Compact { revision: 1 }) => panic!("no report has come before {result:?}"),
     }
-    let arrivals: Vec<Instant> = arrivals.lock().unwrap().values().copied().collect();
-    let travel = 2 * store.client().distance();
-    assert_eq!(arrivals.len(), 4);
-    assert!(arrivals[3] - arrivals[1] + travel >= 2 * RUN, "{arrivals:?}");
 }

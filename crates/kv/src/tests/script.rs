@@ -39,11 +39,11 @@ fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed(&[seed; 32])
 }
 
-fn genesis() -> Arc<Genesis> {
+fn genesis(store_version: u32) -> Arc<Genesis> {
     let client = |seed| ClientEntry { signing_key: ClientId(key(seed).public()), transport_key: key(seed + 1).public() };
     let replica = |id: u8| ReplicaEntry { signing_key: key(10 + id).public(), transport_key: key(20 + id).public() };
     Arc::new(Genesis {
-        name: "test (store 2, quota 1048576)".into(),
+        name: format!("test (store {store_version}, quota 1048576)"),
         test_network: true,
         parameters: Default::default(),
         service: Default::default(),
@@ -57,7 +57,7 @@ fn genesis() -> Arc<Genesis> {
 pub fn switch_to_version_3() -> HandOff {
     let quorum = (0..3).map(|id: u8| (ReplicaId(id.into()), key(10 + id)));
     let amendment = Amendment::Versions { protocol: 1, service: 3 };
-    hand_off(&Configuration::of_genesis(genesis()), amendment, SequenceNumber(64), &key(200), quorum)
+    hand_off(&Configuration::of_genesis(genesis(2)), amendment, SequenceNumber(64), &key(200), quorum)
 }
 
 /// Starts the replicas, and returns a store that is connected to them.
@@ -71,7 +71,21 @@ pub async fn start_at(
     timeout: Duration,
     script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static,
 ) -> Store {
-    let (genesis, signing_key, transport_key) = (genesis(), key(100), key(101));
+    start_cluster(genesis(2), distance, timeout, script).await
+}
+
+/// Like [`start`], with this version of the store instead of 2.
+pub async fn start_with_store(version: u32, script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static) -> Store {
+    start_cluster(genesis(version), Duration::ZERO, LONG, script).await
+}
+
+async fn start_cluster(
+    genesis: Arc<Genesis>,
+    distance: Duration,
+    timeout: Duration,
+    script: impl Fn(u8, Domain, ClientMessage) -> Answer + Send + Sync + 'static,
+) -> Store {
+    let (signing_key, transport_key) = (key(100), key(101));
     let (domain, script) = (Domain { cluster: genesis.cluster_id(), epoch: Epoch(0) }, Arc::new(script));
     let addresses = [0, 1, 2, 3].map(|id| {
         let settings = Settings { listen: Some("127.0.0.1:0".parse().unwrap()), ..Settings::new(key(20 + id), alpn()) };

@@ -99,7 +99,7 @@ pub use version::{
     STRICT_POLICY_STORE_VERSION, ZONES_STORE_VERSION,
 };
 #[doc(hidden)]
-pub use version::{DEFERRAL_STORE_VERSION, UNORDERED_REPORTS_STORE_VERSION};
+pub use version::{COMPETITION_STORE_VERSION, DEFERRAL_STORE_VERSION, UNORDERED_REPORTS_STORE_VERSION};
 #[doc(hidden)]
 pub use watch::{Agreement, PageAssembler, PlacedEvent, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion, WatchTally};
 #[doc(hidden)]

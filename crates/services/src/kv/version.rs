@@ -21,6 +21,8 @@ pub const PURGE_STORE_VERSION: u32 = StoreVersion::V6 as u32;
 pub const DEFERRAL_STORE_VERSION: u32 = StoreVersion::V6 as u32;
 /// The first version whose replicas all answer every [report](super::Command::is_report) without ordering.
 pub const UNORDERED_REPORTS_STORE_VERSION: u32 = StoreVersion::V6 as u32;
+/// The version that adds [`Command::Compete`](super::Command::Compete).
+pub const COMPETITION_STORE_VERSION: u32 = StoreVersion::V6 as u32;
 
 /// A version of the store. It decides the layout of snapshots and the [`Rules`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

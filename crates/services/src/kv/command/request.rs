@@ -123,6 +123,9 @@ pub enum Command {
         /// The highest revision to list.
         through: u64,
     },
+    /// Reports that the sender's own callers compete for the store's time, as a gateway's may (R19). It needs store version 6.
+    #[doc(hidden)]
+    Compete,
 }
 
 /// A read or write, alone or in a transaction.
@@ -267,7 +270,7 @@ impl Command {
             Self::Propose { .. } | Self::Approve { .. } | Self::JointWrite { .. } | Self::JointWrites => StoreVersion::V3,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => StoreVersion::V4,
             Self::Register(_) | Self::SealedRanges => StoreVersion::V5,
-            Self::Reseal(_) | Self::Purge(_) | Self::PurgedHistory { .. } => StoreVersion::V6,
+            Self::Reseal(_) | Self::Purge(_) | Self::PurgedHistory { .. } | Self::Compete => StoreVersion::V6,
         }
     }
 
@@ -303,7 +306,7 @@ impl Command {
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones | Self::Register(_) | Self::SealedRanges => true,
             Self::PurgedHistory { .. } => true,
-            Self::Reseal(_) | Self::Purge(_) => false,
+            Self::Reseal(_) | Self::Purge(_) | Self::Compete => false,
             Self::Auth(command) => command.is_read(),
             Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,

@@ -30,6 +30,7 @@ impl State {
             _ if command.reads_only_policy() => Ok(member),
             Command::Status | Command::Rights | Command::Zones => Ok(member),
             Command::Auth(AuthCommand::Credentials(_)) => member.user.map_or(Ok(member), |_| Err(Denial::User.into())),
+            Command::Compete => Ok(member),
             _ => {
                 let caller = member.log_in(login)?;
                 let verdict = self.check_command(&caller, command, work);
@@ -92,7 +93,7 @@ impl State {
             Command::Propose { .. } | Command::JointWrite { .. } | Command::JointWrites => Ok(()),
             Command::Grant { .. } | Command::Leases | Command::LeasesByExpiry => Ok(()),
             Command::Status | Command::Policy | Command::Rights | Command::AppendOnly | Command::Zones => Ok(()),
-            Command::SealedRanges => Ok(()),
+            Command::SealedRanges | Command::Compete => Ok(()),
         }
     }
 

@@ -96,6 +96,10 @@ impl KeyValueStore {
                 let caller = state.authorise((writer.client, call.login), command, work)?;
                 state.register_page(caller, query, work, remaining).map(ResponseBody::Register)
             }
+            Command::Compete => {
+                state.spare.compete();
+                Ok(ResponseBody::Done)
+            }
             Command::Import(ref page) => state.import(call, page).map(|()| ResponseBody::Done),
         }
     }

@@ -107,6 +107,19 @@ fn r19_only_time_repays_a_large_command_until_the_other_clients_have_left() {
 }
 
 #[test]
+fn r19_only_time_repays_a_large_command_while_its_client_reports_competition() {
+    let mut fixture = with_large_value();
+    assert!(fixture.run(sorts(149)).is_ok());
+    assert_eq!(fixture.run(Command::Compete).map(|response| response.body), Ok(ResponseBody::Done));
+    fixture.context.time += 300_000;
+    assert!((0..20).all(|_| fixture.run(sorts(1)) == Err(StoreError::Busy)));
+    fixture.context.time += 500_000;
+    assert!(fixture.run(sorts(149)).is_ok());
+    assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
+    assert_eq!(Fixture::of_version(5).run(Command::Compete), Err(StoreError::Malformed));
+}
+
+#[test]
 fn r19_a_small_writer_does_not_slow_commands_that_fit_into_a_batch() {
     let mut fixture = Fixture::new();
     let puts = transaction((0..BATCH_PUTS).map(|number| Action::Put(Put::new(format!("{number:0100}"), ""))).collect());

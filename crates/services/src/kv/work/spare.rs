@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 const BATCH_WORK: u64 = 1024 * ALLOWANCE;
 /// The number of puts with ordinary keys that fit into that room.
 pub const BATCH_PUTS: usize = 1400;
-/// Clients compete for this many microseconds after one's command has followed another's.
+/// Clients compete for this many microseconds after one's command has followed another's, or after one has reported competition.
 const COMPETITION_MICROS: u64 = 500_000;
 
 /// The recent use of the executor. It is part of the replicated state.
@@ -34,8 +34,13 @@ impl Spare {
             self.cheap_work = self.cheap_work.saturating_add(units);
         }
         if self.last_client.replace(client).is_some_and(|last| last != client) {
-            self.competition = COMPETITION_MICROS;
+            self.compete();
         }
+    }
+
+    /// Begins or prolongs the competition.
+    pub const fn compete(&mut self) {
+        self.competition = COMPETITION_MICROS;
     }
 
     /// Repays debts with the room that a batch has left. The next batch has begun `elapsed` microseconds after it.
