@@ -116,7 +116,7 @@ fn r19_only_time_repays_a_large_command_while_its_client_reports_competition() {
     fixture.context.time += 500_000;
     assert!(fixture.run(sorts(149)).is_ok());
     assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
-    assert_eq!(Fixture::of_version(5).run(Command::Compete), Err(StoreError::Malformed));
+    assert_eq!(Fixture::of_version(5).run(Command::Compete), Err(StoreError::Unsupported));
 }
 
 #[test]
