@@ -2,6 +2,7 @@
 
 mod clock;
 mod competition;
+mod competition_reports;
 mod line;
 pub(crate) mod reads;
 mod resend;
