@@ -3,7 +3,7 @@
 use crate::budget::Budget;
 use crate::directory::Class;
 use crate::fault::Fault;
-use crate::frame::{Assembler, ChunkReader, coalesce};
+use crate::frame::{Assembler, ChunkReader, coalesce, divide_for_window};
 use crate::inbound::Inbound;
 use crate::lane::Lane;
 use crate::shared::Shared;
@@ -185,13 +185,14 @@ impl Session {
         let mut stream = self.connection.open_uni().await?;
         let _ = stream.set_priority(lane.priority()); // fails only on a closed stream, and then the write fails too
         stream.write_all(&[lane.tag()]).await?;
+        let first_window = self.shared.settings.of(self.link.class).window;
         loop {
             let mut batch = self.link.queue(lane).next_batch().await;
             if let Some(size) = self.widen(&self.send_window, batch.frames.iter().map(Bytes::len).sum()) {
                 self.connection.set_send_window(size.into());
             }
-            let mut pieces = coalesce(std::mem::take(&mut batch.frames));
-            stream.write_all_chunks(&mut pieces).await?;
+            let chunks = coalesce(std::mem::take(&mut batch.frames));
+            stream.write_all_chunks(&mut divide_for_window(chunks, first_window)).await?;
         }
     }
 

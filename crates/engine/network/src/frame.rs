@@ -12,6 +12,9 @@ use std::time::Duration;
 /// Shorter frames are copied into a shared buffer, which is cheaper than passing each to QUIC separately.
 const COPY_BELOW: usize = 16 << 10;
 
+/// A chunk fills at most this part of a window.
+const CHUNKS_PER_WINDOW: usize = 8;
+
 /// Time allowed for a client's large frame to arrive once it holds a permit, besides its transmission time.
 const LARGE_FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -32,6 +35,22 @@ pub fn coalesce(frames: Vec<Bytes>) -> Vec<Bytes> {
         pieces.push(small.freeze());
     }
     pieces
+}
+
+/// Divides large chunks, without copying them.
+///
+/// quinn counts a whole chunk against the send window until its last byte is acknowledged, and a receiver delays the acknowledgement
+/// of the last few packets. A chunk that filled the window would stop the stream for that delay.
+pub(crate) fn divide_for_window(chunks: Vec<Bytes>, window: u32) -> Vec<Bytes> {
+    let limit = (window as usize / CHUNKS_PER_WINDOW).max(1);
+    let mut parts = Vec::with_capacity(chunks.len());
+    for mut chunk in chunks {
+        while chunk.len() > limit {
+            parts.push(chunk.split_to(limit));
+        }
+        parts.push(chunk);
+    }
+    parts
 }
 
 /// Reassembles frames from the chunks of a stream. Memory grows with the bytes received, not with the length that a header
@@ -191,6 +210,12 @@ mod tests {
         for piece in [1, 2, 3, 4, 5, 7, 1000, 65_536, wire.len()] {
             assert_eq!(frames_from(&wire, piece).unwrap(), frames, "cut into {piece}");
         }
+    }
+
+    #[test]
+    fn no_chunk_fills_more_than_an_eighth_of_the_window() {
+        let chunks = [&b"ab"[..], b"cde", b"fghijkl"].map(Bytes::from_static);
+        assert_eq!(divide_for_window(chunks.into(), 24), ["ab", "cde", "fgh", "ijk", "l"]);
     }
 
     #[test]

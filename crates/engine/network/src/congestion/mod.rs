@@ -24,8 +24,8 @@ const SITE_ROUND_TRIP: Duration = Duration::from_millis(5);
 
 /// The limit on the window never falls below this, which leaves room for votes.
 const MIN_LIMIT_BYTES: u64 = 8 << 10;
-/// Nor does it fall below this many packets. The capacity is measured through the window, so a window with room for only one
-/// packet would measure too little ever to grow. It also exceeds the number that a receiver leaves unacknowledged.
+/// Nor does it fall below this many packets, and neither does Cubic's window. A receiver delays the acknowledgement of fewer. Also, the
+/// capacity is measured through the window, so a window with room for only one packet would measure too little ever to grow.
 const MIN_LIMIT_PACKETS: u64 = 6;
 /// A path without losses is paced this many times faster than its window implies.
 const PACING_GAIN: u64 = 4;
@@ -55,8 +55,11 @@ struct ByDistance {
 
 /// The limit on BBR's window, in bytes.
 fn window_limit(capacity: &Capacity, mtu: u16) -> u64 {
-    let floor = MIN_LIMIT_PACKETS.saturating_mul(mtu.into()).max(MIN_LIMIT_BYTES);
-    capacity.bytes().saturating_mul(2).max(floor)
+    capacity.bytes().saturating_mul(2).max(window_floor(mtu))
+}
+
+fn window_floor(mtu: u16) -> u64 {
+    MIN_LIMIT_PACKETS.saturating_mul(mtu.into()).max(MIN_LIMIT_BYTES)
 }
 
 impl Controller for ByDistance {
@@ -93,7 +96,7 @@ impl Controller for ByDistance {
     }
 
     fn window(&self) -> u64 {
-        let Some(capacity) = &self.capacity else { return self.current.window() };
+        let Some(capacity) = &self.capacity else { return self.current.window().max(window_floor(self.mtu)) };
         let window = self.current.window().min(window_limit(capacity, self.mtu));
         let unreported = UNREPORTED_PACKETS.saturating_mul(self.mtu.into());
         let has_room = self.in_flight.saturating_add(unreported) < window;
@@ -152,6 +155,18 @@ mod tests {
         assert_eq!(controller.window(), 400_000);
         controller.on_congestion_event(now, now, false, 1_200);
         assert_eq!(controller.window(), 100_000);
+    }
+
+    #[test]
+    fn within_a_site_the_window_always_holds_enough_packets_to_be_acknowledged_at_once() {
+        let now = Instant::now();
+        let current = Arc::new(CubicConfig::default()).build(now, 1_200);
+        let mut controller = ByDistance { current, capacity: None, mtu: 1_200, in_flight: 0 };
+        assert_eq!(controller.window(), 12_000);
+        controller.on_congestion_event(now, now, true, 1_200);
+        assert_eq!(controller.window(), 8 << 10);
+        controller.on_mtu_update(6_500);
+        assert_eq!(controller.window(), 6 * 6_500);
     }
 
     #[test]
