@@ -16,6 +16,7 @@ mod properties;
 mod quota;
 mod reads;
 mod released;
+mod spare;
 mod version_2;
 mod watches;
 mod work;

@@ -34,8 +34,7 @@ impl KeyValueStore {
             Call { writer: caller.writer(), is_root: caller.is_root(), login, time, work: &work, deletions, remaining }
         });
         let body = call.and_then(|call| self.dispatch(command, &call));
-        self.charge(context.client, debtor, &work);
-        self.charge_deletions(debtor, &large_deletions, body.is_ok());
+        self.charge_with_deletions(context.client, debtor, &work, &large_deletions, body.is_ok());
         self.state.excuse_pause(large_deletions.paid(), time);
         match (body, work.whole_limit()) {
             (Err(StoreError::Busy), _) if large_deletions.is_exceeded() => Err(Refusal::Work.above(MAX_DELETION_WORK).into()),

@@ -26,23 +26,30 @@ impl KeyValueStore {
     }
 
     pub(super) fn charge(&mut self, client: ClientId, debtor: Debtor, work: &Work) {
-        self.last_work = work.paid();
+        self.charge_with_deletions(client, debtor, work, &Work::new(0), true);
+    }
+
+    /// Also charges the deletions of a caller that may compact. Writing the keys has paid for most of a large one, but a refused one
+    /// can be repeated, and so is charged in full.
+    pub(super) fn charge_with_deletions(
+        &mut self,
+        client: ClientId,
+        debtor: Debtor,
+        work: &Work,
+        deletions: &Work,
+        has_succeeded: bool,
+    ) {
+        self.last_work = work.paid().saturating_add(deletions.paid());
         if self.state.rules().shares_spare_work {
-            self.state.spare.record(client, work.paid());
+            self.state.spare.record(client, debtor, [work.paid(), deletions.paid()]);
         }
         if self.state.rules().has_debts {
             self.state.debts.charge(debtor, work);
         } else {
             self.batch_budget.charge(client, work);
         }
-    }
-
-    /// Charges the deletions of a caller that may compact. Writing the keys has paid for most of a large one, but a refused one can
-    /// be repeated, and so is charged in full.
-    pub(super) fn charge_deletions(&mut self, debtor: Debtor, work: &Work, has_succeeded: bool) {
-        self.last_work = self.last_work.saturating_add(work.paid());
-        if work.paid() > ALLOWANCE {
-            self.state.debts.add(debtor, if has_succeeded { work.paid().min(MAX_WORK) } else { work.paid() });
+        if deletions.paid() > ALLOWANCE {
+            self.state.debts.add(debtor, if has_succeeded { deletions.paid().min(MAX_WORK) } else { deletions.paid() });
         }
     }
 
@@ -68,12 +75,11 @@ impl KeyValueStore {
         }
         let time = self.batch_time(agreed_time);
         let state = &mut self.state;
-        if state.rules().shares_spare_work
-            && let Some(elapsed) = state.debts.time_since_last_batch(sequence, time)
-        {
-            state.spare.end_batch(&mut state.debts, elapsed);
+        if state.rules().shares_spare_work {
+            state.spare.repay(&mut state.debts, sequence, time);
+        } else {
+            state.debts.repay(sequence, time);
         }
-        state.debts.repay(sequence, time);
     }
 
     /// The time of the current batch. Version 3 takes the primary's clock, because the agreed time stands still after wrong clocks

@@ -14,24 +14,24 @@ fn long_key(number: u32) -> Vec<u8> {
 }
 
 /// A store whose key `large` has a value of 1 MiB.
-fn with_large_value() -> Fixture {
+pub fn with_large_value() -> Fixture {
     with_large_value_in(NEWEST_STORE_VERSION)
 }
 
-fn with_large_value_in(version: u32) -> Fixture {
+pub fn with_large_value_in(version: u32) -> Fixture {
     let mut fixture = Fixture::of_version(version);
     fixture.put("large", &"x".repeat(MIB));
     fixture
 }
 
 /// A command that costs a little over 65,600 units for each sort.
-fn sorts(count: usize) -> Command {
+pub fn sorts(count: usize) -> Command {
     let sort = Some(Sort { field: SortField::Value, descending: false });
     transaction(vec![Action::Range(Range { sort, keys_only: true, ..Range::new(KeyRange::prefix("l")) }); count])
 }
 
 /// Runs a command of one of several clients in the current batch, and returns its error.
-fn error_of(fixture: &mut Fixture, client: u8, command: &Command) -> Option<StoreError> {
+pub fn error_of(fixture: &mut Fixture, client: u8, command: &Command) -> Option<StoreError> {
     let context = Context { client: ClientId(SecretKey::from_seed(&[client; 32]).public()), ..fixture.context };
     Response::decode(&fixture.store.execute(&context, &command.encode())).err()
 }
@@ -71,90 +71,6 @@ fn r19_one_client_cannot_use_up_the_work_of_the_others_but_all_together_have_a_l
     assert!((0..100).all(|_| error_of(&mut fixture, 1, &sorts(30_000)) == Some(StoreError::Busy)));
     assert_eq!([2, 3].map(|client| error_of(&mut fixture, client, &sorts(150))), [None, Some(StoreError::Busy)]);
     assert_eq!(error_of(&mut fixture, 3, &Put::new("small", "").into()), None);
-}
-
-/// Gives `batch` one batch after another, a millisecond apart. Returns the number of batches before the one in which it succeeds.
-fn batches_until(fixture: &mut Fixture, mut batch: impl FnMut(&mut Fixture) -> bool) -> Option<usize> {
-    (0..1000).position(|_| {
-        fixture.context.sequence.0 += 1;
-        fixture.context.time += 1000;
-        batch(fixture)
-    })
-}
-
-fn small_put() -> Command {
-    Put::new("small", "").into()
-}
-
-#[test]
-fn r19_a_few_batches_repay_the_debt_of_a_client_that_is_alone() {
-    let mut fixture = with_large_value();
-    assert!(fixture.run(sorts(149)).is_ok());
-    assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
-}
-
-#[test]
-fn r19_only_time_repays_a_large_command_until_the_other_clients_have_left() {
-    let mut fixture = with_large_value();
-    assert!(fixture.run(sorts(149)).is_ok());
-    assert_eq!(error_of(&mut fixture, 2, &small_put()), None);
-    let mut fixture = fixture.restored();
-    fixture.context.time += 300_000;
-    assert!((0..20).all(|_| fixture.run(sorts(1)) == Err(StoreError::Busy)));
-    fixture.context.time += 500_000;
-    assert!(fixture.run(sorts(149)).is_ok());
-    assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
-}
-
-#[test]
-fn r19_only_time_repays_a_large_command_while_its_client_reports_competition() {
-    let mut fixture = with_large_value();
-    assert!(fixture.run(sorts(149)).is_ok());
-    assert_eq!(fixture.run(Command::Compete).map(|response| response.body), Ok(ResponseBody::Done));
-    fixture.context.time += 300_000;
-    assert!((0..20).all(|_| fixture.run(sorts(1)) == Err(StoreError::Busy)));
-    fixture.context.time += 500_000;
-    assert!(fixture.run(sorts(149)).is_ok());
-    assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
-    assert_eq!(Fixture::of_version(5).run(Command::Compete), Err(StoreError::Unsupported));
-}
-
-#[test]
-fn r19_a_small_writer_does_not_slow_commands_that_fit_into_a_batch() {
-    let mut fixture = Fixture::new();
-    let puts = transaction((0..BATCH_PUTS).map(|number| Action::Put(Put::new(format!("{number:0100}"), ""))).collect());
-    for _ in 0..30 {
-        assert!(fixture.run(puts.clone()).is_ok());
-        assert_eq!(error_of(&mut fixture, 2, &small_put()), None);
-    }
-}
-
-#[test]
-fn r19_cheap_and_refused_commands_use_up_the_room_of_their_batch() {
-    let mut fixture = with_large_value();
-    assert!(fixture.run(sorts(149)).is_ok());
-    for _ in 0..20 {
-        assert!((0..1024).all(|_| error_of(&mut fixture, 1, &sorts(1)) == Some(StoreError::Busy)));
-        fixture.context.sequence.0 += 1;
-    }
-}
-
-#[test]
-fn r19_all_clients_share_the_room_of_a_batch_equally() {
-    let mut fixture = with_large_value();
-    let mut accepted = [0; 4];
-    for batch in 0..60 {
-        fixture.context.sequence.0 += 1;
-        for (client, count) in (1..).zip(&mut accepted) {
-            let commands = (0..40).take_while(|_| error_of(&mut fixture, client, &sorts(1)).is_none()).count();
-            // The first batches use up the debt that any client may have.
-            if batch >= 10 {
-                *count += commands;
-            }
-        }
-    }
-    // A batch has room for about 16 sorts, and repays a little more to each client.
-    assert!(accepted.iter().all(|count| (200..225).contains(count)), "{accepted:?}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 /// The work of a cheap command, which is never refused and leaves no debt. It is enough for one on a few ordinary keys.
 pub(in crate::kv) const ALLOWANCE: u64 = 1024;
 /// The debt up to which a client may run costly commands.
-pub(super) const MAX_DEBT: u64 = 2_000_000;
+const MAX_DEBT: u64 = 2_000_000;
 /// The same for all clients together. One client alone cannot exceed it.
 const MAX_TOTAL_DEBT: u64 = 2 * MAX_DEBT + MAX_WORK;
 /// The debt that a client repays per microsecond. The total is repaid twice as fast.
@@ -44,24 +44,26 @@ pub(in crate::kv) struct Debts {
 
 impl Debts {
     /// The time since the batch up to which the debts are repaid, if `sequence` is a later one.
-    pub fn time_since_last_batch(&self, sequence: SequenceNumber, time: u64) -> Option<u64> {
+    pub(super) fn time_since_last_batch(&self, sequence: SequenceNumber, time: u64) -> Option<u64> {
         let (last_sequence, last_time) = self.repaid;
         (sequence > last_sequence).then(|| time.saturating_sub(last_time))
     }
 
-    /// Repays the debts of at most `max_debt` with equal shares of `units`. The larger debts get what the smaller ones leave.
-    pub(super) fn share_out(&mut self, mut units: u64, max_debt: u64) {
-        let mut debts: Vec<&mut u64> = self.debts.values_mut().filter(|debt| **debt <= max_debt).collect();
-        debts.sort();
-        let mut remaining = debts.len() as u64;
-        for debt in debts {
-            let share = units.checked_div(remaining).unwrap_or(0).min(*debt);
-            *debt = debt.saturating_sub(share);
-            self.total = self.total.saturating_sub(share);
-            units = units.saturating_sub(share);
-            remaining = remaining.saturating_sub(1);
+    pub(super) fn of(&self, debtor: Debtor) -> u64 {
+        self.debts.get(&debtor).copied().unwrap_or(0)
+    }
+
+    pub(super) fn each(&self) -> impl Iterator<Item = (Debtor, u64)> {
+        self.debts.iter().map(|(debtor, debt)| (*debtor, *debt))
+    }
+
+    /// Repays a part of one debt.
+    pub(super) fn reduce(&mut self, debtor: Debtor, units: u64) {
+        self.total = self.total.saturating_sub(units);
+        let rest = self.debts.remove(&debtor).unwrap_or(0).saturating_sub(units);
+        if rest > 0 {
+            self.debts.insert(debtor, rest);
         }
-        self.debts.retain(|_, debt| *debt > 0);
     }
 
     /// Repays the debts up to a batch. A `time` that has gone back counts on from there.
@@ -89,7 +91,7 @@ impl Debts {
 
     /// Whether a debtor must wait, whatever the others owe.
     pub fn is_high(&self, debtor: Debtor) -> bool {
-        self.debts.get(&debtor).is_some_and(|debt| *debt > MAX_DEBT)
+        self.of(debtor) > MAX_DEBT
     }
 
     /// Charges a command's work. A task beyond the limit was not done, and is not charged.

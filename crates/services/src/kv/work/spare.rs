@@ -4,17 +4,20 @@
 //! clock, because only a few can be unexecuted at once (R19). So each batch has room for as much work as a request of cheap commands
 //! may do anyway, and the room that cheap commands leave repays debts.
 //!
-//! A small request waits for the whole of a large command. While clients compete, only time repays the debt of such a command.
+//! A small request waits for the whole of a large command, which is one that exceeds that room. While clients compete, only time
+//! repays the debt of such a command.
 
-use super::debts::{ALLOWANCE, Debts, MAX_DEBT};
-use pbft_message::ClientId;
+use super::debts::{ALLOWANCE, Debtor, Debts};
+use pbft_message::{ClientId, SequenceNumber};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The room for work in each batch.
 const BATCH_WORK: u64 = 1024 * ALLOWANCE;
 /// The number of puts with ordinary keys that fit into that room.
 pub const BATCH_PUTS: usize = 1400;
-/// Clients compete for this many microseconds after one's command has followed another's, or after one has reported competition.
+/// Clients compete for this many microseconds after one's command has followed another's within that time, or after one has
+/// reported competition.
 const COMPETITION_MICROS: u64 = 500_000;
 
 /// The recent use of the executor. It is part of the replicated state.
@@ -23,19 +26,31 @@ pub(in crate::kv) struct Spare {
     /// The work of the cheap commands in the current batch, and of those that were refused as busy.
     cheap_work: u64,
     last_client: Option<ClientId>,
+    /// The time since that client's command, in microseconds.
+    quiet: u64,
     /// The time for which clients still compete, in microseconds.
     competition: u64,
+    /// The part of each debt that stems from commands that fit into a batch's room. Time repays the rest first.
+    fitting_debts: BTreeMap<Debtor, u64>,
 }
 
 impl Spare {
-    /// Records a command that has done this much work.
-    pub fn record(&mut self, client: ClientId, units: u64) {
-        if units <= ALLOWANCE {
-            self.cheap_work = self.cheap_work.saturating_add(units);
+    /// Records a command with its ordinary work and that of its deletions. Each amount leaves a debt unless it is cheap.
+    pub fn record(&mut self, client: ClientId, debtor: Debtor, amounts: [u64; 2]) {
+        let mut owed = 0_u64;
+        for units in amounts {
+            let sum = if units <= ALLOWANCE { &mut self.cheap_work } else { &mut owed };
+            *sum = sum.saturating_add(units);
         }
-        if self.last_client.replace(client).is_some_and(|last| last != client) {
+        if (1..=BATCH_WORK).contains(&owed) {
+            let debt = self.fitting_debts.entry(debtor).or_default();
+            *debt = debt.saturating_add(owed);
+        }
+        let follows_another = self.last_client.replace(client).is_some_and(|last| last != client);
+        if follows_another && self.quiet < COMPETITION_MICROS {
             self.compete();
         }
+        self.quiet = 0;
     }
 
     /// Begins or prolongs the competition.
@@ -43,12 +58,36 @@ impl Spare {
         self.competition = COMPETITION_MICROS;
     }
 
-    /// Repays debts with the room that a batch has left. The next batch has begun `elapsed` microseconds after it.
-    pub fn end_batch(&mut self, debts: &mut Debts, elapsed: u64) {
+    /// Repays the debts up to a batch: first with the room that the previous batch has left, and then with time.
+    pub fn repay(&mut self, debts: &mut Debts, sequence: SequenceNumber, time: u64) {
+        let Some(elapsed) = debts.time_since_last_batch(sequence, time) else { return debts.repay(sequence, time) };
+        self.quiet = self.quiet.saturating_add(elapsed);
         self.competition = self.competition.saturating_sub(elapsed);
-        let room = BATCH_WORK.saturating_sub(std::mem::take(&mut self.cheap_work));
-        // Commands that each fit into a batch's room cannot raise a debt above this.
-        let max_debt = if self.competition > 0 { MAX_DEBT + BATCH_WORK } else { u64::MAX };
-        debts.share_out(room, max_debt);
+        self.share_out_room(debts);
+        debts.repay(sequence, time);
+        self.fitting_debts.retain(|debtor, fitting| {
+            *fitting = debts.of(*debtor).min(*fitting);
+            *fitting > 0
+        });
+    }
+
+    /// Repays the debts with equal shares of the room. The larger debts get what the smaller ones leave.
+    fn share_out_room(&mut self, debts: &mut Debts) {
+        let mut room = BATCH_WORK.saturating_sub(std::mem::take(&mut self.cheap_work));
+        let mut claims: Vec<(u64, Debtor)> = debts.each().map(|(debtor, debt)| (self.repayable(debtor, debt), debtor)).collect();
+        claims.sort();
+        let mut remaining = claims.len() as u64;
+        for (claim, debtor) in claims {
+            let share = room.checked_div(remaining).unwrap_or(0).min(claim);
+            debts.reduce(debtor, share);
+            self.fitting_debts.entry(debtor).and_modify(|fitting| *fitting = fitting.saturating_sub(share));
+            room = room.saturating_sub(share);
+            remaining = remaining.saturating_sub(1);
+        }
+    }
+
+    /// The part of a debt that a batch may repay.
+    fn repayable(&self, debtor: Debtor, debt: u64) -> u64 {
+        if self.competition == 0 { debt } else { self.fitting_debts.get(&debtor).copied().unwrap_or(0) }
     }
 }

@@ -249,6 +249,38 @@ fn spare_room() -> Recorder {
     recorder
 }
 
+/// One client, as a gateway is, runs commands of three sizes with and without reports that its callers compete.
+fn reported_competition() -> Recorder {
+    let mut recorder = open();
+    for (puts, is_reported, expected) in [(3000, false, 5), (3000, true, 2), (1400, true, 8), (8000, true, 1)] {
+        recorder.time += 10 * SECOND;
+        let mut accepted = 0;
+        for _ in 0..8 {
+            recorder.time += 1000;
+            accepted += recorder.commands(0, [leased_puts(0..puts, 0)]).len();
+            if is_reported {
+                assert_eq!(recorder.commands(0, [Command::Compete]), [ResponseBody::Done]);
+            }
+        }
+        assert_eq!(accepted, expected, "{puts} puts");
+    }
+    recorder
+}
+
+/// Several clients write and delete ranges of different sizes in turn.
+fn competing_deletions() -> Recorder {
+    let mut recorder = open();
+    for round in 0..12 {
+        for client in 0..4_u8 {
+            recorder.time += if round == 8 { SECOND / 2 } else { 1000 };
+            let keys = 0..(u32::from(client) + 1) * 700;
+            let everything = Command::Action(delete(KeyRange::prefix([0])));
+            recorder.commands(client, [leased_puts(keys, 0), everything]);
+        }
+    }
+    recorder
+}
+
 #[test]
 fn version_6_gives_the_results_and_state_roots_of_its_release() {
     let mut recording = Recording::default();
@@ -272,5 +304,7 @@ fn version_6_gives_the_results_and_state_roots_of_its_release() {
     recording.add("purges of tiny chunks", purges(Sizes::TINY));
     recording.add("limits of purges", limits_of_purges());
     recording.add("spare room", spare_room());
+    recording.add("reported competition", reported_competition());
+    recording.add("competing deletions", competing_deletions());
     recording.assert_equals(RELEASED);
 }
