@@ -1,6 +1,7 @@
 //! Tests `pbft gateway`, `pbft import` and `pbft devnet --etcd`. The comparison with real etcd is in `.ci/deep`.
 
 mod certificates;
+mod competition;
 mod copies;
 mod distance;
 mod grpc;

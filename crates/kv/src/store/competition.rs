@@ -7,6 +7,8 @@ use tokio::time::Instant;
 
 /// The least time between two reports. Each holds for half a second.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+/// Another caller's call counts for a command that begins up to this time after it. The other caller may still be waiting.
+const RECENT: Duration = Duration::from_millis(500);
 
 /// The recent calls of a gateway's callers.
 #[derive(Default)]
@@ -14,15 +16,21 @@ pub(super) struct Competition(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    last_caller: Option<Place>,
+    last_call: Option<(Place, Instant)>,
+    /// The time of the latest call by another caller than the last one.
+    previous_call: Option<Instant>,
     last_report: Option<Instant>,
 }
 
 impl Competition {
-    /// Whether another caller has come after `caller`, and no report is recent. If so, the caller must report.
-    pub fn take_report(&self, now: Instant, caller: &Place) -> bool {
+    /// Whether a command of `caller` that started at `began` has a rival, and no report is recent. If so, the caller must report.
+    pub fn take_report(&self, now: Instant, caller: &Place, began: Instant) -> bool {
         let mut state = self.state();
-        let has_rival = state.last_caller.as_ref().is_some_and(|last| last != caller);
+        let rival_call = match &state.last_call {
+            Some((last, time)) if last != caller => Some(*time),
+            _ => state.previous_call,
+        };
+        let has_rival = rival_call.is_some_and(|time| began.duration_since(time) < RECENT);
         let is_due = has_rival && state.last_report.is_none_or(|last| now.duration_since(last) >= REPORT_INTERVAL);
         if is_due {
             state.last_report = Some(now);
@@ -30,8 +38,13 @@ impl Competition {
         is_due
     }
 
-    pub fn record_call(&self, caller: &Place) {
-        self.state().last_caller = Some(caller.clone());
+    pub fn record_call(&self, now: Instant, caller: &Place) {
+        let mut state = self.state();
+        if let Some((last, time)) = state.last_call.replace((caller.clone(), now))
+            && last != *caller
+        {
+            state.previous_call = Some(time);
+        }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -44,15 +57,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn r19_only_a_later_call_of_another_caller_is_reported_and_not_too_often() {
+    fn r19_only_a_recent_call_of_another_caller_is_reported_and_not_too_often() {
         let competition = Competition::default();
         let [slow, other] = [Place::default(), Place::default()];
         let start = Instant::now();
-        let is_reported = |millis| competition.take_report(start.checked_add(Duration::from_millis(millis)).unwrap(), &slow);
-        competition.record_call(&other);
-        competition.record_call(&slow);
-        assert!(!is_reported(0));
-        competition.record_call(&other);
-        assert_eq!([0, 99, 100].map(is_reported), [true, false, true]);
+        let at = |millis| start.checked_add(Duration::from_millis(millis)).unwrap();
+        let is_reported = |millis| competition.take_report(at(millis), &slow, at(500));
+        competition.record_call(at(0), &other);
+        competition.record_call(at(500), &slow);
+        assert!(!is_reported(600));
+        competition.record_call(at(600), &other);
+        assert_eq!([700, 799, 800].map(is_reported), [true, false, true]);
+    }
+
+    #[test]
+    fn r19_further_calls_of_the_slow_caller_do_not_hide_its_rival() {
+        let competition = Competition::default();
+        let [slow, other] = [Place::default(), Place::default()];
+        let now = Instant::now();
+        for caller in [&other, &slow, &slow] {
+            competition.record_call(now, caller);
+        }
+        assert!(competition.take_report(now, &slow, now));
     }
 }

@@ -20,16 +20,17 @@ impl Store {
     /// Records a call of one of a gateway's callers. If another's command is slow meanwhile, the two compete as clients do.
     #[doc(hidden)]
     pub fn record_call(&self, caller: &Place) {
-        self.competition.record_call(caller);
+        self.competition.record_call(Instant::now(), caller);
     }
 
     /// Runs beside a command of `caller`, and reports the competition if that command is slow.
     pub(super) async fn report_competition(&self, caller: &Place) -> Infallible {
+        let began = Instant::now();
         sleep(SLOW_COMMAND).await;
         sleep(self.client.distance().saturating_mul(ROUND_TRIPS)).await;
         loop {
             let is_known = self.client.chain().head().service_version() >= COMPETITION_STORE_VERSION;
-            if is_known && self.competition.take_report(Instant::now(), caller) {
+            if is_known && self.competition.take_report(Instant::now(), caller, began) {
                 // The report has a request of its own, so that it does not wait for the slow command's. The next makes up for a failure.
                 let _ = self.send(Command::Compete.encode(), true).await;
             }

@@ -1,7 +1,8 @@
-//! Tests how much a distant reader of a large range keeps in flight (R34).
+//! Tests how many fetches a reader keeps in flight (R34).
 
-use super::script::{Answer, LONG, start_at};
+use super::script::{Answer, LONG, start_at, start_with_store};
 use crate::scan_waves::ScanWaves;
+use futures_util::future::join_all;
 use pbft_message::{Blob, Blobs, ClientMessage, Epoch, FetchAnswer, ReadAnswer, ReplicaMessage, codec};
 use pbft_services::kv::{
     Action, ActionResult, Command, Entry, FetchQuestion, Interval, KeyRange, Range, RangeResult, Response, ResponseBody, StoreError,
@@ -9,6 +10,7 @@ use pbft_services::kv::{
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tokio::sync::mpsc::unbounded_channel;
 use tokio::time::timeout;
 
 const DISTANCE: Duration = Duration::from_millis(10);
@@ -96,4 +98,38 @@ async fn on_long_links_waves_grow_beyond_a_page() {
         sizes.push(wave.len());
     }
     assert_eq!(sizes, [2, 5, 1]);
+}
+
+#[tokio::test]
+async fn r34_a_large_get_does_not_wait_for_the_fetches_of_lists() {
+    let (asked, mut lists) = unbounded_channel();
+    let store = start_with_store(6, move |_, _, message| {
+        let answer = match message {
+            ClientMessage::Read(read) => {
+                let deferred = Blobs::new(&Vec::from_iter(read.operations.each().map(|_| Vec::new())));
+                ReplicaMessage::Read(ReadAnswer { nonce: read.nonce, epoch: Epoch(0), revision: REVISION, results: deferred })
+            }
+            ClientMessage::Fetch(fetch) if *fetch.question == *b"list" => {
+                asked.send(()).ok()?;
+                return None;
+            }
+            ClientMessage::Fetch(fetch) => {
+                let page = Paged { keys: 1, value_bytes: 3 }.page(&Range::new(KeyRange::key([1])));
+                let response = Response { revision: REVISION, body: ResponseBody::Actions(vec![ActionResult::Range(page)]) };
+                ReplicaMessage::Fetched { query: fetch.query, answer: FetchAnswer::Page(codec::encode(&response).into()) }
+            }
+            _ => return None,
+        };
+        Some((Duration::ZERO, answer))
+    });
+    let store = store.await.as_stored();
+    let unanswered = join_all((0..32).map(|_| store.client().fetch(b"list".to_vec())));
+    let get = async {
+        lists.recv().await;
+        timeout(LONG, store.get([1])).await.unwrap().unwrap()
+    };
+    tokio::select! {
+        _ = unanswered => panic!("the lists have no answers"),
+        entry = get => assert_eq!(*entry.unwrap().value, [0; 3]),
+    }
 }
