@@ -11,9 +11,9 @@ from functools import partial
 from statistics import median
 from typing import Any
 
-from clusters import Endpoint
+from clusters import Cluster, Endpoint
 from grpc_client import Connection, fields_of, message, parse, poll, poll_until
-from harness import TIMEOUT, Process, Workspace, expect, expect_equal, wait_until
+from harness import TIMEOUT, Process, Workspace, expect, expect_equal, output_of, wait_until
 from lists import call_all, create_watchers, fill
 from sites import CLIENT_SITE
 
@@ -30,14 +30,14 @@ WATCHERS_PER_STREAM = 5000
 
 
 class Trial(contextlib.ExitStack):
-    """A client of a new cluster. It closes its connections on exit."""
+    """A client of a new cluster. It closes its connections on exit. `cluster` is None for etcd."""
 
-    def __init__(self, space: Workspace, endpoint: Endpoint, seconds: int, is_gateway: bool) -> None:
+    def __init__(self, space: Workspace, endpoint: Endpoint, seconds: int, cluster: Cluster | None) -> None:
         super().__init__()
         self.space = space
         self.endpoint = endpoint
         self.seconds = seconds
-        self.is_gateway = is_gateway
+        self.cluster = cluster
         self.connection = self.connect()
         self.put(b"up")
 
@@ -178,7 +178,7 @@ def open_watches(trial: Trial, count: int) -> Figures:
         trial.put(keys[-1], b"first")
         time.sleep(0.01)
     figures = {"opened, s": time.monotonic() - began}
-    if trial.is_gateway:
+    if trial.cluster:
         trial.endpoint.process.stop()
         trial.endpoint.process.start()
         trial.endpoint.wait_until_serving()
@@ -215,6 +215,25 @@ def bulk_puts(trial: Trial) -> Figures:
         if process.name == "relay":
             figures["cores used by the links"] = process.cpu_seconds() / (time.monotonic() - began)
     return figures
+
+
+def reseal(trial: Trial, count: int) -> Figures:
+    """On etcd, a client lists the keys, writes them again and compacts the history."""
+    entries = [(b"items/%06d" % number, os.urandom(100)) for number in range(count)]
+    fill(trial.endpoint, entries)
+    if not trial.cluster:
+        began = time.monotonic()
+        trial.call("KV/Range", {1: b"items/", 2: b"items0"})
+        fill(trial.endpoint, entries)
+        trial.call("KV/Compact", {1: trial.put(b"up"), 2: 1})
+        return {"seconds": time.monotonic() - began}
+    home = trial.cluster.client_home(1)
+    secret = json.loads(output_of("pbft", "secret", "create", "--home", home, "-o", "json"))["secret"]
+    trial.cluster.change_policy("seal", "items/", "--secret", secret, "--contact", "alpha")
+    began = time.monotonic()
+    output = output_of("pbft", "secret", "reseal", "items/", "--home", home)
+    expect(f"sealed {count} values" in output, f"not all values were sealed: {output}")
+    return {"seconds": time.monotonic() - began}
 
 
 def gets(trial: Trial, keys: int, pace: str) -> Figures:
@@ -304,6 +323,7 @@ ROWS = {
     "descending": Row("a list of 16 MB in descending order", partial(large_list, is_descending=True)),
     "large-put": Row("a lone put of 500 kB", large_put),
     "bulk-puts": Row("128 puts of 16 KiB in flight", bulk_puts),
+    "reseal": Row("pbft secret reseal of 20,000 values", partial(reseal, count=20_000)),
     "gets": Row("300 gets beside 200 puts a second, on 1,000 keys", partial(gets, keys=1000, pace="--rate=300")),
     "hot-gets": Row("a lone get of a key with 200 puts a second", partial(gets, keys=1, pace="--in-flight=1")),
     # A round trip would hide the cost.
