@@ -232,7 +232,7 @@ def reseal(trial: Trial, count: int) -> Figures:
     trial.cluster.change_policy("seal", "items/", "--secret", secret, "--contact", "alpha")
     began = time.monotonic()
     output = output_of("pbft", "secret", "reseal", "items/", "--home", home)
-    expect(f"sealed {count} values" in output, f"not all values were sealed: {output}")
+    expect(f"sealed {count} value(s)" in output, f"not all values were sealed: {output}")
     return {"seconds": time.monotonic() - began}
 
 
