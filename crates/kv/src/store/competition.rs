@@ -1,12 +1,16 @@
 //! [`Competition`], which tracks the calls of a gateway's callers, and decides when their competition is reported (R19).
 
 use super::line::Place;
+use futures_util::future::select_all;
+use std::convert::Infallible;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// The least time between two reports. Each holds for half a second.
-pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+const REPORT_INTERVAL: Duration = Duration::from_millis(100);
+/// The most unanswered reports beside one command. Over long links, a report would lapse before its own answer arrives.
+const MAX_UNANSWERED_REPORTS: usize = 8;
 /// Another caller's call counts for a command that begins up to this time after it. The other caller may still be waiting.
 const RECENT: Duration = Duration::from_millis(500);
 
@@ -23,8 +27,22 @@ struct State {
 }
 
 impl Competition {
+    /// Calls `send` at intervals while a command of `caller` that started at `began` has a rival.
+    pub async fn keep_reporting<F: Future<Output = ()>>(&self, caller: &Place, began: Instant, send: impl Fn() -> F) -> Infallible {
+        let reporter = || async {
+            loop {
+                if self.take_report(Instant::now(), caller, began) {
+                    send().await;
+                }
+                sleep(REPORT_INTERVAL).await;
+            }
+        };
+        let reporters = std::iter::repeat_with(|| Box::pin(reporter())).take(MAX_UNANSWERED_REPORTS);
+        select_all(reporters).await.0
+    }
+
     /// Whether a command of `caller` that started at `began` has a rival, and no report is recent. If so, the caller must report.
-    pub fn take_report(&self, now: Instant, caller: &Place, began: Instant) -> bool {
+    fn take_report(&self, now: Instant, caller: &Place, began: Instant) -> bool {
         let mut state = self.state();
         let rival_call = match &state.last_call {
             Some((last, time)) if last != caller => Some(*time),
@@ -55,6 +73,9 @@ impl Competition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::future::pending;
+    use tokio::sync::Semaphore;
+    use tokio::time::timeout;
 
     #[test]
     fn r19_only_a_recent_call_of_another_caller_is_reported_and_not_too_often() {
@@ -68,6 +89,23 @@ mod tests {
         assert!(!is_reported(600));
         competition.record_call(at(600), &other);
         assert_eq!([700, 799, 800].map(is_reported), [true, false, true]);
+    }
+
+    #[tokio::test]
+    async fn r19_a_report_does_not_wait_for_the_answers_to_earlier_ones() {
+        let competition = Competition::default();
+        let [slow, other] = [Place::default(), Place::default()];
+        let began = Instant::now();
+        competition.record_call(began, &other);
+        let sent = Semaphore::new(0);
+        let send_without_answer = || {
+            sent.add_permits(1);
+            pending()
+        };
+        tokio::select! {
+            never = competition.keep_reporting(&slow, began, send_without_answer) => match never {},
+            reports = timeout(Duration::from_secs(60), sent.acquire_many(8)) => assert_eq!(reports.unwrap().unwrap().num_permits(), 8),
+        }
     }
 
     #[test]

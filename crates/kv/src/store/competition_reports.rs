@@ -4,7 +4,6 @@
 //! small writes would then repay the debt of another's large commands, which would run back to back.
 
 use super::Store;
-use super::competition::REPORT_INTERVAL;
 use super::line::Place;
 use pbft_services::kv::{COMPETITION_STORE_VERSION, Command};
 use std::convert::Infallible;
@@ -28,13 +27,13 @@ impl Store {
         let began = Instant::now();
         sleep(SLOW_COMMAND).await;
         sleep(self.client.distance().saturating_mul(ROUND_TRIPS)).await;
-        loop {
-            let is_known = self.client.chain().head().service_version() >= COMPETITION_STORE_VERSION;
-            if is_known && self.competition.take_report(Instant::now(), caller, began) {
-                // The report has a request of its own, so that it does not wait for the slow command's. The next makes up for a failure.
-                let _ = self.send(Command::Compete.encode(), true).await;
-            }
-            sleep(REPORT_INTERVAL).await;
+        self.competition.keep_reporting(caller, began, || self.send_report()).await
+    }
+
+    async fn send_report(&self) {
+        if self.client.chain().head().service_version() >= COMPETITION_STORE_VERSION {
+            // The report has a request of its own, so that it does not wait for the slow command's. The next makes up for a failure.
+            let _ = self.send(Command::Compete.encode(), true).await;
         }
     }
 }

@@ -24,8 +24,8 @@ const SITE_ROUND_TRIP: Duration = Duration::from_millis(5);
 
 /// The limit on the window never falls below this, which leaves room for votes.
 const MIN_LIMIT_BYTES: u64 = 8 << 10;
-/// Nor does it fall below this many packets, and neither does Cubic's window. A receiver delays the acknowledgement of fewer. Also, the
-/// capacity is measured through the window, so a window with room for only one packet would measure too little ever to grow.
+/// Cubic's window and the limit on BBR's always hold this many packets. A receiver acknowledges only every fifth packet at once, so a
+/// smaller window would wait for delayed acknowledgements. It would also measure too little capacity ever to grow.
 const MIN_LIMIT_PACKETS: u64 = 6;
 /// A path without losses is paced this many times faster than its window implies.
 const PACING_GAIN: u64 = 4;
