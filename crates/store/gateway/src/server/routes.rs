@@ -53,7 +53,7 @@ pub async fn respond(
     let mut api = shared.api.for_caller(base, request.headers(), connection.common_name.get());
     api.store().record_call(&connection.place);
     // Only these calls do bulk work. The others share one place, which saves a copy of the store.
-    if matches!((method.service, method.name), (KV, "Txn" | "DeleteRange")) {
+    if matches!((method.service, method.name), (KV, "Txn" | "DeleteRange" | "Compact") | (LEASE, "LeaseRevoke")) {
         api = Arc::new(api.with_place(&connection.place));
     }
     let api = &api;
