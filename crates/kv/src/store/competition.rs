@@ -7,7 +7,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The least time between two reports. Each holds for half a second.
+/// The least time between two reports. Each holds for a second.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// The most unanswered reports beside one command. Over long links, a report would lapse before its own answer arrives.
 const MAX_UNANSWERED_REPORTS: usize = 8;

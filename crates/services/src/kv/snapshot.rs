@@ -4,7 +4,7 @@
 //! and then those of the history. Version 3 extends the header again, and appends the chunks of access control and then
 //! those of its map. Its buckets are empty once their entries have moved there. Version 4 extends the header once more, and
 //! lets the history add chunks, which moves those after it. Version 5 adds the length of the register to the header, and its rows
-//! to the map. Version 6 adds the purged ranges to the header.
+//! to the map. Version 6 adds the version, the purged ranges and the recent use of the executor to the header.
 
 use super::access::{ACCESS_CHUNKS, Access, AccessChunks};
 use super::header::{Version3, WholeHeader};

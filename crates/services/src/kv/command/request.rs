@@ -306,7 +306,9 @@ impl Command {
             Self::History { .. } | Self::Policy | Self::Rights | Self::JointWrite { .. } | Self::JointWrites => true,
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones | Self::Register(_) | Self::SealedRanges => true,
             Self::PurgedHistory { .. } => true,
-            Self::Reseal(_) | Self::Purge(_) | Self::Compete => false,
+            // Like any ordered read, it changes only the limits on work. A read-only gateway's callers compete too.
+            Self::Compete => true,
+            Self::Reseal(_) | Self::Purge(_) => false,
             Self::Auth(command) => command.is_read(),
             Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,

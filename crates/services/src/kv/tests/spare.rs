@@ -3,6 +3,8 @@
 use super::version_2::{Fixture, SECOND, delete, transaction};
 use super::work::{error_of, sorts, with_large_value, with_large_value_in};
 use crate::kv::*;
+use pbft_message::Blobs;
+use pbft_protocol::service::{Clock, ClockReading, Context, Quota, Reads};
 
 /// Gives `batch` one batch after another, a millisecond apart. Returns the number of batches before the one in which it succeeds.
 fn batches_until(fixture: &mut Fixture, mut batch: impl FnMut(&mut Fixture) -> bool) -> Option<usize> {
@@ -32,7 +34,7 @@ fn r19_only_time_repays_a_large_command_until_the_other_clients_have_left() {
     let mut fixture = fixture.restored();
     fixture.context.time += 300_000;
     assert!((0..20).all(|_| fixture.run(sorts(1)) == Err(StoreError::Busy)));
-    fixture.context.time += 500_000;
+    fixture.context.time += SECOND;
     assert!(fixture.run(sorts(149)).is_ok());
     assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
 }
@@ -44,31 +46,62 @@ fn r19_only_time_repays_a_large_command_while_its_client_reports_competition() {
     assert_eq!(fixture.run(Command::Compete).map(|response| response.body), Ok(ResponseBody::Done));
     fixture.context.time += 300_000;
     assert!((0..20).all(|_| fixture.run(sorts(1)) == Err(StoreError::Busy)));
-    fixture.context.time += 500_000;
+    fixture.context.time += SECOND;
     assert!(fixture.run(sorts(149)).is_ok());
     assert_eq!(batches_until(&mut fixture, |fixture| error_of(fixture, 1, &sorts(1)).is_none()), Some(7));
     assert_eq!(Fixture::of_version(5).run(Command::Compete), Err(StoreError::Unsupported));
 }
 
-/// The number of batches of a millisecond each, out of 3,000, in which client 1 runs `command` while client 2 writes.
-fn runs_beside_a_writer(fixture: &mut Fixture, command: &Command) -> usize {
+#[test]
+fn r19_a_read_only_client_may_report_competition_but_only_in_order() {
+    let report = Command::Compete.encode();
+    let fixture = Fixture::new();
+    assert!(fixture.store.is_read(&report));
+    assert!(!Fixture::of_version(5).store.is_read(&report));
+    let unordered = fixture.store.read(fixture.context.client, &Blobs::new(&[report]), 1000);
+    assert_eq!(unordered.results.len(), 0);
+}
+
+/// The number of batches of a millisecond each, out of 3,000, in which client 1 runs `command` while client 2 writes. Each run holds up
+/// the next batch by `duration`.
+fn runs_beside_a_writer(fixture: &mut Fixture, command: &Command, duration: u64) -> usize {
     let mut runs = 0;
     for _ in 0..3000 {
         fixture.context.sequence.0 += 1;
         fixture.context.time += 1000;
-        runs += usize::from(error_of(fixture, 1, command).is_none());
+        let has_run = error_of(fixture, 1, command).is_none();
         assert_eq!(error_of(fixture, 2, &small_put()), None);
+        if has_run {
+            runs += 1;
+            fixture.context.time += duration;
+        }
     }
     runs
 }
 
 #[test]
 fn r19_large_commands_run_no_more_often_beside_a_writer_than_in_version_5() {
-    for command in [sorts(17), sorts(40), sorts(149)] {
-        let [earlier, newest] =
-            [5, NEWEST_STORE_VERSION].map(|version| runs_beside_a_writer(&mut with_large_value_in(version), &command));
-        assert_eq!(newest, earlier);
+    for (count, duration) in [(17, 0), (40, 0), (149, 0), (149, 700_000)] {
+        let runs = |version| runs_beside_a_writer(&mut with_large_value_in(version), &sorts(count), duration);
+        assert_eq!(runs(NEWEST_STORE_VERSION), runs(5), "{count} sorts in {duration} microseconds");
     }
+}
+
+#[test]
+fn r19_batches_let_leases_expire_no_faster_than_in_version_5() {
+    let batches = |version| {
+        let mut fixture = Fixture::of_version(version);
+        for id in 1..=25_000 {
+            fixture.run(Command::Grant { id, ttl: 2, sent: 0 }).unwrap();
+        }
+        batches_until(&mut fixture, |fixture| {
+            let Context { sequence, time, .. } = fixture.context;
+            fixture.store.observe_clock(ClockReading::Proposal { sequence, clock: time, agreed: time });
+            fixture.store.advance_clock(2 * SECOND + 1, time);
+            fixture.store.usage().unwrap().bytes == 0
+        })
+    };
+    assert_eq!([5, NEWEST_STORE_VERSION].map(batches), [Some(20); 2]);
 }
 
 #[test]
@@ -85,11 +118,16 @@ fn r19_batches_repay_the_fitting_commands_of_a_client_that_still_owes_for_a_larg
 
 #[test]
 fn r19_fitting_commands_that_time_has_repaid_do_not_shorten_the_wait_of_a_large_one() {
-    let mut fixture = with_large_value();
-    assert!((0..3).all(|_| error_of(&mut fixture, 1, &sorts(15)).is_none()));
-    fixture.context.time += SECOND;
-    let runs = runs_beside_a_writer(&mut fixture, &sorts(17));
-    assert_eq!(runs, runs_beside_a_writer(&mut with_large_value_in(5), &sorts(17)));
+    // A successor cluster numbers its batches from the start again.
+    for next_sequence in [100, 0] {
+        let mut fixture = with_large_value();
+        fixture.context.sequence.0 = 100;
+        assert!((0..3).all(|_| error_of(&mut fixture, 1, &sorts(15)).is_none()));
+        fixture.context.sequence.0 = next_sequence;
+        fixture.context.time += SECOND;
+        let runs = runs_beside_a_writer(&mut fixture, &sorts(17), 0);
+        assert_eq!(runs, runs_beside_a_writer(&mut with_large_value_in(5), &sorts(17), 0));
+    }
 }
 
 #[test]
@@ -142,7 +180,7 @@ fn r19_many_clients_whose_commands_fit_into_a_batch_together_never_wait() {
 
 #[test]
 fn r19_a_client_that_has_left_is_no_rival() {
-    for (pause, batches) in [(SECOND / 2 - 1, 390), (SECOND / 2, 7)] {
+    for (pause, batches) in [(SECOND - 1, 390), (SECOND, 7)] {
         let mut fixture = with_large_value();
         assert_eq!(error_of(&mut fixture, 2, &small_put()), None);
         fixture.context.time += pause;

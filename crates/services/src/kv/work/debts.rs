@@ -43,10 +43,10 @@ pub(in crate::kv) struct Debts {
 }
 
 impl Debts {
-    /// The time since the batch up to which the debts are repaid, if `sequence` is a later one.
+    /// The time since the batch up to which the debts are repaid, if `sequence` is another one. A successor's numbers start again.
     pub(super) fn time_since_last_batch(&self, sequence: SequenceNumber, time: u64) -> Option<u64> {
         let (last_sequence, last_time) = self.repaid;
-        (sequence > last_sequence).then(|| time.saturating_sub(last_time))
+        (sequence != last_sequence).then(|| time.saturating_sub(last_time))
     }
 
     pub(super) fn of(&self, debtor: Debtor) -> u64 {

@@ -17,8 +17,8 @@ const BATCH_WORK: u64 = 1024 * ALLOWANCE;
 /// The number of puts with ordinary keys that fit into that room.
 pub const BATCH_PUTS: usize = 1400;
 /// Clients compete for this many microseconds after one's command has followed another's within that time, or after one has
-/// reported competition.
-const COMPETITION_MICROS: u64 = 500_000;
+/// reported competition. Time repays the costliest command in as long, so a rival that waits for that command still counts after it.
+const COMPETITION_MICROS: u64 = 1_000_000;
 
 /// The recent use of the executor. It is part of the replicated state.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -88,6 +88,11 @@ impl Spare {
 
     /// The part of a debt that a batch may repay.
     fn repayable(&self, debtor: Debtor, debt: u64) -> u64 {
-        if self.competition == 0 { debt } else { self.fitting_debts.get(&debtor).copied().unwrap_or(0) }
+        match debtor {
+            // Expiry delays even a client that is alone, so only time repays it.
+            Debtor::Expiry(_) => 0,
+            _ if self.competition == 0 => debt,
+            _ => self.fitting_debts.get(&debtor).copied().unwrap_or(0),
+        }
     }
 }

@@ -272,12 +272,32 @@ fn competing_deletions() -> Recorder {
     let mut recorder = open();
     for round in 0..12 {
         for client in 0..4_u8 {
-            recorder.time += if round == 8 { SECOND / 2 } else { 1000 };
+            recorder.time += if round == 8 { SECOND } else { 1000 };
             let keys = 0..(u32::from(client) + 1) * 700;
             let everything = Command::Action(delete(KeyRange::prefix([0])));
             recorder.commands(client, [leased_puts(keys, 0), everything]);
         }
     }
+    recorder
+}
+
+/// Large leases expire while one client writes, and a read-only client then reports competition.
+fn expiry_beside_a_writer() -> Recorder {
+    let mut recorder = open();
+    for id in 1..=4 {
+        recorder.time += SECOND;
+        let first = u32::try_from(id).unwrap() * 5000;
+        let grant = Command::Grant { id, ttl: 20 - id, sent: 0 };
+        assert_eq!(recorder.commands(0, [grant, leased_puts(first..first + 5000, id)]).len(), 2);
+    }
+    recorder.time += 16 * SECOND;
+    for _ in 0..8 {
+        recorder.time += SECOND / 20;
+        recorder.report_clocks();
+        recorder.commands(0, [Put::new("small", "").into(), Command::Leases]);
+    }
+    operate(&mut recorder, MembershipOperation::Add { client: entry(30), role: ClientRole::Read }.encode());
+    assert_eq!(recorder.commands(30, [Command::Compete]), [ResponseBody::Done]);
     recorder
 }
 
@@ -306,5 +326,6 @@ fn version_6_gives_the_results_and_state_roots_of_its_release() {
     recording.add("spare room", spare_room());
     recording.add("reported competition", reported_competition());
     recording.add("competing deletions", competing_deletions());
+    recording.add("expiry beside a writer", expiry_beside_a_writer());
     recording.assert_equals(RELEASED);
 }
