@@ -49,6 +49,9 @@ impl CommandJob {
             _ => return None,
         };
         let remaining = max_bytes.checked_sub(planned.len().saturating_mul(ACTION_RESULT_BYTES))?;
+        let is_transaction = matches!(command, Command::Transaction(_));
+        // A remembered count saves steps, so it would decide whether a transaction is declined.
+        let counts = if is_transaction { &Counts::default() } else { counts };
         let mut parts = VecDeque::new();
         for step in planned {
             parts.push_back(match step {
@@ -57,7 +60,6 @@ impl CommandJob {
                 Planned::Action(_) => return None,
             });
         }
-        let is_transaction = matches!(command, Command::Transaction(_));
         Some(Self { revision, is_transaction, parts, results: Vec::new(), remaining, steps: 0 })
     }
 

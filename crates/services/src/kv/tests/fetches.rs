@@ -228,15 +228,15 @@ fn r34_a_command_is_declined_if_it_writes_or_needs_a_revision_that_it_may_not_re
 }
 
 #[test]
-fn r34_a_transaction_that_scans_the_store_many_times_is_declined() {
+fn r34_a_transaction_that_scans_the_store_many_times_is_declined_even_if_its_counts_are_remembered() {
     let is_declined = [5, 20].map(|scans| {
         let mut fixture = filled(tiny(NEWEST_STORE_VERSION), 300);
         let revision = fixture.put("a", "");
         let count = Action::Range(Range { count_only: true, ..all_from("0", 0) });
         let question = FetchQuestion::Command(None, transaction(vec![count; scans]), revision);
-        fetch(&mut fixture, &question, |_| {}) == FetchStep::Declined
+        [(); 2].map(|()| fetch(&mut fixture, &question, |_| {}) == FetchStep::Declined)
     });
-    assert_eq!(is_declined, [false, true]);
+    assert_eq!(is_declined, [[false, false], [true, true]]);
 }
 
 fn filled(mut fixture: Fixture, count: usize) -> Fixture {
