@@ -9,7 +9,8 @@ use tokio::time::{Instant, sleep};
 
 /// The least time between two reports. Each holds for a second.
 const REPORT_INTERVAL: Duration = Duration::from_millis(100);
-/// The most unanswered reports beside one command. Over long links, a report would lapse before its own answer arrives.
+/// The most unanswered reports beside one command. An answer waits for two round trips and for the slow command itself, so a single
+/// report could lapse before its answer arrives.
 const MAX_UNANSWERED_REPORTS: usize = 8;
 /// Another caller's call counts for a command that begins up to this time after it. The other caller may still be waiting.
 const RECENT: Duration = Duration::from_millis(500);

@@ -43,7 +43,8 @@ pub(in crate::kv) struct Debts {
 }
 
 impl Debts {
-    /// The time since the batch up to which the debts are repaid, if `sequence` is another one. A successor's numbers start again.
+    /// The time since the last repayment, or `None` if that was in the same batch. A lower sequence number is a new batch too,
+    /// because a successor cluster numbers its batches from the start.
     pub(super) fn time_since_last_batch(&self, sequence: SequenceNumber, time: u64) -> Option<u64> {
         let (last_sequence, last_time) = self.repaid;
         (sequence != last_sequence).then(|| time.saturating_sub(last_time))

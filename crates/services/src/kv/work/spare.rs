@@ -16,8 +16,8 @@ use std::collections::BTreeMap;
 const BATCH_WORK: u64 = 1024 * ALLOWANCE;
 /// The number of puts with ordinary keys that fit into that room.
 pub const BATCH_PUTS: usize = 1400;
-/// Clients compete for this many microseconds after one's command has followed another's within that time, or after one has
-/// reported competition. Time repays the costliest command in as long, so a rival that waits for that command still counts after it.
+/// The duration of a competition, in microseconds. A competition begins with a report, or when two clients' commands are less than
+/// this time apart. It equals the time that repays the costliest command, so that it does not end while a rival waits for that command.
 const COMPETITION_MICROS: u64 = 1_000_000;
 
 /// The recent use of the executor. It is part of the replicated state.
