@@ -89,6 +89,25 @@ async fn operations_are_coalesced_while_a_request_is_in_flight_and_each_gets_its
 }
 
 #[tokio::test]
+async fn a_caller_that_submits_again_after_its_result_joins_the_operations_that_have_waited() {
+    // With one request in flight, an operation waits however slow the links look.
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
+    let repeating = client.clone();
+    let again = tokio::spawn(async move {
+        repeating.operation(b"a").await?;
+        repeating.operation(b"c").await
+    });
+    let (_, first) = cluster.request().await;
+    let waiting = submit(&client, b"b");
+    sync_with_driver(&mut cluster, &client).await;
+    answer(&cluster, &first, &[b"A"]);
+    let second = next(&mut cluster, &[&first.operations]).await;
+    assert_eq!(second.operations, Blobs::new(&[b"b", b"c"]));
+    answer(&cluster, &second, &[b"B", b"C"]);
+    assert_eq!((result(waiting).await, result(again).await), (b"B".to_vec(), b"C".to_vec()));
+}
+
+#[tokio::test]
 async fn an_operation_does_not_wait_for_the_answer_before_it_if_the_replicas_have_slow_disks() {
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 256).await;
     let _first = submit(&client, b"a");
