@@ -18,6 +18,7 @@ use crate::kv::table::{EntryRef, MapTable};
 use crate::kv::{Cursor, KeyRange};
 use itertools::Itertools;
 use pbft_chunkmap::{Bytes, Error};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// A segment of this size takes no more records. The largest budget then needs fewer segments than the ring has slots.
@@ -159,7 +160,11 @@ impl History {
         if let Some((map, full)) = map.zip(queue.open_segment()) {
             full.seal(map.store(), &self.failure);
         }
-        queue.add_segment(self.slots.take(), format, [record].into());
+        // A segment is usually a little longer than the one before it. Growing in steps would copy its records again and again.
+        let last_length = queue.segments.back().map_or(0, |last| last.records.len());
+        let mut records = VecDeque::with_capacity(last_length.saturating_add(last_length / 8));
+        records.push_back(record);
+        queue.add_segment(self.slots.take(), format, records);
     }
 
     /// The records from `cursor` on. Those of a zone below its floor may be missing.
