@@ -43,7 +43,7 @@ pub use chunk::{Chunk, ChunkStore, MemoryChunks, StoredChunk, chunk_digest};
 pub use entry::{Entry, Scanned};
 pub use error::Error;
 pub use frozen::FrozenMap;
-pub use key_prefix::key_prefix;
+pub use key_prefix::Prefixed;
 pub use map::ChunkMap;
 pub use map::erase::Erasure;
 pub use sizes::{MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES, Sizes};

@@ -68,6 +68,13 @@ impl Pointer {
     }
 }
 
+/// Gives the key, for [`Prefixed`](crate::Prefixed).
+impl AsRef<[u8]> for Pointer {
+    fn as_ref(&self) -> &[u8] {
+        self.key()
+    }
+}
+
 impl Ord for Pointer {
     fn cmp(&self, other: &Self) -> Ordering {
         self.key().cmp(other.key())

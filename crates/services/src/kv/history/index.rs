@@ -3,14 +3,13 @@
 use super::record::Record;
 use super::versions::{Version, Versions};
 use crate::kv::bounds::Bounds;
-use pbft_chunkmap::key_prefix;
+use pbft_chunkmap::Prefixed;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// A key after its prefix, which makes the index quicker to search.
-type IndexKey = (u128, Arc<[u8]>);
+type IndexKey = Prefixed<Arc<[u8]>>;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Index(BTreeMap<IndexKey, Versions>);
@@ -43,7 +42,7 @@ impl Index {
 
     pub fn range<'a>(&'a self, bounds: &Bounds<'_>) -> impl Iterator<Item = (&'a [u8], &'a Versions)> + use<'a> {
         let (start, end) = bounds.as_range();
-        self.0.range((start.map(index_key), end.map(index_key))).map(|((_, key), versions)| (&**key, versions))
+        self.0.range((start.map(index_key), end.map(index_key))).map(|(key, versions)| (&**key.key(), versions))
     }
 
     pub fn insert(&mut self, record: &Record, position: u64) {
@@ -70,6 +69,5 @@ impl Index {
 }
 
 fn index_key(key: impl Into<Arc<[u8]>>) -> IndexKey {
-    let key = key.into();
-    (key_prefix(&key), key)
+    Prefixed::new(key.into())
 }
