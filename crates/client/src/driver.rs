@@ -137,25 +137,31 @@ impl Driver {
             self.transmit();
             self.send_reads();
             if self.report_completed() {
-                // Operations that miss the next request would wait for its answer, and need a signature of their own.
-                gather(&mut commands, &mut new_commands).await;
-            } else {
-                let deadlines =
-                    [self.session.poll_timeout(), self.reads.poll_timeout(), self.pace.deadline(now), self.probe_deadline()];
-                let due = deadlines.into_iter().flatten().min();
-                let timer = due.and_then(|due| self.started.checked_add(due));
-                tokio::select! {
-                    count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
-                    _ = inbound.recv_many(&mut new_inbound, MAX_BURST), if !inbound.is_closed() => {}
-                    Some(Ok(timestamp)) = self.pins.join_next() => self.session.unpin_result(timestamp),
-                    () = sleep(timer) => self.on_timeout(),
-                }
-                // Commands that are handled together share packets. A request is not delayed if nothing is in flight.
-                if !new_commands.is_empty() && (self.session.in_flight() > 0 || self.reads.poll_timeout().is_some()) {
-                    gather(&mut commands, &mut new_commands).await;
-                }
+                continue; // queued requests may fit now
+            }
+            let deadlines =
+                [self.session.poll_timeout(), self.reads.poll_timeout(), self.pace.deadline(now), self.probe_deadline()];
+            let due = deadlines.into_iter().flatten().min();
+            let timer = due.and_then(|due| self.started.checked_add(due));
+            tokio::select! {
+                count = commands.recv_many(&mut new_commands, MAX_BURST) => if count == 0 { break None },
+                _ = inbound.recv_many(&mut new_inbound, MAX_BURST), if !inbound.is_closed() => {}
+                Some(Ok(timestamp)) = self.pins.join_next() => self.session.unpin_result(timestamp),
+                () = sleep(timer) => self.on_timeout(),
             }
             new_inbound.drain(..).for_each(|inbound| self.on_inbound(inbound));
+            // Callers that got their results together tend to submit again together. Yield once, so that their operations share the
+            // next request with those that have waited. A new command is not delayed if nothing is in flight.
+            let has_reported = self.report_completed();
+            let is_busy = self.session.in_flight() > 0 || self.reads.poll_timeout().is_some();
+            if has_reported || (is_busy && !new_commands.is_empty()) {
+                tokio::task::yield_now().await;
+                while new_commands.len() < MAX_BURST
+                    && let Ok(command) = commands.try_recv()
+                {
+                    new_commands.push(command);
+                }
+            }
             if let Some(closed) = new_commands.drain(..).find_map(|command| self.on_command(command)) {
                 break Some(closed);
             }
@@ -512,16 +518,6 @@ impl Driver {
         if pending_query.answered.len() >= self.members.count() {
             self.queries.remove(&query);
         }
-    }
-}
-
-/// Lets the other tasks run once, and takes their commands. Callers that got their results together tend to submit together.
-async fn gather(commands: &mut mpsc::Receiver<Command>, new_commands: &mut Vec<Command>) {
-    tokio::task::yield_now().await;
-    while new_commands.len() < MAX_BURST
-        && let Ok(command) = commands.try_recv()
-    {
-        new_commands.push(command);
     }
 }
 
