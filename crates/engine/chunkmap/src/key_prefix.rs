@@ -57,7 +57,7 @@ impl<K: AsRef<[u8]>> PartialEq for Prefixed<K> {
 
 impl<K: AsRef<[u8]>> Eq for Prefixed<K> {}
 
-/// Compares two keys that have the same prefix. If one fits into the prefix, it is the start of the other, so neither is read.
+/// Compares two keys that have the same prefix. If the shorter one fits into the prefix, the lengths decide, so neither is read.
 #[inline]
 fn compare_after_prefix(one: &[u8], other: &[u8]) -> Ordering {
     if one.len().min(other.len()) <= PREFIX_BYTES { one.len().cmp(&other.len()) } else { one.cmp(other) }

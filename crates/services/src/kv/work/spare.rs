@@ -17,7 +17,8 @@ const BATCH_WORK: u64 = 1024 * ALLOWANCE;
 /// The number of puts with ordinary keys that fit into that room.
 pub const BATCH_PUTS: usize = 1400;
 /// The duration of a competition, in microseconds. A competition begins with a report, or when two clients' commands are less than
-/// this time apart. It equals the time that repays the costliest command, so that it does not end while a rival waits for that command.
+/// this time apart. It lasts as long as the debt of the costliest command, so that it does not end while a rival waits for that
+/// command.
 const COMPETITION_MICROS: u64 = 1_000_000;
 
 /// The recent use of the executor. It is part of the replicated state.
