@@ -13,6 +13,7 @@ pub(crate) use commands::{AnswerSender, Command, QueuedRequest, ReceiptOrder, Su
 
 use crate::clock::Clock;
 use crate::coalesce::{Caller, ResultSender, send_results};
+use crate::deferred::deferred;
 use crate::distance::distance;
 use crate::members::Members;
 use crate::reach::Reach;
@@ -150,17 +151,14 @@ impl Driver {
                 () = sleep(timer) => self.on_timeout(),
             }
             new_inbound.drain(..).for_each(|inbound| self.on_inbound(inbound));
-            // Callers that got their results together tend to submit again together. Yield once, so that their operations share the
-            // next request with those that have waited. A new command is not delayed if nothing is in flight.
-            let has_reported = self.report_completed();
             let is_busy = self.session.in_flight() > 0 || self.reads.poll_timeout().is_some();
-            if has_reported || (is_busy && !new_commands.is_empty()) {
+            if self.report_completed() {
+                // The answered callers tend to submit again. Their operations then share the next request with those that waited.
+                deferred(async { take_commands(&mut commands, &mut new_commands) }).await;
+            } else if is_busy && !new_commands.is_empty() {
+                // Commands that are handled together share packets. A request is not delayed if nothing is in flight.
                 tokio::task::yield_now().await;
-                while new_commands.len() < MAX_BURST
-                    && let Ok(command) = commands.try_recv()
-                {
-                    new_commands.push(command);
-                }
+                take_commands(&mut commands, &mut new_commands);
             }
             if let Some(closed) = new_commands.drain(..).find_map(|command| self.on_command(command)) {
                 break Some(closed);
@@ -518,6 +516,15 @@ impl Driver {
         if pending_query.answered.len() >= self.members.count() {
             self.queries.remove(&query);
         }
+    }
+}
+
+/// Adds the commands that have arrived to a burst, without waiting for more.
+fn take_commands(commands: &mut mpsc::Receiver<Command>, burst: &mut Vec<Command>) {
+    while burst.len() < MAX_BURST
+        && let Ok(command) = commands.try_recv()
+    {
+        burst.push(command);
     }
 }
 

@@ -19,6 +19,7 @@ mod client;
 mod clock;
 mod coalesce;
 mod config;
+mod deferred;
 mod dial_problems;
 mod distance;
 mod driver;
@@ -41,6 +42,8 @@ pub use client::receipt::ReceiptError;
 pub use client::service_query::ServiceAnswers;
 pub use coalesce::Executed;
 pub use config::ClientConfig;
+#[doc(hidden)]
+pub use deferred::deferred;
 pub use dial_problems::MissingLink;
 pub use error::{ClientError, ClientErrorKind};
 pub use hand_offs_file::SaveError;

@@ -88,23 +88,33 @@ async fn operations_are_coalesced_while_a_request_is_in_flight_and_each_gets_its
     assert_eq!((result(second).await, result(third).await), (b"B".to_vec(), b"C".to_vec()));
 }
 
-#[tokio::test]
-async fn a_caller_that_submits_again_after_its_result_joins_the_operations_that_have_waited() {
-    // With one request in flight, an operation waits however slow the links look.
+/// Submits `second` as soon as `first` has its result.
+fn submit_in_turn(client: &Client, first: &'static [u8], second: &'static [u8]) -> Pending {
+    let client = client.clone();
+    tokio::spawn(async move {
+        client.operation(first).await?;
+        client.operation(second).await
+    })
+}
+
+// Only this scheduler runs a woken task ahead of the others.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn callers_that_submit_again_after_their_results_join_the_operations_that_have_waited() {
+    // With a window of one request, an operation waits however slow the links look.
     let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
-    let repeating = client.clone();
-    let again = tokio::spawn(async move {
-        repeating.operation(b"a").await?;
-        repeating.operation(b"c").await
-    });
+    let _first = submit(&client, b"first");
     let (_, first) = cluster.request().await;
-    let waiting = submit(&client, b"b");
+    let _repeating = [submit_in_turn(&client, b"a", b"c"), submit_in_turn(&client, b"b", b"d")];
     sync_with_driver(&mut cluster, &client).await;
-    answer(&cluster, &first, &[b"A"]);
+    answer(&cluster, &first, &[b""]);
     let second = next(&mut cluster, &[&first.operations]).await;
-    assert_eq!(second.operations, Blobs::new(&[b"b", b"c"]));
-    answer(&cluster, &second, &[b"B", b"C"]);
-    assert_eq!((result(waiting).await, result(again).await), (b"B".to_vec(), b"C".to_vec()));
+    let _waiting = submit(&client, b"e");
+    sync_with_driver(&mut cluster, &client).await;
+    answer(&cluster, &second, &[b"", b""]);
+    let third = next(&mut cluster, &[&first.operations, &second.operations]).await;
+    let mut operations: Vec<&[u8]> = third.operations.each().collect();
+    operations.sort();
+    assert_eq!(operations, [b"c", b"d", b"e"]);
 }
 
 #[tokio::test]

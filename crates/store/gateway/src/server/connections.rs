@@ -2,7 +2,6 @@
 
 use super::authority::AnyAuthority;
 use super::call::{Connection, Shared};
-use super::deferred::deferred;
 use super::listener::{Arrival, Listener, Site};
 use super::routes;
 use crate::errors::gateway_error;
@@ -16,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use pbft_client::deferred;
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
@@ -181,7 +181,7 @@ async fn serve_http(
         async { Ok::<_, Infallible>(response.await) }
     });
     let mut serving = pin!(builder.serve_connection(TokioIo::new(AnyAuthority::new(Gathering::new(io))), service));
-    // An error concerns only this client, which sees it too.
+    // Deferring lets the responses that are ready together share one write. An error concerns only this client, which sees it too.
     if shared.stopping.run_until_cancelled(deferred(serving.as_mut())).await.is_none() {
         serving.as_mut().graceful_shutdown();
         let _ = serving.await;

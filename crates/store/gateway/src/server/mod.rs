@@ -5,7 +5,6 @@ mod browser;
 mod call;
 mod config;
 mod connections;
-mod deferred;
 mod health;
 mod listener;
 mod pages;

@@ -1,6 +1,7 @@
-//! Lets the responses that become ready together share one write to their connection.
+//! Lets one task handle the messages of many others together.
 //!
-//! Each finished call wakes its connection's task, which tokio runs next. The connection would then write every response alone.
+//! The first sender wakes the receiving task, which tokio runs next, even if that task has called `yield_now`. It would then handle
+//! every message alone.
 
 use std::future::poll_fn;
 use std::pin::pin;
