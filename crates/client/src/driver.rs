@@ -137,7 +137,7 @@ impl Driver {
             self.submit_queued();
             self.transmit();
             self.send_reads();
-            if self.report_completed() {
+            if self.report_completed() > 0 {
                 continue; // queued requests may fit now
             }
             let deadlines =
@@ -152,7 +152,8 @@ impl Driver {
             }
             new_inbound.drain(..).for_each(|inbound| self.on_inbound(inbound));
             let is_busy = self.session.in_flight() > 0 || self.reads.poll_timeout().is_some();
-            if self.report_completed() {
+            let answered = self.report_completed();
+            if answered > 1 || (answered == 1 && !self.coalescer.is_empty()) {
                 // The answered callers tend to submit again. Their operations then share the next request with those that waited.
                 deferred(async { take_commands(&mut commands, &mut new_commands) }).await;
             } else if is_busy && !new_commands.is_empty() {
@@ -359,12 +360,12 @@ impl Driver {
         self.send_to_key(peer, &pending.message);
     }
 
-    /// Passes the results of completed requests to their callers. Returns whether there were any.
-    fn report_completed(&mut self) -> bool {
-        let mut any = false;
+    /// Passes the results of completed requests to their callers. Returns the number of callers.
+    fn report_completed(&mut self) -> usize {
+        let mut callers = 0_usize;
         while let Some(completed) = self.session.poll_completed() {
-            any = true;
             let id = (completed.client, completed.timestamp);
+            callers = callers.saturating_add(self.coalesced.get(&id).map_or(1, Vec::len));
             if let Some(operations) = self.coalesced.remove(&id) {
                 send_results(operations, completed.timestamp, completed.result);
             } else if let Some(request) = self.in_flight.remove(&id) {
@@ -374,7 +375,7 @@ impl Driver {
                 let _ = request.done.send(completed.result.map_err(convert));
             }
         }
-        any
+        callers
     }
 
     fn on_timeout(&mut self) {

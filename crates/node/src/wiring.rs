@@ -95,7 +95,7 @@ impl Wiring<'_> {
         let (core_runner, woken) = CoreRunner::new();
         let durable = DurablePosition::default();
 
-        let parts = self.snapshot_parts(snapshots, damaged.is_some(), &executor, publishers.snapshots, &queues)?;
+        let parts = self.snapshot_parts(snapshots, damaged.is_some(), &executor, publishers.snapshots, &queues, &core_runner)?;
         let failure = fail.clone();
         let on_failure = move |error| drop(failure.try_send(error));
         let (snapshots, snapshot_thread) = SnapshotWriter::start(parts, on_failure).map_err(RunError::Thread)?;
@@ -151,7 +151,8 @@ impl Wiring<'_> {
         let execution = ExecutionThread {
             execution,
             inbox: Inbox::new(queues.executor.receiver.clone(), queues.executor_queries.receiver.clone()),
-            core: queues.core_executor.sender.clone(),
+            reports: queues.core_executor.sender.clone(),
+            core: core_runner.clone(),
             ready: ReadySigner { key: home.signing_key.clone(), limits: home.config.limits.clone(), home: home.path.clone() },
             authenticator: Authenticator::new(home.genesis.clone()),
             queries: query_server,
@@ -225,6 +226,7 @@ impl Wiring<'_> {
         executor: &BatchExecutor<MeteredService>,
         state: Publisher<SnapshotState>,
         queues: &Queues,
+        core: &CoreRunner,
     ) -> Result<SnapshotParts, RunError> {
         let roster = self.readers.epoch.roster();
         let journal_bytes = self.home.config.limits.journal_bytes;
@@ -239,7 +241,8 @@ impl Wiring<'_> {
             policy: SnapshotPolicy::new(journal_bytes, roster.own, roster.members().replica_count()),
             reclaim: ReclaimPolicy::new(journal_bytes, executor.usage()),
             saves_when_idle: self.home.genesis.service.program,
-            core: queues.core_executor.sender.clone(),
+            reports: queues.core_executor.sender.clone(),
+            core: core.clone(),
             executor: queues.executor_queries.sender.clone(),
             state,
             epoch: self.readers.epoch.clone(),

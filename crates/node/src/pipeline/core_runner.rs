@@ -46,7 +46,8 @@ impl CoreRunner {
 
     /// The core's thread. Runs until a stop is requested or another thread exits.
     pub fn run(self, core: Core) {
-        let (woken, stop, reports) = (core.woken.clone(), core.stop.clone(), core.from_executor.clone());
+        let woken = core.woken.clone();
+        let stop = core.stop.clone();
         let _owner = Owner(&self.core);
         core.publish_past_evidence();
         if let Ok(mut slot) = self.core.lock() {
@@ -59,7 +60,6 @@ impl CoreRunner {
             let mut select = Select::new();
             let wake = select.recv(&woken);
             select.recv(&stop);
-            select.recv(&*reports);
             if select.ready_timeout(pause) == Ok(wake) {
                 let _ = woken.try_recv();
             }

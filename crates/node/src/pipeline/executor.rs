@@ -4,6 +4,7 @@ use crate::clock::Clock;
 use crate::pipeline::access_list::AccessList;
 use crate::pipeline::attestations::AttestationServer;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::execution::Execution;
 use crate::pipeline::fetches::FetchServer;
 use crate::pipeline::inbox::Inbox;
@@ -40,7 +41,8 @@ const ACCOUNTS_INTERVAL: Duration = Duration::from_secs(5);
 pub struct ExecutionThread {
     pub execution: Execution,
     pub inbox: Inbox<ExecutorMessage>,
-    pub core: Sender<ExecutorReport>,
+    pub reports: Sender<ExecutorReport>,
+    pub core: CoreRunner,
     pub ready: ReadySigner,
     /// Verifies this replica's own clock reports.
     pub authenticator: Authenticator,
@@ -109,7 +111,15 @@ impl ExecutionThread {
                 }
             }
             while let Some(notice) = self.execution.poll_epoch() {
-                let _ = self.core.send(ExecutorReport::Epoch(notice));
+                let _ = self.reports.send(ExecutorReport::Epoch(notice));
+            }
+            if let Some(report) = self.execution.poll_clock_report(self.clock.now(), &self.authenticator, &self.ready.key) {
+                let _ = self.reports.send(ExecutorReport::Clock(Box::new(report)));
+            }
+            if !self.reports.is_empty() {
+                self.core.run_or_wake();
+                // The core has counted its own processor time.
+                cpu.lap();
             }
             let now = self.clock.now();
             if turns.is_due(now.monotonic) || !self.inbox.has_commands() {
@@ -117,9 +127,6 @@ impl ExecutionThread {
                 let has_reads = self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &self.meters);
                 let has_fetches = self.fetches.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
                 turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads || has_fetches);
-            }
-            if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
-                let _ = self.core.send(ExecutorReport::Clock(Box::new(report)));
             }
             self.report_disk_space();
             self.report_usage();
@@ -253,7 +260,7 @@ impl ExecutionThread {
                     self.meters.fetched_bytes.inc_by(*fetched_bytes);
                     tracing::info!(event = "state_installed", sequence = sequence.0, fetched_bytes, "installed the fetched state");
                 }
-                let _ = self.core.send(ExecutorReport::Execution(message));
+                let _ = self.reports.send(ExecutorReport::Execution(message));
             }
             ExecutionEffect::Save { state, certificate, installed } => {
                 self.snapshots.consider(StableState { state, certificate }, installed)

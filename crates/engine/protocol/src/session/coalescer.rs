@@ -33,6 +33,11 @@ impl<C> Coalescer<C> {
         self.waiting.push_back((operation, caller));
     }
 
+    /// Whether no operation waits.
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     /// Removes the operations whose callers no longer wait.
     pub fn retain(&mut self, is_waiting: impl Fn(&C) -> bool) {
         self.waiting.retain(|(_, caller)| is_waiting(caller));

@@ -7,6 +7,7 @@ pub use thread::StableState;
 
 use crate::error::RunError;
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::pipeline::core_runner::CoreRunner;
 use crate::setup::home::random_secret;
 use crate::shared::epoch_state::EpochState;
 use crate::shared::executor_state::ExecutorState;
@@ -64,7 +65,8 @@ pub struct SnapshotParts {
     pub reclaim: ReclaimPolicy,
     /// Whether an idle replica always saves its newest stable state. A corrected program then replays only the batches after it.
     pub saves_when_idle: bool,
-    pub core: Sender<ExecutorReport>,
+    pub reports: Sender<ExecutorReport>,
+    pub core: CoreRunner,
     pub executor: Sender<ExecutorMessage>,
     pub state: Publisher<SnapshotState>,
     pub epoch: Arc<EpochState>,
@@ -92,6 +94,7 @@ impl SnapshotWriter {
             due: due_inbox,
             installed: installed.1.clone(),
             last_size: last_size.clone(),
+            reports: parts.reports,
             core: parts.core,
             executor: parts.executor,
             state: parts.state,

@@ -2,6 +2,7 @@
 //! checks the state's files for damage and removes unused ones.
 
 use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::pipeline::core_runner::CoreRunner;
 use crate::shared::epoch_state::EpochState;
 use crate::shared::executor_state::ExecutorState;
 use crate::shared::meters::{Meters, Stage};
@@ -52,7 +53,8 @@ pub struct SnapshotThread {
     pub due: Receiver<StableState>,
     pub installed: Receiver<StableState>,
     pub last_size: Arc<AtomicU64>,
-    pub core: Sender<ExecutorReport>,
+    pub reports: Sender<ExecutorReport>,
+    pub core: CoreRunner,
     pub executor: Sender<ExecutorMessage>,
     pub state: Publisher<SnapshotState>,
     pub epoch: Arc<EpochState>,
@@ -157,8 +159,7 @@ impl SnapshotThread {
     /// Writes a snapshot. Returns `false` if the disk is full.
     fn save(&mut self, StableState { state, certificate }: &StableState) -> Result<bool, SnapshotError> {
         let sequence = certificate.sequence;
-        // Sends to the core fail only during shutdown.
-        let _ = self.core.send(ExecutorReport::Execution(FromExecutor::SnapshotStarted(sequence)));
+        self.report(FromExecutor::SnapshotStarted(sequence));
         let (mut cpu, started) = (CpuClock::start(), Instant::now());
         let service = Arc::new(WatchedChunks { chunks: state.service.clone(), watchdog: self.watchdog.clone() });
         let watch = self.watchdog.watch(Worker::Snapshot);
@@ -187,10 +188,16 @@ impl SnapshotThread {
         if self.state.swap_full(false) {
             tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
         }
-        let _ = self.core.send(ExecutorReport::Execution(FromExecutor::Snapshot(sequence)));
+        self.report(FromExecutor::Snapshot(sequence));
         // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
         let _ = self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Saved(sequence)));
         Ok(true)
+    }
+
+    fn report(&self, report: FromExecutor) {
+        // Sends to the core fail only during shutdown.
+        let _ = self.reports.send(ExecutorReport::Execution(report));
+        self.core.wake();
     }
 }
 
