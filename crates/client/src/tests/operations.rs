@@ -97,6 +97,18 @@ fn submit_in_turn(client: &Client, first: &'static [u8], second: &'static [u8]) 
     })
 }
 
+#[tokio::test]
+async fn a_lone_caller_that_submits_again_after_its_result_joins_an_operation_that_has_waited() {
+    // With a window of one request, an operation waits however slow the links look.
+    let (mut cluster, client) = Cluster::start(&[0, 1, 2, 3], 1).await;
+    let _repeating = submit_in_turn(&client, b"a", b"c");
+    let (_, first) = cluster.request().await;
+    let _waiting = submit(&client, b"b");
+    sync_with_driver(&mut cluster, &client).await;
+    answer(&cluster, &first, &[b""]);
+    assert_eq!(next(&mut cluster, &[&first.operations]).await.operations, Blobs::new(&[b"b", b"c"]));
+}
+
 // Only this scheduler runs a woken task ahead of the others.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn callers_that_submit_again_after_their_results_join_the_operations_that_have_waited() {

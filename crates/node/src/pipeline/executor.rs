@@ -78,7 +78,7 @@ impl ExecutionThread {
         loop {
             let timeout = || if turns.has_backlog() { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
             let message = self.inbox.next(timeout);
-            let _watch = watchdog.watch(Worker::Executor);
+            let watch = watchdog.watch(Worker::Executor);
             self.attestations.receive(self.clock.now().monotonic, &self.execution, &self.sender);
             match message {
                 Ok(ExecutorMessage::Stop) | Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -111,22 +111,24 @@ impl ExecutionThread {
                 }
             }
             while let Some(notice) = self.execution.poll_epoch() {
-                let _ = self.reports.send(ExecutorReport::Epoch(notice));
+                self.report(ExecutorReport::Epoch(notice));
             }
-            if let Some(report) = self.execution.poll_clock_report(self.clock.now(), &self.authenticator, &self.ready.key) {
-                let _ = self.reports.send(ExecutorReport::Clock(Box::new(report)));
-            }
+            // The core is watched separately, and counts its own processor time.
+            drop(watch);
             if !self.reports.is_empty() {
                 self.core.run_or_wake();
-                // The core has counted its own processor time.
                 cpu.lap();
             }
+            let _watch = watchdog.watch(Worker::Executor);
             let now = self.clock.now();
             if turns.is_due(now.monotonic) || !self.inbox.has_commands() {
                 let has_queries = self.queries.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
                 let has_reads = self.reads.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender, &self.meters);
                 let has_fetches = self.fetches.serve(TimeSlice::begin(self.clock), &self.execution, &self.sender);
                 turns.record(now.monotonic..self.clock.monotonic(), has_queries || has_reads || has_fetches);
+            }
+            if let Some(report) = self.execution.poll_clock_report(now, &self.authenticator, &self.ready.key) {
+                self.report(ExecutorReport::Clock(Box::new(report)));
             }
             self.report_disk_space();
             self.report_usage();
@@ -145,6 +147,15 @@ impl ExecutionThread {
                 self.execution.release_older_states(now.monotonic);
                 self.snapshots.consider_when_idle(executed);
             }
+        }
+    }
+
+    /// Queues a report for the core. That of an ordinary batch is little work, so [`run`](Self::run) handles it on this thread.
+    fn report(&self, report: ExecutorReport) {
+        let is_ordinary = matches!(report, ExecutorReport::Execution(FromExecutor::Executed { checkpoint: None, .. }));
+        let _ = self.reports.send(report);
+        if !is_ordinary {
+            self.core.wake();
         }
     }
 
@@ -260,7 +271,7 @@ impl ExecutionThread {
                     self.meters.fetched_bytes.inc_by(*fetched_bytes);
                     tracing::info!(event = "state_installed", sequence = sequence.0, fetched_bytes, "installed the fetched state");
                 }
-                let _ = self.reports.send(ExecutorReport::Execution(message));
+                self.report(ExecutorReport::Execution(message));
             }
             ExecutionEffect::Save { state, certificate, installed } => {
                 self.snapshots.consider(StableState { state, certificate }, installed)
