@@ -104,8 +104,8 @@ impl Core {
     /// A turn on another thread, if it has little to do and cannot block. Returns `false` if the core's thread must take over.
     pub fn try_short_turn(&mut self) -> bool {
         self.poll_journal();
-        // Only the core fills these queues, and one turn adds less than half of their capacity. The journal's and the executor's
-        // threads run such turns too, and would otherwise wait for themselves.
+        // Only the core fills these queues, and one turn adds less than half of their capacity. The journal and the executor run
+        // such turns too, so a full queue would block the very thread that empties it.
         let has_room = is_half_empty(&self.journal) && is_half_empty(&self.executor);
         let may_run = has_room && self.is_turn_short() && self.stop_deadline.is_none() && !self.is_blocked();
         may_run && !self.may_build_large_messages() && self.step() && self.next_turn() >= self.wakes_at

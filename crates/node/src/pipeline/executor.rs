@@ -113,7 +113,7 @@ impl ExecutionThread {
             while let Some(notice) = self.execution.poll_epoch() {
                 self.report(ExecutorReport::Epoch(notice));
             }
-            // The core is watched separately, and counts its own processor time.
+            // Neither the watchdog nor the meters should count the core's turn against the executor.
             drop(watch);
             if !self.reports.is_empty() {
                 self.core.run_or_wake();
@@ -150,7 +150,8 @@ impl ExecutionThread {
         }
     }
 
-    /// Queues a report for the core. That of an ordinary batch is little work, so [`run`](Self::run) handles it on this thread.
+    /// Queues a report for the core, and wakes the core's thread unless the report is for a batch without a checkpoint. Such a report
+    /// costs less to handle than a wake-up, so [`run`](Self::run) runs the core for it on this thread.
     fn report(&self, report: ExecutorReport) {
         let is_ordinary = matches!(report, ExecutorReport::Execution(FromExecutor::Executed { checkpoint: None, .. }));
         let _ = self.reports.send(report);
