@@ -110,14 +110,14 @@ impl Gateway {
         self.stream_with(route, &[])
     }
 
-    /// Opens a stream, and sends its first requests in the same write as the headers.
+    /// Opens a stream, and sends its first requests in the same write as the headers. They share a chunk, so that the gateway gets
+    /// them together however slowly it runs.
     pub fn stream_with(&self, route: &str, requests: &[Value]) -> Stream {
         let mut socket = BufReader::new(self.connect());
-        let chunks: String = requests.iter().map(chunk).collect();
-        socket
-            .get_mut()
-            .write_all(format!("{}\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}", self.head(route)).as_bytes())
-            .unwrap();
+        // An empty chunk would end the body.
+        let body = if requests.is_empty() { String::new() } else { chunk(requests) };
+        let call = format!("{}\r\nTransfer-Encoding: chunked\r\n\r\n{body}", self.head(route));
+        socket.get_mut().write_all(call.as_bytes()).unwrap();
         Stream(socket)
     }
 
@@ -131,8 +131,8 @@ impl Gateway {
     }
 }
 
-fn chunk(request: &Value) -> String {
-    let text = request.to_string();
+fn chunk(requests: &[Value]) -> String {
+    let text: String = requests.iter().map(Value::to_string).collect();
     format!("{:x}\r\n{text}\r\n", text.len())
 }
 
@@ -144,7 +144,7 @@ impl Stream {
     }
 
     pub fn send(&mut self, request: Value) {
-        self.0.get_mut().write_all(chunk(&request).as_bytes()).unwrap();
+        self.0.get_mut().write_all(chunk(&[request]).as_bytes()).unwrap();
     }
 
     /// Reads one chunk, which must be one message.

@@ -43,7 +43,7 @@ fn r25_a_backlog_of_repeated_renewals_is_answered_in_order_by_few_operations() {
         assert_eq!(stream.next(), json!({ "header": "1", "ID": id, "TTL": id }));
     }
     let operations = most(&network, "pbft_operations_executed_total");
-    assert!(operations < 1000, "{operations}");
+    assert!(operations < 100, "{operations}");
 }
 
 #[test]
