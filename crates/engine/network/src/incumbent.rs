@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::lookup_host;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 /// Time allowed for an acknowledgement, in addition to four round trips.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(300);
@@ -76,13 +76,16 @@ async fn names_only(name: &str, one: SocketAddr, other: SocketAddr) -> bool {
 /// Sends a packet and returns whether the peer acknowledges any in time.
 async fn responds(connection: &Connection, window: u32, timeout: Duration) -> bool {
     let acknowledgements = || connection.stats().frame_rx.acks;
-    let (before, started) = (acknowledgements(), Instant::now());
+    let before = acknowledgements();
     // quinn cannot send a PING on request, but it announces a larger window at once, and every peer acknowledges that.
     connection.set_receive_window(VarInt::from_u32(window.saturating_add(1)));
     connection.set_receive_window(VarInt::from_u32(window));
     let timeout = timeout.saturating_add(connection.rtt().min(MAX_ROUND_TRIP).saturating_mul(4));
-    while connection.close_reason().is_none() && acknowledgements() == before && started.elapsed() < timeout {
+    // The time is counted in polls, so that a pause of this process is not mistaken for the peer's silence.
+    let mut waited = Duration::ZERO;
+    while connection.close_reason().is_none() && acknowledgements() == before && waited < timeout {
         sleep(POLL_INTERVAL).await;
+        waited = waited.saturating_add(POLL_INTERVAL);
     }
     connection.close_reason().is_none() && acknowledgements() > before
 }

@@ -2,6 +2,8 @@
 
 use super::*;
 use crate::SendError;
+use crate::fault::Fault;
+use crate::incumbent::check_challenger;
 use crate::shared::Expected;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -116,6 +118,20 @@ async fn a_clone_is_refused_and_reported_while_the_original_stays_connected() {
     b.up().await;
     assert!(!b.endpoint.is_key_used_twice(&original.key()));
     assert_eq!(b.count("connection_replaced"), 0);
+}
+
+#[tokio::test]
+async fn a_local_pause_does_not_let_a_clone_displace_the_original() {
+    let (original, other, mut b) = (Peer::new(1), Peer::new(3), Peer::new(2));
+    let shared = b.endpoint.shared.clone();
+    let _original = original.dial(&b);
+    let incumbent = shared.table.get(b.up().await).unwrap();
+    // Any connection from another address can stand for the clone's.
+    let _other = other.dial(&b);
+    let challenger = shared.table.get(b.up().await).unwrap();
+    let pause = async { std::thread::sleep(Duration::from_millis(500)) };
+    let (verdict, ()) = tokio::join!(biased; check_challenger(&shared, &incumbent, &challenger.connection), pause);
+    assert!(matches!(verdict, Err(Fault::KeyUsedTwice)), "{verdict:?}");
 }
 
 #[tokio::test]
