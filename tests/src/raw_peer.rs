@@ -2,7 +2,7 @@
 
 use crate::MAX_WAIT;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
-use pbft_message::{Hello, Role, codec};
+use pbft_message::{Hello, ReplicaMessage, Role, codec};
 use quinn::crypto::rustls::QuicClientConfig;
 use quinn::{ConnectionError, SendStream};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -112,6 +112,19 @@ impl Frames {
         let mut frame = vec![0; u32::from_le_bytes(length) as usize];
         self.read(&mut frame).await;
         frame
+    }
+
+    /// Reads the next message for a client. It skips notices of the view, which a slow machine may change at any time.
+    pub async fn next_answer(&mut self) -> ReplicaMessage {
+        let answer = async {
+            loop {
+                match codec::decode(&self.next().await).unwrap() {
+                    ReplicaMessage::View(_) => {}
+                    answer => return answer,
+                }
+            }
+        };
+        timeout(MAX_WAIT, answer).await.expect("the replica did not answer")
     }
 
     async fn read(&mut self, bytes: &mut [u8]) {

@@ -30,7 +30,7 @@ async fn r28_under_a_policy_a_client_gets_only_its_own_attestations_and_timestam
         lane.write_all(&frame(&codec::encode(query))).await.unwrap();
     }
     for _ in 0..2 {
-        let answer = codec::decode(&frames.next().await).unwrap();
+        let answer = frames.next_answer().await;
         assert!(
             matches!(answer, ReplicaMessage::Attestation { query: 0, .. } | ReplicaMessage::TimestampFloor { query: 0, .. }),
             "{answer:?}"

@@ -182,12 +182,7 @@ async fn a_request_on_a_bare_connection_is_refused_with_its_reason() {
     let _hello = frames.next().await;
     let request = signed(&network, &Keys::generate().unwrap(), 7, put("a key"));
     votes.write_all(&frame(&codec::encode(&ClientMessage::Request(request.clone())))).await.unwrap();
-    let mut answer = codec::decode(&frames.next().await).unwrap();
-    // A slow machine may have changed the view.
-    while let ReplicaMessage::View(_) = answer {
-        answer = codec::decode(&frames.next().await).unwrap();
-    }
-    match answer {
+    match frames.next_answer().await {
         ReplicaMessage::Refused { client, timestamp, refusal, .. } => {
             assert_eq!((client, timestamp, refusal), (request.client, request.timestamp, RequestRefusal::UnknownClient));
         }

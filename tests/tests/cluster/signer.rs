@@ -100,7 +100,8 @@ async fn a_signer_that_refuses_hangs_or_lies_stops_its_replica_like_a_crash() {
 #[tokio::test]
 async fn the_check_refuses_a_signer_that_is_absent_or_too_slow_for_a_view_change() {
     let mut plan = Plan::of(4);
-    plan.timing.base_timeout = Duration::from_secs(10);
+    // This allows a signature 97 ms: enough for a busy machine, and too little for the slow agent.
+    plan.timing.base_timeout = Duration::from_secs(50);
     plan.timing.max_timeout = Duration::from_secs(80);
     let network = Network::new(&plan).await;
     let agent = MockAgent::start(&network);

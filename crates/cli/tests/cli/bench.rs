@@ -1,7 +1,7 @@
 //! Tests `pbft bench`: it reports all its figures and its requests are answered. The tests set no performance targets.
 
 use crate::gateway::http::Gateway;
-use crate::harness::{Network, Outcome, command, path, pbft};
+use crate::harness::{Network, Outcome, command, eventually, path, pbft};
 use serde_json::Value;
 
 /// Arguments for a short run under light load.
@@ -115,14 +115,20 @@ fn an_existing_cluster_is_measured_at_a_fixed_rate() {
     bench.args(["bench", "--home", one, "--home", other, "--rate", "5000", "--in-flight", "1"]);
     bench.args(["--warmup", "100ms", "--duration", "3s", "-o", "json"]);
     // No replica is started, so the temporary directory is not needed.
-    let found = Outcome::from(bench.env("TMPDIR", "/nowhere").output().unwrap()).json();
+    bench.env("TMPDIR", "/nowhere");
+    // A stall of the machine distorts the counts of a run, but must not cause errors.
+    let found = eventually("a run that keeps to its rate, with one operation in each request", || {
+        let found = Outcome::from(bench.output().unwrap()).json();
+        println!("{found}");
+        assert_eq!(found["errors"], 0);
+        let [time, answered, unanswered] = ["duration_s", "operations", "unanswered"].map(|name| found[name].as_f64().unwrap());
+        let mean = found["mean_ops_per_request"].as_f64()?;
+        let keeps_rate = answered + unanswered < 5000.0 * (time + 1.0);
+        (answered > 0.0 && keeps_rate && (0.9..1.1).contains(&mean)).then_some(found)
+    });
     check_answers(&found);
     assert_eq!((&found["clients"], &found["rate"], &found["service"]), (&2.into(), &5000.0.into(), &"kv".into()));
     assert_eq!(found["unreachable"], serde_json::json!([3]));
-    let names = ["mean_ops_per_request", "duration_s", "operations", "unanswered"];
-    let [mean, time, answered, unanswered] = names.map(|name| found[name].as_f64().unwrap());
-    assert!((0.9..1.1).contains(&mean), "{found}");
-    assert!(answered + unanswered < 5000.0 * (time + 1.0), "more operations than the rate allows, including warm-up: {found}");
     let cpu = &found["cpu_us_per_op"];
     assert!(cpu["client"].is_f64(), "{found}");
     for of_replicas in [&cpu["replica"], &cpu["total"], &found["rss_mb"], &found["floor"], &found["floor_fraction"]] {

@@ -158,7 +158,8 @@ fn request_status_and_replay(network: &Network) {
 /// Runs `work` with the library's client for the home of client 1.
 fn with_second_client(network: &Network, work: impl AsyncFnOnce(Client)) {
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        work(Client::open(network.folder().join("net/client-1")).unwrap()).await;
+        let client = Client::open(network.folder().join("net/client-1")).unwrap();
+        work(client.with_timeout(Duration::from_secs(60))).await;
     });
 }
 

@@ -423,7 +423,7 @@ impl Network {
 
     /// Runs a command as client 0.
     pub fn pbft(&self, arguments: &[&str]) -> Outcome {
-        command().args(arguments).env("PBFT_HOME", self.client()).output().unwrap().into()
+        command().args(arguments).env("PBFT_HOME", self.client()).env("PBFT_TIMEOUT", "60s").output().unwrap().into()
     }
 
     /// Runs a command as client 0 with `-o json`, and returns the exit code and the document.
@@ -435,7 +435,7 @@ impl Network {
     /// Like [`Self::json`], with `input` on standard input.
     pub fn json_with_input(&self, arguments: &[&str], input: &[u8]) -> (i32, Value) {
         let mut command = command();
-        command.args(arguments).args(["--home", path(&self.client()), "-o", "json"]);
+        command.args(arguments).args(["--home", path(&self.client()), "-o", "json"]).env("PBFT_TIMEOUT", "60s");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         child.stdin.take().unwrap().write_all(input).unwrap();
         let outcome = Outcome::from(child.wait_with_output().unwrap());

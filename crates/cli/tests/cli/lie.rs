@@ -5,9 +5,13 @@ use pbft_localnet::Process;
 use serde_json::Value;
 use std::path::Path;
 
+/// Keeps a slow machine from replacing the Byzantine primary before it has lied.
+const LONG_TIMEOUTS: [(&str, &str); 2] = [("PBFT_CONFIG_TIMING__BASE_TIMEOUT", "1h"), ("PBFT_CONFIG_TIMING__MAX_TIMEOUT", "1h")];
+
 /// Starts a devnet in `folder`, which is also its temporary directory.
-fn start(folder: &Path, options: &[&str]) -> Process {
+fn start(folder: &Path, options: &[&str], variables: &[(&str, &str)]) -> Process {
     let mut devnet = command();
+    devnet.envs(variables.iter().copied());
     devnet.args(["devnet", "--base-port", "0"]).args(options).current_dir(folder).env("TMPDIR", folder);
     let mut process = Process::spawn(&mut devnet, folder.join("log")).unwrap();
     eventually("the devnet to be ready", || {
@@ -33,7 +37,7 @@ fn the_primary_of_a_temporary_devnet_is_told_to_equivocate_and_is_caught() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path()).with("TMPDIR", folder.path());
     assert_contains(shell.fail("devnet lie 0 equivocate", 5, "NoDevnet"), "pass the --home");
-    let devnet = start(folder.path(), &[]);
+    let devnet = start(folder.path(), &[], &LONG_TIMEOUTS);
     let done = shell.succeed("devnet lie 0 equivocate");
     assert_contains(
         done["message"].as_str().unwrap(),
@@ -60,7 +64,7 @@ fn a_backup_becomes_the_primary_to_equivocate_even_if_the_path_is_too_long_for_a
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());
     let home = "n".repeat(120);
-    let _devnet = start(folder.path(), &["--home", &home]);
+    let _devnet = start(folder.path(), &["--home", &home], &LONG_TIMEOUTS);
     let done = shell.with("PBFT_HOME", format!("{home}/client-0")).succeed("devnet lie 2 equivocate");
     let view = catch(&shell, &home, 2)["view"].as_u64().unwrap();
     assert_eq!(view % 4, 2);
@@ -71,7 +75,7 @@ fn a_backup_becomes_the_primary_to_equivocate_even_if_the_path_is_too_long_for_a
 fn r10_a_replica_that_the_others_skip_leads_the_view_that_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());
-    let _devnet = start(folder.path(), &["--home", "net"]);
+    let _devnet = start(folder.path(), &["--home", "net"], &[]);
     // Its silence as the primary earns it a strike.
     shell.succeed("devnet lie 0 mute --home net");
     shell.succeed("put a 0 --home net/client-0 --timeout 30s");
@@ -84,7 +88,7 @@ fn r10_a_replica_that_the_others_skip_leads_the_view_that_is_named() {
 fn mistakes_are_named_and_a_liar_can_become_honest_again() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());
-    let mut devnet = start(folder.path(), &["--home", "net", "--byzantine", "3=wrong-replier"]);
+    let mut devnet = start(folder.path(), &["--home", "net", "--byzantine", "3=wrong-replier"], &[]);
     assert_contains(shell.fail("devnet lie 4 mute --home net", 2, "Usage"), "this devnet runs no replica 4");
     assert_contains(shell.fail("devnet lie 0 fib --home net", 2, "Usage"), "fib is not a strategy");
     let warning = "2 replicas now lie: more than the cluster tolerates, so nothing is guaranteed.";

@@ -90,10 +90,12 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     assert!(refused.code == 4 && refused.stderr.contains("the store is full"), "{refused:?}");
     network.refuse(&put("e"), "TooLarge");
     network.refuse(&format!("{} --prev-kv", put("e")), "NoSpace");
-    assert_eq!(store_findings(&network, "client-0"), ["StoreFull"]);
-    assert_eq!(store_findings(&network, "replica-0"), ["StoreFull"]);
-    let page = network.metrics(0);
-    assert!(page.contains("\npbft_store_bytes 4000\n") && page.contains("\npbft_store_quota_bytes 4096\n"), "{page}");
+    // The writes were acknowledged without waiting for every replica.
+    for home in ["client-0", "replica-0"] {
+        eventually("doctor to find the store full", || (store_findings(&network, home) == ["StoreFull"]).then_some(()));
+    }
+    let page = eventually("the usage", || Some(network.metrics(0)).filter(|page| page.contains("\npbft_store_bytes 4000\n")));
+    assert!(page.contains("\npbft_store_quota_bytes 4096\n"), "{page}");
 
     assert_eq!(network.line("get a").text().trim().len(), 870);
     network.succeed(&put("a"));

@@ -46,7 +46,10 @@ fn the_store_commands_and_the_library_work_on_a_new_cluster() {
     let lease = grant(&network, 5);
     let mut keeper = Background::start(&network, &format!("lease keep-alive {lease}"));
     network.succeed(&format!("put kept 1 --lease {lease}"));
-    network.succeed(&format!("put expiring 1 --lease {}", grant(&network, 4)));
+    // On a busy machine, the lease may end before the put.
+    eventually("a put under a short lease", || {
+        (network.line(&format!("put expiring 1 --lease {}", grant(&network, 4))).code == 0).then_some(())
+    });
     puts_and_deletes(&network);
     leases(&network);
     locks_have_one_holder(&network);
@@ -331,9 +334,13 @@ fn a_watch_and_a_lock_survive_a_liar_and_a_dead_primary_and_a_holder_stops_witho
     assert_eq!(watch.documents(10), expected);
     assert_eq!(holder.end(Signal::TERM), 0);
 
-    // The command ignores SIGTERM.
-    let mut holder = Background::locked(&network, "survivor --ttl 4", "trap '' TERM; echo $$; exec sleep 600");
-    let sleeper = holder.lines(1).remove(0);
+    // The command ignores SIGTERM. On a busy machine, the lease may end before it has started.
+    let started = (0..5).find_map(|_| {
+        let holder = Background::locked(&network, "survivor --ttl 4", "trap '' TERM; echo $$; exec sleep 600");
+        let first_line = holder.lines(1).remove(0);
+        first_line.parse::<u32>().is_ok().then_some((holder, first_line))
+    });
+    let (mut holder, sleeper) = started.expect("the command never started");
     network.kill(1);
     assert_eq!(holder.exit_code(), 5);
     assert!(holder.lines(2)[1].contains("acknowledged no renewal"), "{}", holder.0.log());

@@ -2,7 +2,7 @@
 
 use super::grpc::Connection;
 use super::http::{Gateway, base64};
-use crate::harness::{Network, command};
+use crate::harness::{Network, command, eventually};
 use pbft_localnet::Process;
 use serde_json::json;
 
@@ -47,9 +47,10 @@ fn maintenance_calls_pages_and_metrics_answer_as_in_etcd() {
         [200, 404, 404]
     );
 
-    let metrics = gateway.get("/metrics").1;
+    // A scrape waits only briefly for the cluster.
+    let metrics =
+        eventually("a leader", || Some(gateway.get("/metrics").1).filter(|page| page.contains("\netcd_server_has_leader 1\n")));
     for line in [
-        "etcd_server_has_leader 1",
         "etcd_server_proposals_pending 0",
         "etcd_debugging_mvcc_keys_total 1",
         "etcd_debugging_mvcc_compact_revision 3",

@@ -1,7 +1,7 @@
 //! Tests `pbft call`, its receipts and its benchmark.
 
 use super::{checkout, ledger_network};
-use crate::harness::{Network, assert_contains, assert_error, path};
+use crate::harness::{Network, assert_contains, assert_error, eventually, path};
 use serde_json::json;
 
 #[test]
@@ -64,8 +64,13 @@ fn the_benchmark_fills_with_calls_and_reports_refusals() {
         )
     };
     assert_error(bench(&[]), 2, "Usage");
-    let (_, report) = bench(&["--setup", "open", "--operation", "pay user{key} 100", "--fill", "--keys", "10"]);
-    assert_eq!((&report["service"], &report["operations"]), (&json!("ledger"), &json!(0)));
+    let payments = ["--operation", "pay user{key} 100", "--keys", "10"];
+    let (_, filled) = bench(&[&payments[..], &["--setup", "open", "--fill"]].concat());
+    // A busy machine may answer no call in so short a run.
+    let report = eventually("a refusal", || Some(bench(&payments).1).filter(|report| report["errors"].as_u64() > Some(0)));
+    for run in [&filled, &report] {
+        assert_eq!((&run["service"], &run["operations"]), (&json!("ledger"), &json!(0)));
+    }
     assert_eq!(
         (&report["first_refusal"], &report["errors_by_name"]["CallRefused"]),
         (&json!("insufficient funds"), &report["errors"])

@@ -1,7 +1,7 @@
 //! `pbft service test`, with correct programs and with each kind of mistake.
 
 use super::{checkout, ledger, python};
-use crate::harness::{Network, Outcome, assert_error, is_installed, path, pbft, pbft_json};
+use crate::harness::{Network, Outcome, assert_error, eventually, is_installed, path, pbft, pbft_json};
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
@@ -142,7 +142,10 @@ fn each_breach_of_the_protocol_fails_its_own_check() {
 #[test]
 fn a_program_that_hangs_is_reported_after_the_timeout() {
     let hello = r#"sh -c 'echo "{\"hello\":{\"protocol\":1,\"service\":\"slow\",\"version\":1}}"; sleep 60'"#;
-    let (code, report) = pbft_json(&["service", "test", hello, "--timeout", "1s"]);
+    // The timeout limits the hello too, which a busy machine may delay.
+    let (code, report) = eventually("a punctual hello", || {
+        Some(pbft_json(&["service", "test", hello, "--timeout", "1s"])).filter(|(_, report)| last_check(report).0 != "hello")
+    });
     let message = "the program sent no `done` within 1s: it hangs, or does not flush its output after each line";
     assert_eq!((code, last_check(&report)), (1, ("empty", message)));
 

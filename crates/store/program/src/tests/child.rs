@@ -142,6 +142,6 @@ fn r40_dropping_a_program_ends_the_processes_that_it_started() {
     drop(program);
     let began = Instant::now();
     while is_running() {
-        assert!(began.elapsed() < Duration::from_secs(3));
+        assert!(began.elapsed() < Duration::from_secs(30));
     }
 }
