@@ -92,14 +92,16 @@ fn public_keys_are_read_back_in_every_form_in_which_they_are_printed() {
     };
     let expected = draft_from(toml.clone().into());
     assert!(expected.contains(&toml));
-    for bytes in [windows(&toml), windows(shown.text()), shown.stdout, toml.replace(&key, &key.to_uppercase()).into()] {
+    let utf16 = |text: &str| text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>();
+    let from_powershell = utf16(&format!("\u{feff}{toml}"));
+    let in_capitals = toml.replace(&key, &key.to_uppercase()).into();
+    for bytes in [windows(&toml), windows(shown.text()), shown.stdout, in_capitals, from_powershell] {
         assert_eq!(draft_from(bytes), expected);
     }
 
-    let utf16: Vec<u8> = format!("\u{feff}{toml}").encode_utf16().flat_map(u16::to_le_bytes).collect();
-    fs::write(&file, utf16).unwrap();
+    fs::write(&file, utf16(&toml)).unwrap();
     let (code, _, message) = error(&arguments);
-    assert!(code == 3 && message.contains(path(&file)) && message.contains("save it as UTF-8"), "{message}");
+    assert!(code == 3 && message.contains(path(&file)) && message.contains("save the file as UTF-8"), "{message}");
 
     let secret = fs::read_to_string(home.join("keys/signing.key")).unwrap();
     fs::write(&file, format!("signing_key = \"{}\"", secret.trim())).unwrap();

@@ -196,7 +196,7 @@ mod tests {
             (pem("PRIVATE KEY", &PKCS8.replace("K2Vw", "K2Vu")), "an X25519 key"),
             (pem("PRIVATE KEY", &PKCS8[..40]), "truncated"),
             ("0.\u{2}\u{1}\0".to_owned(), "binary DER"),
-            ("e\0d\0".to_owned(), "save it as UTF-8"),
+            ("e\0d\0".to_owned(), "save the file as UTF-8"),
             ("07".repeat(32), "bare hexadecimal"),
             ("x".repeat(70_000), "the limit for a key file is 64 KiB"),
         ] {

@@ -22,7 +22,7 @@ pub fn read_stream(stream: impl Read, limit: Limit) -> Result<Vec<u8>, ReadError
     read_into(Vec::new(), stream, limit)
 }
 
-/// Reads a UTF-8 text file.
+/// Reads a text file, as [`decode_text`] describes.
 pub fn read_text(path: &Path, limit: Limit) -> Result<String, ReadError> {
     decode_text(&read_bytes(path, limit)?)
 }

@@ -1,7 +1,7 @@
 //! Reading and writing the files that people handle: configuration, keys, transactions, backups and reports.
 //!
-//! Every input has a [`Limit`]. Text is UTF-8, and a mistake is reported in one printable line, with its position and
-//! its cause. Only the errors of [`paths`] include the path; callers prefix the others. An [`Output`] appears complete and
+//! Every input has a [`Limit`]. Text is UTF-8 or UTF-16, and a mistake is reported in one printable line, with its position
+//! and its cause. Only the errors of [`paths`] include the path; callers prefix the others. An [`Output`] appears complete and
 //! durable or not at all, and never replaces a file of another [`Kind`].
 //!
 //! Every library builds on this crate, so it must not depend on `serde_json`: its `PartialEq` impls for integers break type

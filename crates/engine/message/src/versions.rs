@@ -17,8 +17,12 @@ pub const SAFEGUARDS_PROTOCOL: u16 = 3;
 pub const ROTATION_PROTOCOL: u16 = 3;
 /// The protocol version in which one change can expel or admit a whole organisation (R22).
 pub const ORGANISATIONS_PROTOCOL: u16 = 3;
+/// The protocol version from which no operator alone adds, re-keys or finally revokes a client, whatever the service (R8).
+pub const CLIENT_CHANGES_PROTOCOL: u16 = 4;
+/// The protocol version from which every service program runs with the same time zone, locale and hash seed (R40).
+pub const FIXED_ENVIRONMENT_PROTOCOL: u16 = 4;
 /// The highest protocol version that this build implements. New clusters start with it.
-pub const NEWEST_PROTOCOL: u16 = SAFEGUARDS_PROTOCOL;
+pub const NEWEST_PROTOCOL: u16 = 4;
 
 /// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.
 pub const PROTOCOL_VERSION: u16 = 1;

@@ -119,10 +119,7 @@ fn r27_a_receipt_verifies_offline_after_mail_and_independently_and_across_epochs
     );
     assert_eq!(verify(&network, "net/genesis.toml"), refused("not a receipt: it has no line -----BEGIN PBFT RECEIPT-----"));
     fs::write(network.folder().join("latin-1"), [b"Gr\xfc\xdfe\r\n", text.as_bytes()].concat()).unwrap();
-    assert_eq!(
-        verify(&network, "latin-1"),
-        refused("not a receipt: line 1 is not UTF-8 text: if the file is UTF-16 or Windows-1252, save it as UTF-8")
-    );
+    assert_eq!(verify(&network, "latin-1"), refused("not a receipt: line 1 is not UTF-8 text: save the file as UTF-8"));
     let without_a_line: String = text.split_inclusive('\n').enumerate().filter_map(|(n, line)| (n != 3).then_some(line)).collect();
     fs::write(network.folder().join("torn"), text.clone() + &without_a_line).unwrap();
     assert_eq!(
