@@ -63,6 +63,7 @@ fn conclusion(outcome: &Outcome) -> String {
     match (&outcome.state, outcome.version) {
         (State::Applied, Version::Epoch(epoch)) => format!("Done: the cluster is in epoch {epoch}."),
         (State::Applied, Version::Revision(revision)) => format!("Done: the policy is at revision {revision}."),
+        (State::Applied | State::AlreadyDone, Version::ClientRevision(_)) => "Done: the clients have changed.".to_owned(),
         (State::AlreadyDone, Version::Epoch(epoch)) => {
             format!("Already done: this change started epoch {epoch}. Nothing more was changed.")
         }

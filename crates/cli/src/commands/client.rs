@@ -1,22 +1,30 @@
 //! `pbft client add|name|revoke|rotate|list`: operator commands that manage the cluster's clients (R8).
 
 use super::key;
+use crate::outcome::report;
+use crate::propose::route;
 use crate::public_keys::KeysFile;
 use crate::session::{change_failure, with_session};
 use clap::{Subcommand, ValueEnum};
 use pbft_ceremony::{Names, with_name};
-use pbft_changes::{ClientSelector, ListedClient, MIN_KEY_DIGITS, MadeBy, membership_error_name, parse_client_name, role_name};
+use pbft_changes::{
+    ClientSelector, ClusterError, ListedClient, MIN_KEY_DIGITS, MadeBy, Outcome, Session, membership_error_name, parse_client_name,
+    role_name,
+};
 use pbft_command::client_home::ClientOptions;
 use pbft_command::failure::Failure;
 use pbft_command::output::{print_table, print_text};
 use pbft_crypto::PublicKey;
-use pbft_message::{ClientEntry, ClientId, ClientRole, MAX_NAME_BYTES, MembershipResult};
+use pbft_message::{ClientEntry, ClientId, ClientRole, MAX_NAME_BYTES, MembershipOperation, MembershipResult};
 use pbft_options::home_names;
 use pbft_process::{ExitCode, escape};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
 /// Add, name, revoke and list clients, and rotate their keys (operators only).
+///
+/// If changes need several operators, so does adding or re-keying a client: give --post. One operator's revocation is then only a
+/// suspension. A store with accounts uses `pbft account` instead.
 #[derive(clap::Args)]
 pub struct ClientCommand {
     #[command(subcommand)]
@@ -32,14 +40,26 @@ enum ClientSubcommand {
     List(List),
 }
 
-/// Authorise a new client.
+/// The options that turn a command into a proposal.
+#[derive(clap::Args)]
+struct Approvals {
+    /// Approve the change with this operator's key, and post it for the other operators to approve; see `pbft proposal`.
+    #[arg(long, conflicts_with = "proposal")]
+    post: bool,
+    /// Only write the proposal, to this file. If that holds an unsigned one, the change is added to it.
+    #[arg(long, value_name = "FILE")]
+    proposal: Option<PathBuf>,
+}
+
+/// Authorise a new client, or readmit a suspended one.
 ///
 /// The change takes effect at all replicas, starting with the next request.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
         \n  pbft keygen --output new > new.toml\
         \n  pbft client add new.toml --home net/operator\
-        \n  pbft client add --role read new.toml --home net/operator")]
+        \n  pbft client add --role read new.toml --home net/operator\
+        \n  pbft client add shop.card --post --home alpha/operator")]
 struct Add {
     /// The client's card, or its public keys as printed by `pbft keygen` or `pbft key show`; `-` is standard input.
     keys: PathBuf,
@@ -47,8 +67,10 @@ struct Add {
     #[arg(long, value_enum, default_value = "write")]
     role: RoleName,
     /// A name for the client, as `pbft client name` sets it.
-    #[arg(long, value_parser = parse_client_name)]
+    #[arg(long, value_parser = parse_client_name, conflicts_with_all = ["post", "proposal"])]
     name: Option<String>,
+    #[command(flatten)]
+    approvals: Approvals,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -68,8 +90,8 @@ struct Name {
 
 /// Revoke a client.
 ///
-/// The change takes effect starting with the next request. To regain access, the client's owner must be added with new keys. Only where
-/// changes need several operators, and from store version 4 on, can they readmit it together, with `pbft account grant NAME --key`.
+/// The change takes effect starting with the next request. If changes need several operators, one operator only suspends the client.
+/// Together they can then readmit it with `pbft client add --post`, or revoke it for good with --post.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft client revoke SIGNING-KEY --home net/operator")]
 struct Revoke {
@@ -78,6 +100,8 @@ struct Revoke {
          its name"
     ))]
     signing_key: ClientSelector,
+    #[command(flatten)]
+    approvals: Approvals,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -90,6 +114,8 @@ struct Revoke {
 struct Rotate {
     /// File with the signing key and the new public transport key, as printed by `pbft key rotate-transport`.
     keys: PathBuf,
+    #[command(flatten)]
+    approvals: Approvals,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -115,11 +141,14 @@ struct Done {
     /// Whether an earlier command had the effect.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     already_done: bool,
+    /// Whether the operators can undo a revocation.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    suspended: bool,
 }
 
 impl Done {
     const fn new(client: ClientId) -> (Self, ExitCode) {
-        (Self { ok: true, client, already_done: false }, ExitCode::Yes)
+        (Self { ok: true, client, already_done: false, suspended: false }, ExitCode::Yes)
     }
 }
 
@@ -134,7 +163,7 @@ struct Row {
     client: ClientId,
     /// read, write, operator or revoked.
     role: &'static str,
-    /// Whether an account still lists this revoked client, so that the operators can readmit it.
+    /// Whether the operators can readmit this revoked client.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     suspended: bool,
     transport_key: Option<PublicKey>,
@@ -148,6 +177,9 @@ struct Row {
 impl ClientCommand {
     pub fn run(self) -> ExitCode {
         match self.command {
+            ClientSubcommand::Add(add) if add.approvals.is_proposal() => report(add.propose(), &add.client),
+            ClientSubcommand::Revoke(revoke) if revoke.approvals.is_proposal() => report(revoke.propose(), &revoke.client),
+            ClientSubcommand::Rotate(rotate) if rotate.approvals.is_proposal() => report(rotate.propose(), &rotate.client),
             ClientSubcommand::Add(add) => {
                 let shown = |done: &Done| print_text(&format!("client {} is authorised", done.client));
                 add.client.format.end(add.add(), shown)
@@ -159,10 +191,7 @@ impl ClientCommand {
                 let shown = |done: &Done| print_text(&format!("client {} is named {name}", done.client));
                 options.format.end(named.map(Done::new), shown)
             }
-            ClientSubcommand::Revoke(revoke) => {
-                let shown = |done: &Done| print_text(&format!("client {} is revoked", done.client));
-                revoke.client.format.end(revoke.revoke(), shown)
-            }
+            ClientSubcommand::Revoke(revoke) => revoke.client.format.end(revoke.revoke(), show_revoked),
             ClientSubcommand::Rotate(rotate) => {
                 let shown = |done: &Done| {
                     print_text(&format!(
@@ -178,26 +207,67 @@ impl ClientCommand {
     }
 }
 
+impl Approvals {
+    const fn is_proposal(&self) -> bool {
+        self.post || self.proposal.is_some()
+    }
+
+    fn propose(
+        &self,
+        options: &ClientOptions,
+        operation: impl AsyncFnOnce(&Session) -> Result<MembershipOperation, ClusterError>,
+    ) -> Result<Outcome, Failure> {
+        let route = route(self.post, self.proposal.as_deref());
+        with_session(options, home_names(&options.home), async |session| {
+            session.propose_client(operation(session).await?, &route).await
+        })
+    }
+}
+
 impl Add {
-    fn add(&self) -> Result<(Done, ExitCode), Failure> {
-        let entry = read_entry(&self.keys)?;
-        let role = match self.role {
+    const fn role(&self) -> ClientRole {
+        match self.role {
             RoleName::Read => ClientRole::Read,
             RoleName::Write => ClientRole::Write,
-        };
+        }
+    }
+
+    fn propose(&self) -> Result<Outcome, Failure> {
+        let operation = MembershipOperation::Add { client: read_entry(&self.keys)?, role: self.role() };
+        self.approvals.propose(&self.client, async |_| Ok(operation))
+    }
+
+    fn add(&self) -> Result<(Done, ExitCode), Failure> {
+        let entry = read_entry(&self.keys)?;
+        let role = self.role();
         with_session(&self.client, Names::default(), async |session| session.add_client(&entry, role, self.name.as_deref()).await)?;
         Ok(Done::new(entry.signing_key))
     }
 }
 
 impl Revoke {
+    fn propose(&self) -> Result<Outcome, Failure> {
+        self.approvals.propose(&self.client, async |session| {
+            let client = session.find_client(&self.signing_key).await?;
+            Ok(MembershipOperation::Revoke { client })
+        })
+    }
+
     fn revoke(&self) -> Result<(Done, ExitCode), Failure> {
-        let names = home_names(&self.client.home);
-        with_session(&self.client, names, async |session| session.revoke_client(&self.signing_key).await).map(Done::new)
+        with_session(&self.client, home_names(&self.client.home), async |session| {
+            let client = session.find_client(&self.signing_key).await?;
+            let suspended = session.revoke_client(client).await?;
+            Ok((Done { ok: true, client, already_done: false, suspended }, ExitCode::Yes))
+        })
     }
 }
 
 impl Rotate {
+    fn propose(&self) -> Result<Outcome, Failure> {
+        let operation = MembershipOperation::Rotate { client: read_entry(&self.keys)? };
+        self.approvals.propose(&self.client, async |_| Ok(operation))
+    }
+
     fn rotate(&self) -> Result<(Done, ExitCode), Failure> {
         let entry = read_entry(&self.keys)?;
         let rotation = with_session(&self.client, Names::default(), async |session| {
@@ -206,7 +276,7 @@ impl Rotate {
         })?;
         let made_by = rotation.settle(|| key::check_next_key(&self.client).is_ok())?;
         let already_done = made_by == MadeBy::EarlierAttempt;
-        Ok((Done { ok: true, client: entry.signing_key, already_done }, ExitCode::Yes))
+        Ok((Done { ok: true, client: entry.signing_key, already_done, suspended: false }, ExitCode::Yes))
     }
 }
 
@@ -240,6 +310,17 @@ pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
     match MembershipResult::decode(result) {
         Ok(MembershipResult::Refused(error)) => Some((membership_error_name(&error), error.to_string())),
         _ => None,
+    }
+}
+
+fn show_revoked(Done { client, suspended, .. }: &Done) {
+    if *suspended {
+        print_text(&format!(
+            "client {client} is suspended. With the other operators' approval, `pbft client revoke --post` revokes it for good, and \
+             `pbft client add --post` readmits it"
+        ));
+    } else {
+        print_text(&format!("client {client} is revoked"));
     }
 }
 

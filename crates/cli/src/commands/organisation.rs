@@ -36,7 +36,7 @@ enum OrganisationSubcommand {
     },
     /// Give an organisation all the roles on its card, and an account. Start its replica afterwards.
     ///
-    /// The account may use NAME/, and the ranges that all other organisations share.
+    /// The account may use the ranges that all other organisations share, and NAME/ if no other account has ever had that range.
     #[command(after_help = "Example:\
         \n  pbft ceremony card epsilon --address epsilon.example.org:7100\
         \n  pbft ceremony combine epsilon/epsilon.card --join alpha/operator\

@@ -28,7 +28,7 @@ pub struct Genesis {
     pub service: ServiceParameters,
     /// The replicas, ordered by id; 4 to 100.
     pub replicas: Vec<ReplicaEntry>,
-    /// Operators, who add and revoke clients; `parameters.first_threshold` of them can change the cluster. They connect as clients do.
+    /// Operators, of whom `parameters.first_threshold` can change the cluster and its clients. They connect as clients do.
     pub operators: Vec<ClientEntry>,
     /// The initial clients.
     pub clients: Vec<ClientEntry>,

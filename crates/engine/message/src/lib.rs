@@ -15,6 +15,7 @@ mod blobs;
 pub mod call;
 mod certificate;
 mod client;
+mod client_edits;
 mod client_question;
 pub mod codec;
 mod envelope;
@@ -59,6 +60,7 @@ pub use blob::Blob;
 pub use blobs::Blobs;
 pub use certificate::{CommitCertificate, PreparedCertificate, SignatureList, StableCertificate};
 pub use client::{CHECKPOINT_QUERY, ClientMessage, Outcome, PeerAddresses, ReplicaMessage, Reply, RequestState};
+pub use client_edits::ClientEdits;
 pub use client_question::ClientQuestion;
 pub use envelope::Envelope;
 pub use epoch::{
@@ -80,7 +82,7 @@ pub use plan::{NewViewPlan, TooManyFaults};
 pub use policy::{PolicyChange, PolicyRefusal};
 #[doc(hidden)]
 pub use posting::board::{Board, BoardContext, PendingChange};
-pub use posting::{PostedChange, Posting, WithdrawalError};
+pub use posting::{PostedChange, Posting, Revisions, WithdrawalError};
 pub use read::{MAX_READ_BYTES, Read, ReadAnswer};
 pub use receipt::{Attestation, InvalidReceipt, Receipt};
 pub use recovery::{RecoveryResponse, Votes};
@@ -94,7 +96,7 @@ pub use statement::{Statement, StatementKey, StatementKind};
 pub use transcript::{BATCHES_QUESTION, BatchDigests, Transcript, TranscriptRequest};
 pub use transfer::{Descriptor, Item, LARGE_BODY_BYTES, Notice};
 pub use versions::{
-    CLIENT_CHANGES_PROTOCOL, FAST_PATH_PROTOCOL, FIXED_ENVIRONMENT_PROTOCOL, NEWEST_PROTOCOL, ORGANISATIONS_PROTOCOL,
-    PROTOCOL_VERSION, RELAY_WIRE, ROTATION_PROTOCOL, ROTATION_WIRE, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
+    CLIENT_CHANGES_PROTOCOL, FAST_PATH_PROTOCOL, FIXED_ENVIRONMENT_PROTOCOL, NEWEST_PROTOCOL, ORDERED_WITHDRAWALS_PROTOCOL,
+    ORGANISATIONS_PROTOCOL, PROTOCOL_VERSION, RELAY_WIRE, ROTATION_PROTOCOL, ROTATION_WIRE, SAFEGUARDS_PROTOCOL, WIRE_VERSIONS,
 };
 pub use wire::{Message, Proposal, VerifiedMessage};

@@ -44,7 +44,7 @@ impl ClientStatus {
     }
 }
 
-/// An operation in an operator's request.
+/// An operation in an operator's request, or in the [`ClientEdits`](crate::ClientEdits) that several operators sign.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MembershipOperation {
     /// Authorises a client, from the next request on.
@@ -54,7 +54,7 @@ pub enum MembershipOperation {
         /// The client's permissions.
         role: ClientRole,
     },
-    /// Revokes a client, from the next request on. Only a change of the policy may undo that (R28).
+    /// Revokes a client, from the next request on. If the threshold is above 1, the operators can undo that together (R8).
     Revoke {
         /// The client to revoke.
         client: ClientId,
@@ -103,7 +103,7 @@ pub enum MembershipError {
     #[error("client {0} is already authorised")]
     AlreadyAuthorised(ClientId),
     /// The client was revoked.
-    #[error("client {0} was revoked: its owner must make new keys (pbft keygen), unless pbft account grant --key can readmit it")]
+    #[error("client {0} was revoked: its owner must make new keys (pbft keygen), unless pbft client list shows it as suspended")]
     Revoked(ClientId),
     /// There is no such client.
     #[error("there is no client {0}")]
@@ -117,6 +117,11 @@ pub enum MembershipError {
         /// The maximum number of entries.
         maximum: u64,
     },
+    /// The threshold is above 1, so only [`ClientEdits`](crate::ClientEdits) can add or re-key a client.
+    #[error(
+        "one operator alone cannot add or re-key a client of this cluster: repeat the command with --post, so that the others can approve"
+    )]
+    NeedsApprovals,
 }
 
 impl MembershipOperation {

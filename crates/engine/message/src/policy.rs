@@ -16,7 +16,7 @@ pub struct PolicyChange {
     pub configuration: Digest,
     /// The revision that the change replaces.
     pub revision: u64,
-    /// The edits, in the service's encoding.
+    /// The edits: [`ClientEdits`](crate::ClientEdits), or others in the service's encoding.
     #[serde(with = "crate::hex_lines")]
     pub edits: Vec<u8>,
 }
@@ -48,6 +48,12 @@ pub enum PolicyRefusal {
     /// The sender has caused too much work.
     #[error("this client has just run costly commands: try again in a second, or from another account")]
     Busy,
+    /// Its [`ClientEdits`](crate::ClientEdits) are for another revision.
+    #[error(
+        "the proposal was applied already, or another change of the clients came first: see pbft client list, and write a new \
+         proposal if needed"
+    )]
+    StaleClients,
 }
 
 impl PolicyChange {

@@ -19,6 +19,8 @@ pub const ROTATION_PROTOCOL: u16 = 3;
 pub const ORGANISATIONS_PROTOCOL: u16 = 3;
 /// The protocol version from which no operator alone adds, re-keys or finally revokes a client, whatever the service (R8).
 pub const CLIENT_CHANGES_PROTOCOL: u16 = 4;
+/// The protocol version from which an operator's earlier request cannot undo its later withdrawal (R36).
+pub const ORDERED_WITHDRAWALS_PROTOCOL: u16 = 4;
 /// The protocol version from which every service program runs with the same time zone, locale and hash seed (R40).
 pub const FIXED_ENVIRONMENT_PROTOCOL: u16 = 4;
 /// The highest protocol version that this build implements. New clusters start with it.

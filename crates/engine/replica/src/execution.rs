@@ -15,7 +15,8 @@ use crate::reply_limiter::ReplyLimiter;
 use crate::state_server::StateServer;
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
-    ClientId, Message, ReplicaId, RequestState, SequenceNumber, StableCertificate, StateReply, Timestamp, Transcript, Verified,
+    ClientId, Message, ReplicaId, RequestState, Revisions, SequenceNumber, StableCertificate, StateReply, Timestamp, Transcript,
+    Verified,
 };
 use pbft_protocol::Bandwidth;
 use pbft_protocol::execution::{BatchExecutor, FileRepair, InstallError, Poison, RequestWindow, Transfer};
@@ -182,10 +183,10 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.timestamp_floor(client)
     }
 
-    /// The revision of the service's policy, or 0 if it has none.
+    /// The revisions that decide which proposals are stale.
     #[doc(hidden)]
-    pub fn policy_revision(&self) -> u64 {
-        self.executor.policy_revision()
+    pub fn revisions(&self) -> Revisions {
+        self.executor.revisions()
     }
 
     /// The figures of the service's accounts.

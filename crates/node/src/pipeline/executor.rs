@@ -132,8 +132,8 @@ impl ExecutionThread {
             }
             self.report_disk_space();
             self.report_usage();
-            let policy = self.execution.policy_revision();
-            if self.state.swap_policy_revision(policy) != policy {
+            let revisions = self.execution.revisions();
+            if self.state.swap_revisions(revisions) != revisions {
                 self.publish_accounts();
             }
             if now.monotonic >= accounts_due {

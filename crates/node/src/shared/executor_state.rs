@@ -1,7 +1,7 @@
 //! The figures of the service's state, as the executor thread publishes them.
 
 use crate::shared::publisher::{Publisher, lock};
-use pbft_message::SequenceNumber;
+use pbft_message::{Revisions, SequenceNumber};
 use pbft_protocol::service::AccountMetrics;
 use pbft_storage::ChunkCounts;
 use std::sync::Mutex;
@@ -13,7 +13,7 @@ pub struct ExecutorState {
     chunk_counts: Mutex<ChunkCounts>,
     accounts: Mutex<Vec<AccountMetrics>>,
     executed: AtomicU64,
-    policy_revision: AtomicU64,
+    revisions: Mutex<Revisions>,
     transfer_waits: AtomicBool,
 }
 
@@ -32,8 +32,8 @@ impl ExecutorState {
         SequenceNumber(self.executed.load(Ordering::Acquire))
     }
 
-    pub fn policy_revision(&self) -> u64 {
-        self.policy_revision.load(Ordering::Relaxed)
+    pub fn revisions(&self) -> Revisions {
+        *lock(&self.revisions)
     }
 
     /// Whether state transfer waits for free space.
@@ -56,8 +56,8 @@ impl Publisher<ExecutorState> {
     }
 
     /// Returns the previous value.
-    pub fn swap_policy_revision(&self, revision: u64) -> u64 {
-        self.policy_revision.swap(revision, Ordering::Relaxed)
+    pub fn swap_revisions(&self, revisions: Revisions) -> Revisions {
+        std::mem::replace(&mut lock(&self.revisions), revisions)
     }
 
     /// Returns the previous value.

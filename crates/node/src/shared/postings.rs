@@ -50,9 +50,9 @@ impl Postings {
     }
 
     fn with_context<T>(&self, work: impl FnOnce(&BoardContext<'_>) -> T) -> T {
-        let policy_revision = self.executor.policy_revision();
+        let revisions = self.executor.revisions();
         let roster = self.epoch.roster();
-        work(&BoardContext { configuration: roster.chain.head(), policy_revision, now: self.clock.now().wall })
+        work(&BoardContext { configuration: roster.chain.head(), revisions, now: self.clock.now().wall })
     }
 }
 

@@ -7,7 +7,10 @@ use pbft_crypto::{Digest, PublicKey};
 use pbft_diagnosis::doctor::observation::name_replicas;
 use pbft_files::paths::PathError;
 use pbft_files::{ReadError, size};
-use pbft_message::{ChainError, ChangeError, ClientId, GenesisError, MembershipError, PolicyRefusal, ReplicaId, WithdrawalError};
+use pbft_message::{
+    CLIENT_CHANGES_PROTOCOL, ChainError, ChangeError, ClientId, GenesisError, MembershipError, PolicyRefusal, ReplicaId,
+    WithdrawalError,
+};
 use pbft_process::{CodedError, ExitCode};
 use pbft_services::kv::{Interval, NotTheStore, PolicyError, SecretId, StoreError};
 use std::path::PathBuf;
@@ -207,7 +210,7 @@ pub enum Error {
     #[error("the proposal in {} is signed already: name a new file with --proposal", .0.display())]
     SignedAlready(PathBuf),
     /// No edits can be added to this file, because it has another subject.
-    #[error("the proposal in {} does not change the current policy: name a new file with --proposal", .0.display())]
+    #[error("the proposal in {} does not change the current policy or clients in this way: name a new file with --proposal", .0.display())]
     OtherSubject(PathBuf),
     /// The edits of a policy cannot be decoded.
     #[error("the proposal's edits are damaged: copy the file again")]
@@ -286,9 +289,14 @@ pub enum Error {
     /// The posting is gone, but the cluster's versions cannot make a signature void.
     #[error(
         "the replicas no longer list your approval, but with this cluster's versions a copy of it still counts. Upgrade the \
-         replicas and run pbft change version --protocol-version 3, which also makes this proposal stale"
+         replicas and run pbft change version --protocol-version 4, which also makes this proposal stale"
     )]
     StillCounts,
+    /// This operator withdrew an approval while it was approving.
+    #[error(
+        "this operator has just withdrawn an approval, so this one does not count: to approve all the same, repeat the command"
+    )]
+    WithdrawnMeanwhile,
     /// This operator has posted no approval of the proposal.
     #[error("no approval from this home's key is posted: if you have signed a file, give that file")]
     NotApproved,
@@ -370,6 +378,12 @@ pub enum Error {
          pbft account grant NAME --key FILE, or pbft account revoke NAME --key KEY"
     )]
     NeedsPolicyChange,
+    /// The cluster's protocol version has no approved changes of the clients.
+    #[error(
+        "proposals for clients need protocol version {CLIENT_CHANGES_PROTOCOL}: first run pbft change version --protocol-version \
+         {CLIENT_CHANGES_PROTOCOL} --post. {UNCHANGED}"
+    )]
+    NoClientEdits,
     /// The cluster refused an operation on a client.
     #[error(transparent)]
     Membership(MembershipError),
@@ -388,6 +402,12 @@ pub enum Error {
     /// This client was revoked before.
     #[error("already done: client {0} is revoked")]
     RevokedAlready(ClientId),
+    /// This client was suspended before.
+    #[error("already done: client {0} is suspended")]
+    SuspendedAlready(ClientId),
+    /// This client has the transport key already.
+    #[error("already done: client {0} has this transport key; run pbft key rotate-transport --finish on that client to use it")]
+    RotatedAlready(ClientId),
     /// No client's key begins with these digits.
     #[error("no client's signing key begins with {0}: see pbft client list")]
     UnknownClientKey(String),
@@ -466,12 +486,14 @@ impl CodedError for Error {
             Self::NotReady(_) => refused("NotReady"),
             Self::WouldLoseQuorum { .. } => refused("WouldLoseQuorum"),
             Self::SecretInUse(..) => refused("SecretInUse"),
-            Self::NoSuspensions => refused("Unsupported"),
+            Self::NoSuspensions | Self::NoClientEdits => refused("Unsupported"),
             Self::NotSuspended | Self::NeedsPolicyChange => refused("PermissionDenied"),
             Self::AddedAlready(_) | Self::HasOtherRole(..) | Self::HasOtherKey(_) | Self::HasOtherName(..) => {
                 refused("AlreadyAuthorised")
             }
-            Self::RevokedAlready(_) => refused("Revoked"),
+            Self::RotatedAlready(_) => refused("KeyInUse"),
+            Self::WithdrawnMeanwhile => refused("Withdrawn"),
+            Self::RevokedAlready(_) | Self::SuspendedAlready(_) => refused("Revoked"),
             Self::UnknownClientKey(_) | Self::UnknownClientName(_) | Self::NamesOrganisation(_) | Self::MaybeRenamed { .. } => {
                 refused("UnknownClient")
             }
@@ -491,6 +513,7 @@ pub const fn membership_error_name(error: &MembershipError) -> &'static str {
         MembershipError::Unknown(_) => "UnknownClient",
         MembershipError::IsOperator(_) => "IsOperator",
         MembershipError::TooManyClients { .. } => "TooManyClients",
+        MembershipError::NeedsApprovals => "PermissionDenied",
     }
 }
 

@@ -2,7 +2,7 @@
 
 use pbft_client::Client;
 use pbft_crypto::Digest;
-use pbft_message::{Board, BoardContext, Configuration, PendingChange, Posting, ReplicaId};
+use pbft_message::{Board, BoardContext, Configuration, PendingChange, Posting, ReplicaId, Revisions};
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -15,9 +15,9 @@ impl Postings {
         Self(client.postings(None, time).await)
     }
 
-    /// The verified changes, by id. A faulty replica can add changes of an earlier policy.
+    /// The verified changes, by id. A faulty replica can add changes of an earlier revision.
     pub fn pending(&self, configuration: &Configuration) -> BTreeMap<Digest, PendingChange> {
-        let context = BoardContext { configuration, policy_revision: 0, now: wall_clock() };
+        let context = BoardContext { configuration, revisions: Revisions::default(), now: wall_clock() };
         let mut board = Board::default();
         for postings in self.0.values() {
             board.merge(postings.clone(), &context);
@@ -25,7 +25,7 @@ impl Postings {
         board.pending(&context)
     }
 
-    /// The ids of the changes that f + 1 replicas list. This excludes those of an earlier policy without reading the policy.
+    /// The ids of the changes that f + 1 replicas list. This excludes those of an earlier revision without reading the current one.
     pub fn confirmed(&self, configuration: &Configuration) -> Vec<Digest> {
         let mut pending = self.pending(configuration);
         pending.retain(|_, pending| {

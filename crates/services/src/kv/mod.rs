@@ -60,8 +60,8 @@ mod work;
 
 pub use access::{
     Account, AccountEdit, AccountId, AccountKey, Admission, DEFAULT_ACCOUNT, Exposure, Guard, Interval, KeySet,
-    MAX_USER_NAME_BYTES, Move, Policy, PolicyEdit, PolicyError, Right, SEALING_OVERHEAD, SealedFormat, SealedRange, SealedRanges,
-    SecretId, Transition,
+    MAX_USER_NAME_BYTES, Move, Policy, PolicyEdit, PolicyError, PolicyPast, Right, SEALING_OVERHEAD, SealedFormat, SealedRange,
+    SealedRanges, SecretId, Transition,
 };
 pub use command::{
     AccountStatus, AccountUsage, Action, ActionResult, ApprovedAction, AuthCommand, AuthError, AuthResult, Author, ChangedKey,

@@ -2,7 +2,9 @@
 
 use pbft_ceremony::service_options::ServiceOptions;
 use pbft_files::size;
-use pbft_message::{DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, QUOTA_BYTES, SAFEGUARDS_PROTOCOL};
+use pbft_message::{
+    CLIENT_CHANGES_PROTOCOL, DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, QUOTA_BYTES, SAFEGUARDS_PROTOCOL,
+};
 
 /// The quota and the protocol version of a new cluster. Its store always has the newest version.
 #[derive(Clone, Copy, Debug, clap::Args)]
@@ -30,7 +32,7 @@ pub fn quota_help() -> String {
 pub fn protocol_help() -> String {
     format!(
         "The version of the protocol. 1 always takes two rounds of votes, {FAST_PATH_PROTOCOL} takes one while all replicas take part, \
-         and {SAFEGUARDS_PROTOCOL} adds the operators' safeguards. The default is {NEWEST_PROTOCOL}"
+         {SAFEGUARDS_PROTOCOL} adds the operators' safeguards, and {CLIENT_CHANGES_PROTOCOL} extends them to the clients of every service. The default is {NEWEST_PROTOCOL}"
     )
 }
 

@@ -1,7 +1,7 @@
 //! A network with founders' accounts, and the other formats that release 0.1.3 added.
 
 use super::Stored;
-use pbft_message::{Board, BoardContext, Chain, Genesis, Posting, codec};
+use pbft_message::{Board, BoardContext, Chain, Genesis, Posting, Revisions, codec};
 use serde_json::{Value, json};
 use std::fs;
 use std::sync::Arc;
@@ -70,7 +70,8 @@ fn r36_the_posted_proposal_keeps_its_approvals() {
     for id in 0..4 {
         let file = fs::read(stored.folder.join(format!("net/replica-{id}/data/postings"))).unwrap();
         let postings: Vec<Posting> = codec::decode(file.strip_prefix(b"pbft postings 1\n").unwrap()).unwrap();
-        let context = BoardContext { configuration: chain.head(), policy_revision: 3, now: postings[0].time };
+        let context =
+            BoardContext { configuration: chain.head(), revisions: Revisions { policy: 3, clients: 0 }, now: postings[0].time };
         let mut board = Board::default();
         board.merge(postings, &context);
         let pending = Vec::from_iter(board.pending(&context));

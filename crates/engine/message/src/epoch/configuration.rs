@@ -5,7 +5,7 @@ use super::change::{Amendment, Approval, Change, SignedChange};
 use super::error::ChangeError;
 use super::limits::MAX_EPOCH;
 use super::service_settings::{QUOTA_BYTES, ServiceSettings};
-use crate::{ClientId, Domain, Epoch, FAST_PATH_PROTOCOL, Genesis, GenesisError, ReplicaId, Signer};
+use crate::{CLIENT_CHANGES_PROTOCOL, ClientId, Domain, Epoch, FAST_PATH_PROTOCOL, Genesis, GenesisError, ReplicaId, Signer};
 use pbft_crypto::{Digest, PublicKey};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -87,6 +87,11 @@ impl Configuration {
     /// Whether the epoch has the fast path (R31). Unlike [`Genesis::has_fast_path`], this does not parse the cluster's name.
     pub const fn has_fast_path(&self) -> bool {
         self.protocol_version >= FAST_PATH_PROTOCOL
+    }
+
+    /// Whether clients are added and re-keyed only with several operators' signatures, also while there is no policy (R8).
+    pub const fn clients_need_approvals(&self) -> bool {
+        self.protocol_version >= CLIENT_CHANGES_PROTOCOL && self.threshold > 1
     }
 
     /// The service version.

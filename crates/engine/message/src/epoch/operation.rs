@@ -4,7 +4,7 @@ use super::change::{Approval, SignedChange};
 use super::configuration::Configuration;
 use super::error::ChangeError;
 use super::limits::MAX_NAME_BYTES;
-use crate::{Body, ClientId, Party, PolicyChange, PolicyRefusal, PostedChange, ReplicaId, SignatureList, codec};
+use crate::{Body, ClientId, Party, PolicyChange, PolicyRefusal, PostedChange, ReplicaId, SequenceNumber, SignatureList, codec};
 use pbft_crypto::{Digest, Signature, SignedDigest, verify};
 use serde::{Deserialize, Serialize};
 
@@ -91,8 +91,8 @@ pub enum ClusterOperation {
     /// Looks up the names of clients, for an operator. The result is an encoded `Vec<Option<String>>`. It is refused if no client
     /// has a name.
     Names(Vec<ClientId>),
-    /// Changes the service's policy. Any client that may write can submit it. The result is an encoded
-    /// `Result<(), PolicyRefusal>`, unless the service has no policy.
+    /// Changes the service's policy, or applies [`ClientEdits`](crate::ClientEdits). Any client that may write can submit it. The
+    /// result is an encoded `Result<(), PolicyRefusal>`, unless the cluster cannot have such edits.
     ChangePolicy {
         /// The change.
         change: PolicyChange,
@@ -107,17 +107,33 @@ pub enum ClusterOperation {
         /// A signature on the [digest](Self::suspension_digest), by that client or a gateway key of its account.
         signed: Approval,
     },
-    /// Withdraws the sending operator's approval of a change, or lets it count again (R36). The result is an encoded
+    /// Withdraws the sending operator's approval of a change, or asks who has withdrawn (R36). The result is an encoded
     /// `Result<Vec<ClientId>, WithdrawalError>` with all operators that have withdrawn, unless the cluster's versions lack this.
     SetWithdrawn {
         /// The change.
         change: PostedChange,
-        /// Whether the operator's signature on it is void from now on.
+        /// Whether the operator's signature on it is void from now on. Before protocol version 4, `false` also reinstates it.
         is_withdrawn: bool,
     },
+    /// Lets the sending operator's withdrawn approval count again (R36). The result is that of [`SetWithdrawn`](Self::SetWithdrawn).
+    /// This and the following operations need protocol version 4.
+    Reinstate {
+        /// The change.
+        change: PostedChange,
+        /// The sequence number at which the operator saw its withdrawal. If it has made another since, nothing changes.
+        seen: SequenceNumber,
+    },
+    /// Asks for the revision that the next [`ClientEdits`](crate::ClientEdits) must name, for an operator. The result is an encoded
+    /// `Option<u64>`, which is `None` under a policy.
+    ClientRevision,
+    /// Asks which of these clients are only suspended, for an operator. The result is an encoded `Vec<ClientId>`.
+    Suspended(Vec<ClientId>),
 }
 
 impl ClusterOperation {
+    /// The most clients that one lookup answers for.
+    pub const MAX_LOOKUP: usize = 100;
+
     /// The result of an action that took effect.
     pub const DONE: &[u8] = b"\xff\xff\xff\xffpbft done";
 

@@ -44,7 +44,7 @@ pub struct JoiningReplica {
 }
 
 impl OrganisationChange {
-    /// Whether an operator leaves that can add, revoke and re-key clients alone until then, because there is no policy.
+    /// Whether an operator leaves a cluster without a policy. Until then, it may be able to change the clients alone (R8).
     pub fn expels_without_policy(&self) -> bool {
         self.policy_revision == 0 && self.policy_edits.is_empty() && !self.remove_operators.is_empty()
     }

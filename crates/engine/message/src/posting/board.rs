@@ -1,6 +1,6 @@
 //! A bounded set of verified postings. Each replica keeps one, and a client merges the replicas' answers into its own.
 
-use super::{PostedChange, Posting};
+use super::{PostedChange, Posting, Revisions};
 use crate::{Approval, Configuration, codec};
 use pbft_crypto::Digest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,8 +13,8 @@ const MAX_CLOCK_LEAD: u64 = 3_600_000_000;
 pub struct BoardContext<'a> {
     /// The current configuration.
     pub configuration: &'a Configuration,
-    /// A revision that the policy is known to have reached.
-    pub policy_revision: u64,
+    /// The revisions that the cluster is known to have reached.
+    pub revisions: Revisions,
     /// Microseconds since 1970.
     pub now: u64,
 }
@@ -23,7 +23,7 @@ impl BoardContext<'_> {
     fn is_current(&self, posting: &Posting) -> bool {
         let is_timely = self.now < posting.expiry() && posting.time <= self.now.saturating_add(MAX_CLOCK_LEAD);
         let change = &posting.change;
-        is_timely && change.configuration() == self.configuration.digest() && !change.is_stale_at(self.policy_revision)
+        is_timely && change.configuration() == self.configuration.digest() && !change.is_stale_at(self.revisions)
     }
 }
 

@@ -6,7 +6,7 @@ pub(crate) mod board;
 #[cfg(test)]
 mod tests;
 
-use crate::{Approval, Change, ChangeError, Configuration, PolicyChange, codec};
+use crate::{Approval, Change, ChangeError, ClientEdits, Configuration, PolicyChange, codec};
 use pbft_crypto::Digest;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -19,7 +19,7 @@ const MAX_TOTAL_BYTES: usize = 2 << 20;
 pub enum PostedChange {
     /// A change of the members or settings.
     Configuration(Change),
-    /// A change of the policy.
+    /// A change of the policy, or of the clients of a cluster that has none.
     Policy(PolicyChange),
 }
 
@@ -48,10 +48,25 @@ impl PostedChange {
         }
     }
 
-    /// Whether the change is stale once the policy has reached `revision`.
-    pub fn is_stale_at(&self, revision: u64) -> bool {
-        self.policy_revision().is_some_and(|own| own < revision)
+    /// The edits of the clients, if the change has any.
+    pub fn client_edits(&self) -> Option<ClientEdits> {
+        if let Self::Policy(change) = self { ClientEdits::within(change) } else { None }
     }
+
+    /// Whether the change is stale once the cluster has reached these revisions.
+    pub fn is_stale_at(&self, reached: Revisions) -> bool {
+        self.policy_revision().is_some_and(|own| own < reached.policy)
+            || self.client_edits().is_some_and(|edits| edits.revision < reached.clients)
+    }
+}
+
+/// The numbers of the changes so far that do not end an epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Revisions {
+    /// The revision of the service's policy, or 0 if it has none.
+    pub policy: u64,
+    /// The number of [`ClientEdits`] that have been applied.
+    pub clients: u64,
 }
 
 /// The reason why an operator cannot withdraw its approval of a change.

@@ -34,7 +34,7 @@ fn posting(change: PostedChange, author: u8, approvers: &[u8], time: u64) -> Pos
 }
 
 fn context(configuration: &Configuration) -> BoardContext<'_> {
-    BoardContext { configuration, policy_revision: 5, now: 0 }
+    BoardContext { configuration, revisions: Revisions { policy: 5, clients: 0 }, now: 0 }
 }
 
 #[test]
@@ -96,7 +96,7 @@ fn r36_a_posting_ends_after_a_week_or_when_another_change_takes_effect() {
     let later = [
         BoardContext { now: 168 * HOUR - 1, ..context(&own) },
         BoardContext { now: 168 * HOUR, ..context(&own) },
-        BoardContext { policy_revision: 6, ..context(&own) },
+        BoardContext { revisions: Revisions { policy: 6, clients: 0 }, ..context(&own) },
         context(&next),
     ];
     assert_eq!(later.map(|context| board.pending(&context).len()), [1, 0, 0, 0]);

@@ -5,7 +5,7 @@
 
 use super::client_entry::CLIENT_CHUNKS;
 use super::client_table::{ClientTable, client_status, is_in_table};
-use super::safeguards::Safeguards;
+use super::safeguards::{RequestOrder, Safeguards};
 use crate::service::Snapshot;
 use pbft_crypto::Digest;
 use pbft_message::{
@@ -187,6 +187,9 @@ impl ClusterState {
         if !self.safeguards.is_empty() {
             chunk.extend(codec::encode(&self.safeguards));
         }
+        if !self.safeguards.order.is_empty() {
+            chunk.extend(codec::encode(&self.safeguards.order));
+        }
         self.chunk = Some(chunk.into());
         self.is_changed = true;
     }
@@ -206,10 +209,15 @@ impl ClusterState {
 }
 
 fn decode_chunk(chunk: &[u8]) -> Option<(Stored, Safeguards)> {
-    match codec::decode(chunk) {
-        Ok(stored) => Some((stored, Safeguards::default())),
-        Err(_) => codec::decode(chunk).ok(),
+    if let Ok(stored) = codec::decode(chunk) {
+        return Some((stored, Safeguards::default()));
     }
+    if let Ok(both) = codec::decode(chunk) {
+        return Some(both);
+    }
+    let (stored, mut safeguards, order): (Stored, Safeguards, RequestOrder) = codec::decode(chunk).ok()?;
+    safeguards.order = order;
+    Some((stored, safeguards))
 }
 
 struct WithClusterChunk {

@@ -1,6 +1,7 @@
 //! The executor: runs ordered batches on the service, takes checkpoints, and serves and installs states.
 
 mod access;
+mod clients;
 mod clock;
 mod epochs;
 mod groups;
@@ -8,6 +9,7 @@ mod organisation;
 mod policy_clients;
 mod reads;
 mod recording;
+mod withdrawals;
 
 use super::checkpoints::Checkpoints;
 use super::client_chunk::ClientTableError;
@@ -28,8 +30,8 @@ use pbft_chunkmap::{Chunk, Error as StorageError};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{
     BATCHES_QUESTION, Batch, Blobs, Chain, CheckpointState, ClientEntry, ClientId, ClientQuestion, ClientRole, ClientStatus,
-    Domain, Epoch, FetchState, Genesis, MembershipError, MembershipResult, Outcome, Reply, Request, RequestState, SequenceNumber,
-    Signed, StableCertificate, StateReply, Timestamp, Transcript, Verified, View,
+    Domain, Epoch, FetchState, Genesis, Outcome, Reply, Request, RequestState, SequenceNumber, Signed, StableCertificate,
+    StateReply, Timestamp, Transcript, Verified, View,
 };
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -291,10 +293,7 @@ impl<S: Service> BatchExecutor<S> {
         let mut budget = self.genesis.service.max_result_bytes;
         let mut results = Vec::with_capacity(request.operations.len());
         for operation in request.operations.each() {
-            let mut result = if is_operator && self.needs_more_operators(operation) {
-                // The result is stored, so this refusal must keep its variant.
-                MembershipResult::Refused(MembershipError::Malformed).encode()
-            } else if is_operator && !self.is_for_service(operation) {
+            let mut result = if is_operator && !self.is_for_service(operation) {
                 self.manage_clients(request.client, operation, budget).encode()
             } else {
                 let context = Context { client: request.client, time: self.time, sequence, max_result_bytes: budget };

@@ -16,7 +16,7 @@ const LIST_ENTRY_BYTES: usize = 128;
 /// The encoded size of [`MembershipResult::Done`].
 const DONE_BYTES: usize = 4;
 
-/// Whether a change of the policy can undo a revocation.
+/// Whether the operators together can undo a revocation.
 #[derive(Clone, Copy)]
 pub enum Revocation {
     Permanent,
@@ -61,29 +61,57 @@ pub fn updated(
 ) -> Result<ClientTable, MembershipError> {
     let mut table = table.clone();
     for operation in operations {
+        update(&mut table, cluster, operation, roles)?;
+    }
+    Ok(table)
+}
+
+/// Applies one operation that enough operators have signed.
+fn update(
+    table: &mut ClientTable,
+    cluster: &ClusterState,
+    operation: MembershipOperation,
+    roles: Roles,
+) -> Result<(), MembershipError> {
+    match operation {
+        MembershipOperation::Add { client, role } => match client_status(table, client.signing_key) {
+            Some(ClientStatus::Client { transport_key, role: present }) => {
+                let role = if roles == Roles::Kept { present } else { role };
+                if transport_key != client.transport_key {
+                    rotate(table, cluster, &client)?;
+                }
+                table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
+            }
+            _ if table.is_suspended(client.signing_key) => {
+                check_new_key(table, cluster, client.transport_key)?;
+                let was_reader = cluster.safeguards().suspended_readers.contains(&client.signing_key);
+                let role = if was_reader { ClientRole::Read } else { role };
+                table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
+            }
+            _ => add(table, cluster, &client, role)?,
+        },
+        MembershipOperation::Revoke { client } if table.is_suspended(client) => table.revoke(client),
+        MembershipOperation::Revoke { client } => match revoke(table, client, Revocation::Permanent) {
+            Ok(()) | Err(MembershipError::Revoked(_)) => {}
+            Err(error) => return Err(error),
+        },
+        MembershipOperation::List { .. } | MembershipOperation::Rotate { .. } => return Err(MembershipError::Malformed),
+    }
+    Ok(())
+}
+
+/// The table after [`ClientEdits`](pbft_message::ClientEdits). Unlike one operator, they can readmit a suspended client, and revoke
+/// one for good.
+pub fn after_edits(
+    table: &ClientTable,
+    cluster: &ClusterState,
+    operations: &[MembershipOperation],
+) -> Result<ClientTable, MembershipError> {
+    let mut table = table.clone();
+    for operation in operations {
         match operation {
-            MembershipOperation::Add { client, role } => match client_status(&table, client.signing_key) {
-                Some(ClientStatus::Client { transport_key, role: present }) => {
-                    let role = if roles == Roles::Kept { present } else { role };
-                    if transport_key != client.transport_key {
-                        rotate(&mut table, cluster, &client)?;
-                    }
-                    table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
-                }
-                _ if table.is_suspended(client.signing_key) => {
-                    check_new_key(&table, cluster, client.transport_key)?;
-                    let was_reader = cluster.safeguards().suspended_readers.contains(&client.signing_key);
-                    let role = if was_reader { ClientRole::Read } else { role };
-                    table.set_status(client.signing_key, ClientStatus::Client { transport_key: client.transport_key, role });
-                }
-                _ => add(&mut table, cluster, &client, role)?,
-            },
-            MembershipOperation::Revoke { client } if table.is_suspended(client) => table.revoke(client),
-            MembershipOperation::Revoke { client } => match revoke(&mut table, client, Revocation::Permanent) {
-                Ok(()) | Err(MembershipError::Revoked(_)) => {}
-                Err(error) => return Err(error),
-            },
-            MembershipOperation::List { .. } | MembershipOperation::Rotate { .. } => return Err(MembershipError::Malformed),
+            MembershipOperation::Rotate { client } => rotate(&mut table, cluster, client)?,
+            _ => update(&mut table, cluster, operation.clone(), Roles::Kept)?,
         }
     }
     Ok(table)
@@ -91,7 +119,7 @@ pub fn updated(
 
 /// The table after a change that expels an operator from a cluster without a policy. `claimed` are all keys that the change gives out.
 ///
-/// That operator can change the table alone, so no such change may cause a refusal. A client that holds a claimed key is suspended,
+/// That operator may be able to change the table alone, so no such change may cause a refusal. A client that holds a claimed key is suspended,
 /// and the limit on clients does not apply (R22).
 pub fn after_expulsion(
     table: &ClientTable,

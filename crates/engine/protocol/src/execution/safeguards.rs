@@ -1,10 +1,10 @@
-//! The replicated state that keeps operators from gaining a right by accident or alone: withdrawn approvals (R36), and the role of
-//! suspended clients (R28).
+//! The replicated state that keeps operators from gaining a right by accident or alone: withdrawn approvals (R36), the role of
+//! suspended clients (R28), and the number of approved changes of the clients (R8).
 
 use pbft_crypto::Digest;
-use pbft_message::{Approval, ChangeError, ClientId, PostedChange, WithdrawalError};
+use pbft_message::{Approval, ChangeError, ClientId, PostedChange, SequenceNumber, WithdrawalError};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most approvals that one operator can have withdrawn from changes that are not stale.
 const MAX_WITHDRAWALS: usize = 256;
@@ -14,6 +14,24 @@ pub(super) struct Safeguards {
     withdrawals: BTreeSet<Withdrawal>,
     /// The read-only clients that have been suspended. The client table does not keep their role.
     pub suspended_readers: BTreeSet<ClientId>,
+    /// It is encoded after the other fields, and only if it is not empty, so that the states of earlier versions keep their bytes.
+    #[serde(skip)]
+    pub order: RequestOrder,
+}
+
+/// The positions that keep a repeated or delayed request from undoing a later one. They stay empty before protocol version 4.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RequestOrder {
+    /// The number of approved changes of the clients.
+    pub client_revision: u64,
+    /// The sequence number of each operator's last withdrawal in this epoch.
+    pub last_withdrawals: BTreeMap<ClientId, SequenceNumber>,
+}
+
+impl RequestOrder {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -24,29 +42,31 @@ struct Withdrawal {
     policy_revision: Option<u64>,
 }
 
+impl Withdrawal {
+    fn new(operator: ClientId, change: &PostedChange) -> Self {
+        Self { change: change.digest(), operator, policy_revision: change.policy_revision() }
+    }
+}
+
 impl Safeguards {
     pub fn is_empty(&self) -> bool {
-        self.withdrawals.is_empty() && self.suspended_readers.is_empty()
+        self.withdrawals.is_empty() && self.suspended_readers.is_empty() && self.order.is_empty()
     }
 
-    /// Makes an operator's signature on a change void, or valid again. Returns all operators whose signature on it is void.
-    pub fn set_withdrawn(
-        &mut self,
-        operator: ClientId,
-        change: &PostedChange,
-        is_withdrawn: bool,
-    ) -> Result<Vec<ClientId>, WithdrawalError> {
-        let digest = change.digest();
-        let withdrawal = Withdrawal { change: digest, operator, policy_revision: change.policy_revision() };
-        self.withdrawals.remove(&withdrawal);
-        if is_withdrawn {
-            let own = self.withdrawals.iter().filter(|other| other.operator == operator);
-            if own.count() >= MAX_WITHDRAWALS {
-                return Err(WithdrawalError::TooMany);
-            }
-            self.withdrawals.insert(withdrawal);
+    /// Makes an operator's signature on a change void.
+    pub fn withdraw(&mut self, operator: ClientId, change: &PostedChange) -> Result<(), WithdrawalError> {
+        let withdrawal = Withdrawal::new(operator, change);
+        let own = self.withdrawals.iter().filter(|other| other.operator == operator);
+        if !self.withdrawals.contains(&withdrawal) && own.count() >= MAX_WITHDRAWALS {
+            return Err(WithdrawalError::TooMany);
         }
-        Ok(self.withdrawn_from(digest))
+        self.withdrawals.insert(withdrawal);
+        Ok(())
+    }
+
+    /// Makes an operator's signature on a change valid again.
+    pub fn reinstate(&mut self, operator: ClientId, change: &PostedChange) {
+        self.withdrawals.remove(&Withdrawal::new(operator, change));
     }
 
     /// The verified approvals of a change without the withdrawn ones. Fails if fewer than `required` are left.
@@ -66,9 +86,11 @@ impl Safeguards {
     /// Forgets all withdrawals, because every change of the old epoch is stale.
     pub fn end_epoch(&mut self) {
         self.withdrawals.clear();
+        self.order.last_withdrawals.clear();
     }
 
-    fn withdrawn_from(&self, change: Digest) -> Vec<ClientId> {
+    /// The operators whose signature on a change is void.
+    pub fn withdrawn_from(&self, change: Digest) -> Vec<ClientId> {
         let of_change = self.withdrawals.iter().filter(|withdrawal| withdrawal.change == change);
         of_change.map(|withdrawal| withdrawal.operator).collect()
     }

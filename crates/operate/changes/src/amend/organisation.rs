@@ -12,7 +12,7 @@ use pbft_message::{
     Amendment, Chain, Change, ChangeError, ClientEntry, ClientId, JoiningReplica, MIN_REPLICAS, OrganisationChange, PolicyChange,
     ReplicaId, codec,
 };
-use pbft_services::kv::{Account, AccountEdit, Admission, DEFAULT_ACCOUNT, Policy, PolicyEdit};
+use pbft_services::kv::{Account, AccountEdit, Admission, DEFAULT_ACCOUNT, Policy, PolicyEdit, PolicyPast};
 
 /// The organisations that an operator wants to leave and to join.
 #[derive(Clone, Debug, Default)]
@@ -60,6 +60,8 @@ pub struct Planner<'a> {
     pub names: &'a Names,
     /// `None` unless the cluster has accounts.
     pub policy: Option<&'a Policy>,
+    /// What the policy's earlier revisions have allowed. Only an admission needs it.
+    pub past: &'a PolicyPast,
     /// The authorised ones among the request's possible clients.
     pub authorised: &'a [ClientId],
 }
@@ -194,7 +196,7 @@ impl Planner<'_> {
             let is_peer = |account: &&Account| self.names.has_organisation(&account.name) && !account.keys.is_empty();
             let peers: Vec<&Account> = policy.accounts.iter().filter(is_peer).collect();
             let quota_bytes = self.chain.head().service_settings().quota_bytes;
-            let admission = Admission { name: &card.name, client, peers: &peers, replaced: &retired, quota_bytes };
+            let admission = Admission { name: &card.name, client, peers: &peers, replaced: &retired, quota_bytes, past: self.past };
             edits.extend(policy.admission_edits(&admission).map_err(Error::BadEdits)?);
         }
         if !edits.is_empty() {

@@ -1,6 +1,7 @@
 //! Says in plain words what a proposal does.
 
 use super::amendment_text::{client_lines, place};
+use super::client_text::describe_edits;
 use super::organisation::missing_card;
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
@@ -12,8 +13,8 @@ use pbft_ceremony::summary::size_text;
 use pbft_crypto::PublicKey;
 use pbft_files::size;
 use pbft_message::{
-    Amendment, Chain, Change, ClientId, Configuration, Genesis, ORGANISATIONS_PROTOCOL, OrganisationChange, Parameters,
-    PolicyChange, ReplicaEntry, ReplicaId, ServiceParameters, Succession,
+    Amendment, Chain, Change, ClientEdits, ClientId, Configuration, Genesis, ORGANISATIONS_PROTOCOL, OrganisationChange,
+    Parameters, PolicyChange, ReplicaEntry, ReplicaId, ServiceParameters, Succession,
 };
 use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat, is_store};
 use serde::Serialize;
@@ -40,7 +41,10 @@ impl Description {
                 Ok(description)
             }
             Subject::Succession(succession) => of_succession(succession, chain.head()),
-            Subject::Policy(change) => of_policy(change, chain.head()),
+            Subject::Policy(change) => match ClientEdits::within(change) {
+                Some(edits) => Ok(describe_edits(&edits)),
+                None => of_policy(change, chain.head()),
+            },
         }
     }
 
@@ -181,7 +185,7 @@ fn of_change(amendment: &Amendment, current: &Configuration, next: &Configuratio
             .to_owned()
     });
     let expels = organisation.is_some_and(OrganisationChange::expels_without_policy);
-    let strangers = expels.then(|| {
+    let strangers = (expels && !current.clients_need_approvals()).then(|| {
         "this cluster has no accounts, so the operator that leaves can add clients alone until it has left: afterwards, check \
          pbft client list, and revoke those that nobody claims"
             .to_owned()

@@ -1,6 +1,7 @@
 //! Says in plain words what a proposal does, and warns its approvers.
 
 pub mod amendment_text;
+pub mod client_text;
 pub mod describe;
 pub mod liars;
 pub mod organisation;

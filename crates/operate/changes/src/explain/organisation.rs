@@ -3,8 +3,8 @@
 use super::policy_text::edits_of;
 use pbft_ceremony::Names;
 use pbft_files::size;
-use pbft_message::{Amendment, Change, ClientId, ClientStatus, PolicyChange};
-use pbft_services::kv::{Account, AccountEdit, Policy, PolicyEdit, SealedRange, SecretId, Transition};
+use pbft_message::{Amendment, Chain, Change, ClientEntry, ClientId, ClientStatus, Configuration, PolicyChange};
+use pbft_services::kv::{Account, AccountEdit, Interval, Policy, PolicyEdit, SealedRange, SecretId, Transition};
 
 /// A smaller quota is only what rounding has left over.
 const USEFUL_QUOTA_BYTES: u64 = 1 << 10;
@@ -33,7 +33,12 @@ pub fn missing_card(change: &Change, names: &Names) -> Option<String> {
 /// The warnings for an expulsion from a cluster without accounts, which does not record who has added a client.
 ///
 /// `table` is `None` if the clients could not be listed.
-pub fn client_warnings(amendment: &Amendment, table: Option<&[(ClientId, ClientStatus)]>, names: &Names) -> Vec<String> {
+pub fn client_warnings(
+    amendment: &Amendment,
+    table: Option<&[(ClientId, ClientStatus)]>,
+    chain: &Chain,
+    names: &Names,
+) -> Vec<String> {
     let Some(change) = amendment.organisation().filter(|change| change.expels_without_policy()) else { return Vec::new() };
     let Some(table) = table else {
         return vec!["the clients that stay could not be listed: run pbft client list with an operator's home".to_owned()];
@@ -41,6 +46,8 @@ pub fn client_warnings(amendment: &Amendment, table: Option<&[(ClientId, ClientS
     let leavers: Vec<String> = change.remove_operators.iter().filter_map(|operator| names.of_key(operator.0)).collect();
     let claimed = amendment.claimed_keys();
     let (mut unowned, mut displaced, mut revoked) = (Vec::new(), Vec::new(), Vec::new());
+    let first_keys = first_keys_if_one_operator_could_rekey(chain);
+    let mut rekeyed = Vec::new();
     for &(client, status) in table {
         let is_joining = change.add_clients.iter().any(|entry| entry.signing_key == client);
         if is_joining && status == ClientStatus::Revoked {
@@ -54,6 +61,8 @@ pub fn client_warnings(amendment: &Amendment, table: Option<&[(ClientId, ClientS
             displaced.push(client);
         } else if names.of_key(client.0).is_none_or(|owner| leavers.contains(&owner)) {
             unowned.push(client);
+        } else if first_keys.iter().any(|first| first.signing_key == client && first.transport_key != transport_key) {
+            rekeyed.push(client);
         }
     }
     let warnings = [
@@ -62,10 +71,25 @@ pub fn client_warnings(amendment: &Amendment, table: Option<&[(ClientId, ClientS
              with --key in a new proposal or with pbft client revoke",
             &unowned,
         ),
+        naming(
+            "these clients have a new transport key, which one operator may have given them alone. Have each owner check that its \
+             client still connects, and revoke or re-key any that does not",
+            &rekeyed,
+        ),
         naming("these clients hold a key of the newcomer, and lose their access", &displaced),
         naming("the newcomer's client has been revoked. If it stays so, give it new keys and run pbft client add", &revoked),
     ];
     warnings.into_iter().flatten().collect()
+}
+
+/// The keys with which the organisations' clients joined. The list is empty if every new transport key has needed approvals.
+fn first_keys_if_one_operator_could_rekey(chain: &Chain) -> Vec<&ClientEntry> {
+    if chain.head().history().all(Configuration::clients_need_approvals) {
+        return Vec::new();
+    }
+    let admissions = chain.hand_offs().iter().filter_map(|hand_off| hand_off.change.change.amendment.organisation());
+    let admitted = admissions.flat_map(|change| &change.add_clients);
+    chain.head().genesis().clients.iter().chain(admitted).collect()
 }
 
 /// A warning that ends with these clients, if there are any.
@@ -87,10 +111,16 @@ pub fn follow_ups(transition: &Transition<'_>) -> Vec<String> {
         ));
     }
     for edit in transition.edits {
-        if let PolicyEdit::Account(name, AccountEdit::AddKey { .. }) = edit
-            && let Some(account) = transition.after.account(name)
-            && (account.quota_bytes < USEFUL_QUOTA_BYTES || account.max_leases == 0)
-        {
+        let PolicyEdit::Account(name, AccountEdit::AddKey { .. }) = edit else { continue };
+        let Some(account) = transition.after.account(name) else { continue };
+        let is_prepared = transition.before.account(name).is_some_and(|before| !before.write.intervals().is_empty());
+        if !is_prepared && !account.write.overlaps(&Interval::prefix(format!("{name}/"))) {
+            warnings.push(format!(
+                "{name:?} does not get the range {name}/, which may hold the data of others. To give it that range with its data, \
+                 afterwards run pbft account grant {name} --read-write {name}/ --post"
+            ));
+        }
+        if account.quota_bytes < USEFUL_QUOTA_BYTES || account.max_leases == 0 {
             warnings.push(format!(
                 "{name:?} gets only {} and {} leases: make room for it with pbft account quota",
                 size::display(account.quota_bytes),

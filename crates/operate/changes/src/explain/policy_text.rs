@@ -3,7 +3,7 @@
 use crate::error::Error;
 use pbft_files::size;
 use pbft_message::{PolicyChange, codec};
-use pbft_services::kv::{AccountEdit, Guard, Policy, PolicyEdit, SealedRange};
+use pbft_services::kv::{Account, AccountEdit, Guard, Policy, PolicyEdit, Right, SealedRange};
 
 pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Error> {
     codec::decode(&change.edits).map_err(|_| Error::DamagedEdits)
@@ -30,13 +30,29 @@ pub fn newcomer_edit_text(edit: &PolicyEdit, before: &Policy) -> String {
         PolicyEdit::Account(name, AccountEdit::AddKey { keys, user: None })
             if before.account_listing(keys.signing_key).is_none() =>
         {
-            format!(
+            let mut text = format!(
                 "Let client {}, with transport key {}, act for {name:?}, with all of its rights.",
                 keys.signing_key, keys.transport_key
-            )
+            );
+            // The newcomer chooses its name, so approvers must see what an account of that name holds already.
+            for held in before.account(name).map(held_rights).unwrap_or_default() {
+                text.push_str(&format!(" That account may {held}."));
+            }
+            text
         }
         _ => edit_text(edit),
     }
+}
+
+fn held_rights(account: &Account) -> Vec<String> {
+    let mut rights = Vec::new();
+    for right in [Right::Read, Right::Write] {
+        rights.extend(account.keys_with(right).intervals().iter().map(|keys| format!("{} {keys}", right.verb())));
+    }
+    if account.may_compact {
+        rights.push("discard the history of all accounts".to_owned());
+    }
+    rights
 }
 
 /// A sealed range, as the object of a sentence.

@@ -3,11 +3,12 @@
 use super::format::{Proposal, Subject, as_comment};
 use crate::amend::repeat::newest_change;
 use crate::error::Error;
+use crate::explain::client_text::describe_edits;
 use crate::explain::policy_text::{edit_text, edits_of};
 use pbft_crypto::Digest;
 use pbft_files::paths::write_file;
 use pbft_files::{Kind, Limit, read_text};
-use pbft_message::{Approval, Chain, ChangeError, ClientId, Configuration, Genesis, PolicyChange, PostedChange};
+use pbft_message::{Approval, Chain, ChangeError, ClientEdits, ClientId, Configuration, Genesis, PolicyChange, PostedChange};
 use std::path::{Path, PathBuf};
 
 const LIMIT: Limit = Limit { name: "a proposal", bytes: Limit::GENESIS.bytes };
@@ -85,10 +86,13 @@ impl Proposal {
             Subject::Policy(change) => Some(change.clone()),
             Subject::Succession(_) => None,
         };
-        if let Some(change) = &policy {
-            text.push('\n');
-            text.extend(edits_of(change)?.iter().map(|edit| as_comment(&edit_text(edit), EDIT_MARKS)));
-        }
+        let Some(change) = &policy else { return Ok(text) };
+        let lines = match ClientEdits::within(change) {
+            Some(edits) => describe_edits(&edits).effects,
+            None => edits_of(change)?.iter().map(edit_text).collect(),
+        };
+        text.push('\n');
+        text.extend(lines.iter().map(|line| as_comment(line, EDIT_MARKS)));
         Ok(text)
     }
 

@@ -26,7 +26,7 @@ pub enum Subject {
     Change(Change),
     /// The successor of a lost cluster.
     Succession(Box<Succession>),
-    /// A change of the store's policy.
+    /// A change of the store's policy, or of the clients of a cluster that has none.
     Policy(PolicyChange),
 }
 
@@ -73,7 +73,7 @@ pub enum FormatError {
     #[error("{0}. If mail has quoted or wrapped it, ask for it as an attachment")]
     Syntax(String),
     /// It is another kind of document.
-    #[error("it is not a proposal: pbft member, operator, change, account and recover write those")]
+    #[error("it is not a proposal: pbft member, operator, client, change, account and recover write those")]
     OtherDocument,
     /// It has this format, which this release does not know.
     #[error("it has format {0}: use the pbft that wrote it")]

@@ -2,7 +2,7 @@
 
 use super::context::Session;
 use super::outcome::Posted;
-use crate::error::ClusterError;
+use crate::error::{ClusterError, Error};
 use pbft_message::{Approval, ChangeError, PostedChange};
 
 /// The state of a change after an approval.
@@ -25,6 +25,9 @@ impl Session {
             Err(error) => return Err(error.into()),
         }
         let withdrawn = self.reinstate(&change).await?;
+        if withdrawn.contains(&own.operator) {
+            return Err(Error::WithdrawnMeanwhile.into());
+        }
         for void in approvals.extract_if(.., |approval| withdrawn.contains(&approval.operator)) {
             let warning = format!("{} has withdrawn its approval, so its signature in the file does not count", void.operator);
             (self.warn)(&self.names.annotate(&warning));

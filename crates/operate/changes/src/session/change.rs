@@ -39,7 +39,7 @@ impl Session {
             liars.explain(&mut description, &change.amendment, current, &signers.names);
         }
         let clients = self.clients_for(&change).await;
-        description.warnings.extend(client_warnings(&change.amendment, clients.as_deref(), &signers.names));
+        description.warnings.extend(client_warnings(&change.amendment, clients.as_deref(), chain, &signers.names));
         if !writes_file {
             return self.approve_change(change, &[], chain, description, force).await;
         }
@@ -105,7 +105,7 @@ impl Session {
         let made_by = submit_change(&self.client, signed, force, self.timeout, &self.progress).await?;
         // Only this list is final: until now, the operator that has left could add clients.
         let clients = self.clients_for(&change).await;
-        for warning in client_warnings(&change.amendment, clients.as_deref(), &self.names) {
+        for warning in client_warnings(&change.amendment, clients.as_deref(), chain, &self.names) {
             if !description.warnings.contains(&warning) {
                 description.warnings.push(warning);
             }

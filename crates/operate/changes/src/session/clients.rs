@@ -1,4 +1,4 @@
-//! Adds, names, revokes and lists clients. One operator suffices for these (R8).
+//! Adds, names, revokes and lists clients, as far as one operator can do that alone (R8).
 
 use super::context::Session;
 use super::submit::submit_action;
@@ -8,6 +8,7 @@ use pbft_message::{
     Change, ChangeError, ClientEntry, ClientId, ClientRole, ClientStatus, ClusterAction, ClusterOperation, MembershipError,
     MembershipOperation, MembershipResult, codec,
 };
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 /// The clients in one answer of the replicas.
@@ -60,12 +61,26 @@ pub struct ListedClient {
     pub client: ClientId,
     /// Its role and transport key.
     pub status: ClientStatus,
-    /// Whether an account still lists this revoked client, so that the operators can readmit it.
+    /// Whether the operators can readmit this revoked client.
     pub is_suspended: bool,
     /// The name that an operator gave it.
     pub name: Option<String>,
     /// The organisation whose card lists the signing key.
     pub organisation: Option<String>,
+}
+
+impl ListedClient {
+    /// Compares an authorised client with the one asked for. Succeeds if an earlier attempt left only the name to be set.
+    pub(super) fn check_repeat(self, wanted: &ClientStatus, wanted_name: Option<&str>) -> Result<(), Error> {
+        let ListedClient { client, status, name, .. } = self;
+        match (name, wanted_name) {
+            _ if role_name(&status) != role_name(wanted) => Err(Error::HasOtherRole(client, role_name(&status))),
+            _ if status.transport_key() != wanted.transport_key() => Err(Error::HasOtherKey(client)),
+            (None, Some(_)) => Ok(()),
+            (Some(name), Some(wanted)) if name != wanted => Err(Error::HasOtherName(client, name)),
+            _ => Err(Error::AddedAlready(client)),
+        }
+    }
 }
 
 impl Session {
@@ -75,7 +90,7 @@ impl Session {
         match self.manage(&MembershipOperation::Add { client: entry.clone(), role }).await {
             Err(error @ ClusterError::Change(Error::Membership(MembershipError::AlreadyAuthorised(_)))) => {
                 let known = self.look_up(client).await.ok_or(error)?;
-                check_repeat(known, &ClientStatus::Client { transport_key: entry.transport_key, role }, name)?;
+                known.check_repeat(&ClientStatus::Client { transport_key: entry.transport_key, role }, name)?;
             }
             added => drop(added?),
         }
@@ -99,28 +114,49 @@ impl Session {
         Ok(client)
     }
 
-    /// Revokes a client. Returns its key.
-    pub async fn revoke_client(&self, selector: &ClientSelector) -> Result<ClientId, ClusterError> {
-        let client = self.find_client(selector).await?;
-        match self.manage(&MembershipOperation::Revoke { client }).await {
-            Err(ClusterError::Change(Error::Membership(MembershipError::Revoked(_)))) => Err(Error::RevokedAlready(client).into()),
-            revoked => revoked.map(|_| client),
+    /// Revokes a client. If the threshold is above 1, that is only a suspension. Returns whether it is.
+    pub async fn revoke_client(&self, client: ClientId) -> Result<bool, ClusterError> {
+        let revoked = self.manage(&MembershipOperation::Revoke { client }).await;
+        if let Err(ClusterError::Change(Error::Membership(MembershipError::Revoked(_)))) = revoked {
+            let is_suspended = self.suspended_among(vec![client]).await?.contains(&client);
+            return Err(if is_suspended { Error::SuspendedAlready(client) } else { Error::RevokedAlready(client) }.into());
         }
+        revoked?;
+        Ok(self.client.chain().head().clients_need_approvals())
     }
 
     /// All clients and operators, suspended and revoked ones included.
     pub async fn clients(&self) -> Result<Vec<ListedClient>, ClusterError> {
         let mut clients = self.named_clients().await?;
-        if clients.iter().any(|listed| listed.status == ClientStatus::Revoked) {
-            let in_accounts = self.keys_of_accounts().await?;
-            for listed in &mut clients {
-                listed.is_suspended = listed.status == ClientStatus::Revoked && in_accounts.contains(&listed.client);
-            }
+        let revoked = clients.iter().filter(|listed| listed.status == ClientStatus::Revoked);
+        let suspended = self.suspended_among(revoked.map(|listed| listed.client).collect()).await?;
+        for listed in &mut clients {
+            listed.is_suspended = suspended.contains(&listed.client);
         }
         Ok(clients)
     }
 
-    async fn find_client(&self, selector: &ClientSelector) -> Result<ClientId, ClusterError> {
+    /// The revoked clients that the operators can readmit. Before protocol version 4, only those in an account can be found.
+    async fn suspended_among(&self, revoked: Vec<ClientId>) -> Result<BTreeSet<ClientId>, ClusterError> {
+        let mut suspended = BTreeSet::new();
+        if revoked.is_empty() {
+            return Ok(suspended);
+        }
+        self.current_chain().await?;
+        if !self.may_ask_about_clients() {
+            let in_accounts = self.keys_of_accounts().await?;
+            return Ok(revoked.into_iter().filter(|client| in_accounts.contains(client)).collect());
+        }
+        for group in revoked.chunks(ClusterOperation::MAX_LOOKUP) {
+            let accepted = self.client.request(vec![ClusterOperation::Suspended(group.to_vec()).encode()]).await?;
+            let found: Option<Vec<ClientId>> = accepted.results.first().and_then(|result| codec::decode(result).ok());
+            suspended.extend(found.ok_or(Error::UnexpectedResult)?);
+        }
+        Ok(suspended)
+    }
+
+    /// The signing key of the client that a key, its first digits or a name stands for.
+    pub async fn find_client(&self, selector: &ClientSelector) -> Result<ClientId, ClusterError> {
         let found = match selector {
             ClientSelector::Key(ClientArgument::Key(client)) => return Ok(*client),
             ClientSelector::Key(ClientArgument::Prefix(prefix)) => {
@@ -207,7 +243,7 @@ impl Session {
     }
 
     /// Refuses a client that is not an operator, whose operations would go to the service.
-    async fn check_operator(&self) -> Result<(), ClusterError> {
+    pub(super) async fn check_operator(&self) -> Result<(), ClusterError> {
         let own = self.client.id();
         let known = self.client.chain();
         let is_founding_client = known.head().genesis().clients.iter().any(|entry| entry.signing_key == own);
@@ -216,17 +252,5 @@ impl Session {
             return Ok(());
         }
         Err(Error::NeedsOperator.into())
-    }
-}
-
-/// Compares an authorised client with the one asked for. Succeeds if an earlier attempt left only the name to be set.
-fn check_repeat(known: ListedClient, wanted: &ClientStatus, wanted_name: Option<&str>) -> Result<(), Error> {
-    let ListedClient { client, status, name, .. } = known;
-    match (name, wanted_name) {
-        _ if role_name(&status) != role_name(wanted) => Err(Error::HasOtherRole(client, role_name(&status))),
-        _ if status.transport_key() != wanted.transport_key() => Err(Error::HasOtherKey(client)),
-        (None, Some(_)) => Ok(()),
-        (Some(name), Some(wanted)) if name != wanted => Err(Error::HasOtherName(client, name)),
-        _ => Err(Error::AddedAlready(client)),
     }
 }

@@ -2,6 +2,7 @@
 
 mod approve;
 mod change;
+mod client_edits;
 pub mod clients;
 pub mod context;
 pub mod current_policy;

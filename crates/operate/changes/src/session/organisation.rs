@@ -2,12 +2,15 @@
 
 use super::context::Session;
 use super::current_policy::CurrentPolicy;
+use super::secret_reuse::past_edits;
 use crate::amend::organisation::{OrganisationRequest, Planner};
 use crate::amend::repeat::Intent;
 use crate::error::ClusterError;
+use pbft_ceremony::summary::first_policy;
 use pbft_client::ClientError;
 use pbft_diagnosis::clients::authorised_among;
-use pbft_message::{Amendment, Chain, OrganisationChange};
+use pbft_message::{Amendment, Chain, Configuration, OrganisationChange};
+use pbft_services::kv::{Policy, PolicyPast, REGISTER_STORE_VERSION};
 
 impl Session {
     /// Builds the change that expels, admits or replaces an organisation in the newest epoch of `chain`, for [`Self::propose`].
@@ -22,9 +25,23 @@ impl Session {
         if CurrentPolicy::exists(current) {
             policy = Some(self.store().policy().await?.policy).filter(|policy| policy.revision > 0);
         }
+        let mut past = PolicyPast::default();
+        if let Some(policy) = policy.as_ref().filter(|_| request.newcomer.is_some()) {
+            past = self.past_of(policy, current).await?;
+        }
         let authorised = authorised_among(&self.client, &request.possible_clients(&names), self.timeout).await;
         let authorised = authorised.ok_or(ClientError::NoAgreement)?;
-        let planner = Planner { chain, names: &names, policy: policy.as_ref(), authorised: &authorised };
+        let planner = Planner { chain, names: &names, policy: policy.as_ref(), past: &past, authorised: &authorised };
         Ok(planner.plan(request)?)
+    }
+
+    async fn past_of(&self, policy: &Policy, current: &Configuration) -> Result<PolicyPast, ClusterError> {
+        // A successor's genesis does not say with which policy its first predecessor started.
+        if current.genesis().initial_state().is_some() {
+            return Ok(PolicyPast::default());
+        }
+        let has_register = current.service_version() >= REGISTER_STORE_VERSION;
+        let changes = if has_register { past_edits(&self.store()).await? } else { Vec::new() };
+        Ok(PolicyPast::replay(first_policy(current), &changes, policy))
     }
 }

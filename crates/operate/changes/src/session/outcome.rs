@@ -54,6 +54,8 @@ pub enum Version {
     Epoch(u64),
     /// The policy's revision.
     Revision(u64),
+    /// The number of approved changes of the clients, in a cluster without a policy.
+    ClientRevision(u64),
 }
 
 impl Outcome {
@@ -84,5 +86,10 @@ impl Outcome {
             description: description.named(names),
             made: None,
         }
+    }
+
+    /// The outcome of a change that makes this revision of the clients.
+    pub(super) fn of_clients(state: State, description: Description, revision: u64, chain: &Chain, names: &Names) -> Self {
+        Self { version: Version::ClientRevision(revision), ..Self::of_policy(state, description, 0, chain, names) }
     }
 }

@@ -13,7 +13,7 @@ use crate::proposal::file::operators_of;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::Names;
 use pbft_crypto::Digest;
-use pbft_message::{Chain, Change, ClientId, ClientStatus, PendingChange, PostedChange};
+use pbft_message::{Chain, Change, ClientEdits, ClientId, ClientStatus, PendingChange, PostedChange, Revisions};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -37,9 +37,14 @@ impl Pending {
         let needs_policy = changes.values().any(|pending| pending.change.policy_revision().is_some());
         let policy =
             if needs_policy && CurrentPolicy::exists(chain.head()) { Some(CurrentPolicy::fetch(session).await?) } else { None };
+        let mut revisions = Revisions::default();
         if let Some(current) = &policy {
-            changes.retain(|_, pending| !pending.change.is_stale_at(current.policy.revision));
+            revisions.policy = current.policy.revision;
         }
+        if changes.values().any(|pending| pending.change.client_edits().is_some()) && session.may_ask_about_clients() {
+            revisions.clients = session.client_revision().await?.unwrap_or(u64::MAX);
+        }
+        changes.retain(|_, pending| !pending.change.is_stale_at(revisions));
         let changes_replicas = changes
             .values()
             .any(|pending| matches!(&pending.change, PostedChange::Configuration(change) if Liars::matter_to(&change.amendment)));
@@ -106,7 +111,7 @@ impl Pending {
     /// Any operator can post an invalid change, which must not keep the others from being listed.
     pub(super) fn describe(&self, subject: &Subject, signers: &Signers) -> Description {
         let described = match (subject, &self.policy) {
-            (Subject::Policy(change), Some(policy)) => policy.describe(change, signers),
+            (Subject::Policy(change), Some(policy)) if ClientEdits::within(change).is_none() => policy.describe(change, signers),
             (Subject::Change(change), Some(policy)) => policy.describe_change(change, signers),
             _ => Description::of(subject, &self.chain),
         };
@@ -116,7 +121,7 @@ impl Pending {
         });
         if let Subject::Change(change) = subject {
             self.liars.explain(&mut description, &change.amendment, self.chain.head(), &signers.names);
-            description.warnings.extend(client_warnings(&change.amendment, self.clients.as_deref(), &signers.names));
+            description.warnings.extend(client_warnings(&change.amendment, self.clients.as_deref(), &self.chain, &signers.names));
             description.warnings.extend(self.displaced_eviction(change, &signers.names));
         }
         description

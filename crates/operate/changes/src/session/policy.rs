@@ -1,4 +1,4 @@
-//! Posts a change of the policy, or makes it if it has enough signatures (R28).
+//! Posts a change of the policy or of the clients, or makes it if it has enough signatures (R28).
 
 use super::approve::Approved;
 use super::context::{Route, Session};
@@ -14,7 +14,7 @@ use crate::proposal::file::operators_of;
 use crate::proposal::format::Proposal;
 use pbft_crypto::Digest;
 use pbft_kv::SEALING_DELAY;
-use pbft_message::{Approval, PolicyChange, PolicyRefusal, PostedChange};
+use pbft_message::{Approval, ClientEdits, PolicyChange, PolicyRefusal, PostedChange};
 use pbft_services::kv::{ApprovedAction, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope};
 use std::time::Duration;
 use tokio::time::sleep;
@@ -78,6 +78,9 @@ impl Session {
 
     /// Checks a proposal against the current policy. Returns the outcome that making the change would have.
     async fn check_policy(&self, proposal: &Proposal, change: &PolicyChange, signers: &Signers) -> Result<Outcome, ClusterError> {
+        if let Some(edits) = ClientEdits::within(change) {
+            return self.check_client_edits(proposal, &edits).await;
+        }
         let mut current = CurrentPolicy::fetch(self).await?;
         current.chain = proposal.chain(&current.chain, &self.warn)?;
         change.check_target(current.chain.head(), current.policy.revision).map_err(pbft_kv::Error::Policy)?;
@@ -103,7 +106,7 @@ impl Session {
     }
 
     /// Approves the change, and submits it if it then has enough signatures.
-    async fn approve_edits(
+    pub(super) async fn approve_edits(
         &self,
         mut outcome: Outcome,
         change: &PolicyChange,
@@ -127,6 +130,10 @@ impl Session {
         let store = self.store();
         loop {
             sleep(POLL_INTERVAL).await;
+            if let Some(edits) = ClientEdits::within(change) {
+                let Ok(Some(refusal)) = self.staleness(&edits).await else { continue };
+                return refusal;
+            }
             let Ok(report) = store.policy().await else { continue };
             if let Err(refusal) = change.check_target(self.client.chain().head(), report.policy.revision) {
                 return refusal;
@@ -136,7 +143,9 @@ impl Session {
 
     async fn make_edits(&self, change: &PolicyChange, approvals: Vec<Approval>) -> Result<(), ClusterError> {
         self.store().change_policy(change.clone(), approvals).await?;
-        wait_for_seals(&edits_of(change)?).await;
+        if ClientEdits::within(change).is_none() {
+            wait_for_seals(&edits_of(change)?).await;
+        }
         Ok(())
     }
 }

@@ -31,7 +31,7 @@ pub async fn overdue_secrets(store: &Store) -> Result<Vec<String>, pbft_kv::Erro
 }
 
 /// The edits of each change of the policy in the register, oldest first.
-async fn past_edits(store: &Store) -> Result<Vec<Vec<PolicyEdit>>, pbft_kv::Error> {
+pub(super) async fn past_edits(store: &Store) -> Result<Vec<Vec<PolicyEdit>>, pbft_kv::Error> {
     let mut changes = Vec::new();
     for entry in store.register(RegisterQuery::new(RegisterScope::Cluster)).await? {
         if let ApprovedAction::Policy(record) = entry.action {

@@ -7,7 +7,7 @@ use crate::error::{ClusterError, Error};
 use crate::proposal::file::operators_of;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_crypto::Digest;
-use pbft_message::{ChangeError, ClientId, ClusterOperation, PostedChange, WithdrawalError, codec};
+use pbft_message::{ChangeError, ClientId, ClusterOperation, PostedChange, SequenceNumber, WithdrawalError, codec};
 use std::path::Path;
 
 /// The operators that have withdrawn from a change. It is `None` if the cluster's versions have no withdrawals.
@@ -40,7 +40,7 @@ impl Session {
 
     /// Makes this operator's signature void, and removes it from the posted proposals.
     async fn withdraw(&self, change: PostedChange) -> Result<Posted, ClusterError> {
-        let answer = self.set_withdrawn(&change, true).await?;
+        let (answer, _) = self.ask(ClusterOperation::SetWithdrawn { change: change.clone(), is_withdrawn: true }).await?;
         let is_void = answer.transpose().map_err(Error::NotWithdrawn)?.is_some();
         let digest = change.digest();
         let postings = self.post(change, Vec::new()).await?;
@@ -54,14 +54,18 @@ impl Session {
     /// Undoes any earlier withdrawal of this operator, whose new signature has the same bytes as the old one. Returns the operators
     /// that have withdrawn.
     pub(super) async fn reinstate(&self, change: &PostedChange) -> Result<Vec<ClientId>, ClusterError> {
-        let answer = self.set_withdrawn(change, false).await?;
+        let (mut answer, seen) = self.ask(ClusterOperation::SetWithdrawn { change: change.clone(), is_withdrawn: false }).await?;
+        if matches!(&answer, Some(Ok(withdrawn)) if withdrawn.contains(&self.client.id())) {
+            (answer, _) = self.ask(ClusterOperation::Reinstate { change: change.clone(), seen }).await?;
+        }
         // If the change is stale, posting or submitting it gives the exact reason.
         Ok(answer.and_then(Result::ok).unwrap_or_default())
     }
 
-    async fn set_withdrawn(&self, change: &PostedChange, is_withdrawn: bool) -> Result<Answer, ClusterError> {
-        let operation = ClusterOperation::SetWithdrawn { change: change.clone(), is_withdrawn };
+    /// Returns the answer to an operation on withdrawals, and the sequence number at which it ran.
+    async fn ask(&self, operation: ClusterOperation) -> Result<(Answer, SequenceNumber), ClusterError> {
         let accepted = self.client.request(vec![operation.encode()]).await?;
-        Ok(accepted.results.first().and_then(|result| codec::decode(result).ok()))
+        let answer = accepted.results.first().and_then(|result| codec::decode(result).ok());
+        Ok((answer, accepted.sequence))
     }
 }

@@ -3,6 +3,7 @@
 use super::edit::{AccountEdit, PolicyEdit, PolicyError, require};
 use super::founders::require_unreserved;
 use super::key_set::{Interval, KeySet};
+use super::past::PolicyPast;
 use super::policy::{Account, DEFAULT_ACCOUNT, MAX_LEASES, Policy, Right};
 use pbft_message::{ClientEntry, ClientId};
 
@@ -20,6 +21,8 @@ pub struct Admission<'a> {
     pub replaced: &'a [&'a Account],
     /// The store's quota.
     pub quota_bytes: u64,
+    /// What the policy's earlier revisions have allowed.
+    pub past: &'a PolicyPast,
 }
 
 impl Policy {
@@ -38,7 +41,7 @@ impl Policy {
             let mut edits: Vec<AccountEdit> = account.keys.iter().map(|key| AccountEdit::RevokeKey(key.client)).collect();
             // This edit also takes the account out of its guards, which may list it although it has no rights.
             let is_in_guard = self.guards.iter().any(|guard| guard.accounts.contains(&account.name));
-            if has_rights(account) || is_in_guard {
+            if account.has_rights() || is_in_guard {
                 edits.push(AccountEdit::RevokeAll);
             }
             if account.quota_bytes > 0 || account.max_leases > 0 {
@@ -58,7 +61,8 @@ impl Policy {
 
     /// The edits that give a newcomer an account. They must follow those that retire the replaced accounts.
     ///
-    /// If the operators have prepared an account with rights, it keeps its rights and limits.
+    /// If the operators have prepared an account with rights, it keeps its rights and limits. Otherwise it gets the range with
+    /// its name only if no other account has ever had that range.
     #[doc(hidden)]
     pub fn admission_edits(&self, admission: &Admission<'_>) -> Result<Vec<PolicyEdit>, PolicyError> {
         let name = admission.name;
@@ -68,23 +72,39 @@ impl Policy {
         require(existing.is_none_or(|account| account.keys.is_empty()), || {
             format!("the account {name} has other clients: ask for another name, or first run pbft account grant {name} --key")
         })?;
+        let has_rights = existing.is_some_and(Account::has_rights);
+        require(!has_rights || admission.past.is_prepared(name), || {
+            format!(
+                "the account {name} may have its rights from an earlier holder: ask for another name, or first run pbft account \
+                 revoke {name} --all. To give the newcomer those rights, first run pbft account grant {name} --key"
+            )
+        })?;
         let mut edits = Vec::new();
         if existing.is_none() {
             edits.push(AccountEdit::Create);
         }
         edits.push(AccountEdit::AddKey { keys: admission.client.clone(), user: None });
-        if !existing.is_some_and(has_rights) {
+        if !has_rights {
             edits.push(AccountEdit::Quota(self.share_for(admission, admission.quota_bytes, |account| account.quota_bytes)));
             edits.push(AccountEdit::Leases(self.share_for(admission, MAX_LEASES, |account| account.max_leases)));
+            let own = Some(Interval::prefix(format!("{name}/"))).filter(|keys| self.is_free(keys, admission.past));
             for right in [Right::Read, Right::Write] {
                 let mut keys = common_keys(admission.peers, right);
-                keys.insert(Interval::prefix(format!("{name}/")));
+                if let Some(own) = &own {
+                    keys.insert(own.clone());
+                }
                 edits.extend(keys.intervals().iter().map(|keys| AccountEdit::Grant(right, keys.clone())));
             }
         }
         let mut all: Vec<PolicyEdit> = edits.into_iter().map(|edit| PolicyEdit::Account(name.to_owned(), edit)).collect();
         all.extend(self.inherited_seats(admission));
         Ok(all)
+    }
+
+    /// Whether these keys are nobody's. An account that may read the whole store, such as an auditor's, claims no range.
+    fn is_free(&self, keys: &Interval, past: &PolicyPast) -> bool {
+        let relies_on_keys = |account: &Account| account.read.overlaps(keys) && account.read != KeySet::all();
+        !past.was_writable(keys) && !self.accounts.iter().any(relies_on_keys)
     }
 
     /// A newcomer's share of a `total`: that of the replaced accounts, or else the smallest of its peers', as far as there is room.
@@ -117,8 +137,10 @@ impl Policy {
     }
 }
 
-fn has_rights(account: &Account) -> bool {
-    account.may_compact || !account.read.intervals().is_empty() || !account.write.intervals().is_empty()
+impl Account {
+    pub(super) fn has_rights(&self) -> bool {
+        self.may_compact || !self.read.intervals().is_empty() || !self.write.intervals().is_empty()
+    }
 }
 
 /// The keys for which all these accounts have a right. A single account shares nothing.

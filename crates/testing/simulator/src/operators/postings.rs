@@ -7,6 +7,7 @@ use crate::world::World;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
     Approval, Board, BoardContext, ClientId, ClusterOperation, Configuration, PendingChange, PolicyChange, PostedChange, Posting,
+    Revisions,
 };
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -55,8 +56,8 @@ impl World {
                 answers.push(self.lie_about_postings(new));
                 continue;
             }
-            let policy_revision = running.execution.policy_revision();
-            let context = BoardContext { configuration: &current, policy_revision, now: node.wall_clock(self.now) };
+            let revisions = running.execution.revisions();
+            let context = BoardContext { configuration: &current, revisions, now: node.wall_clock(self.now) };
             new.into_iter().for_each(|posting| _ = node.postings.add(posting.clone(), &context));
             answers.push(node.postings.postings(&context));
         }
@@ -85,7 +86,8 @@ impl World {
 
     /// Merges answers as a client does, and checks the approvals that they give for a revision of the policy.
     fn check_list(&self, configuration: &Configuration, answers: Vec<Vec<Posting>>, revision: u64) -> Vec<PendingChange> {
-        let context = BoardContext { configuration, policy_revision: revision, now: self.client_clock() };
+        let context =
+            BoardContext { configuration, revisions: Revisions { policy: revision, clients: 0 }, now: self.client_clock() };
         let mut board = Board::default();
         answers.into_iter().for_each(|postings| board.merge(postings, &context));
         let pending = board.pending(&context);

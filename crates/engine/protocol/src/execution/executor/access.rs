@@ -2,7 +2,7 @@
 
 use super::BatchExecutor;
 use super::policy_clients::PolicyClients;
-use crate::execution::membership::{self, Revocation, Roles};
+use crate::execution::membership::Roles;
 use crate::execution::service_setup::service_version;
 use crate::service::{
     AccessControl, AccountMetrics, Capabilities, Context, FetchProgress, FetchStep, PolicyRules, PolicySummary,
@@ -10,8 +10,8 @@ use crate::service::{
 };
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    AccessEvent, Approval, BATCHES_QUESTION, ClientId, ClientQuestion, ClientRole, ClientStatus, ClusterOperation, MembershipError,
-    MembershipOperation, MembershipResult, PolicyChange, PolicyRefusal, SAFEGUARDS_PROTOCOL, codec,
+    AccessEvent, Approval, BATCHES_QUESTION, ClientEdits, ClientId, ClientQuestion, ClientStatus, ClusterOperation, PolicyChange,
+    PolicyRefusal, Revisions, SAFEGUARDS_PROTOCOL, codec,
 };
 
 impl<S: Service> BatchExecutor<S> {
@@ -79,20 +79,13 @@ impl<S: Service> BatchExecutor<S> {
         self.service.as_access_control().is_some_and(|access| access.policy().is_some() && access.is_status_operation(operation))
     }
 
-    /// Whether one operator may not run this operation. Under a policy, the clients change only together with it.
-    /// That includes the operator's own transport key, or it could block a proposal by taking a key that the proposal adds.
-    pub(super) fn needs_more_operators(&self, operation: &[u8]) -> bool {
-        let is_change = !matches!(MembershipOperation::decode(operation), Ok(MembershipOperation::List { .. }) | Err(_));
-        is_change && self.policy_revision() > 0 && self.configuration().threshold() > 1
-    }
-
     /// The service's policy, if it has one at present.
     pub(super) fn policy(&self) -> Option<PolicySummary> {
         self.service.as_access_control().and_then(AccessControl::policy)
     }
 
     /// The rules follow the configured version, which is the same on all replicas whatever state the service was restored from.
-    fn policy_rules(&self) -> PolicyRules {
+    pub(super) fn policy_rules(&self) -> PolicyRules {
         let Some(access) = self.service.as_access_control() else { return PolicyRules::default() };
         access.policy_rules(service_version(self.configuration(), &self.service))
     }
@@ -100,19 +93,6 @@ impl<S: Service> BatchExecutor<S> {
     /// Whether operators can withdraw approvals and cannot re-key each other, and a change of the policy keeps the clients' roles.
     pub(super) fn has_safeguards(&self) -> bool {
         self.policy_rules().has_safeguards || self.configuration().protocol_version() >= SAFEGUARDS_PROTOCOL
-    }
-
-    /// Whether `sender` may not replace the transport key of `target`, because that would lock another operator out.
-    fn is_protected_from(&self, target: ClientId, sender: ClientId) -> bool {
-        target != sender && self.has_safeguards() && self.configuration().is_operator(target)
-    }
-
-    /// Records that a client which is about to be suspended may only read, so that a readmission does not make it a writer.
-    fn remember_role(&mut self, client: ClientId) {
-        let is_reader = matches!(self.clients.status(client), Some(ClientStatus::Client { role: ClientRole::Read, .. }));
-        if is_reader && self.has_safeguards() {
-            self.cluster.update_safeguards(|safeguards| safeguards.suspended_readers.insert(client));
-        }
     }
 
     /// Tells the service of an event that it cannot refuse, and that `client` has caused.
@@ -134,34 +114,13 @@ impl<S: Service> BatchExecutor<S> {
         }
     }
 
-    /// Runs an operator's operation on the clients.
-    pub(super) fn manage_clients(&mut self, operator: ClientId, operation: &[u8], budget: usize) -> MembershipResult {
-        let revocation = self.revocation_by_one_operator();
-        match (MembershipOperation::decode(operation), revocation) {
-            (Ok(MembershipOperation::Rotate { client }), _) if self.is_protected_from(client.signing_key, operator) => {
-                return MembershipResult::Refused(MembershipError::IsOperator(client.signing_key));
-            }
-            (Ok(MembershipOperation::Revoke { client }), Revocation::Reversible) => self.remember_role(client),
-            _ => {}
-        }
-        let result = membership::run(&mut self.clients, &self.cluster, operation, revocation, budget);
-        if result != MembershipResult::Done {
-            return result;
-        }
-        self.clients_changed = true;
-        if let Ok(MembershipOperation::Revoke { client }) = MembershipOperation::decode(operation) {
-            self.report(operator, AccessEvent::Revocation(vec![client]));
-        }
-        result
+    /// Whether the executor or the service can apply the edits of a change. If not, its request runs as an ordinary one.
+    pub(super) fn takes_edits_of(&self, change: &PolicyChange) -> bool {
+        self.policy().is_some() || self.client_edits_of(change).is_some()
     }
 
-    /// One operator's word is final only where it suffices for every change.
-    fn revocation_by_one_operator(&self) -> Revocation {
-        if self.policy_rules().readmits_clients && self.configuration().threshold() > 1 {
-            Revocation::Reversible
-        } else {
-            Revocation::Permanent
-        }
+    fn client_edits_of(&self, change: &PolicyChange) -> Option<ClientEdits> {
+        ClientEdits::within(change).filter(|_| self.has_client_edits())
     }
 
     pub(super) fn change_policy(
@@ -171,8 +130,15 @@ impl<S: Service> BatchExecutor<S> {
         approvals: &[Approval],
     ) -> Result<(), PolicyRefusal> {
         change.check_target(self.configuration(), self.policy_revision())?;
+        let client_edits = self.client_edits_of(change);
+        if let Some(edits) = &client_edits {
+            edits.check_revision(self.revisions().clients)?;
+        }
         self.configuration().check_approvals(&change.digest(), approvals)?;
         let approvals = &self.cluster.standing(change.digest(), approvals)?;
+        if let Some(edits) = &client_edits {
+            return self.edit_clients(context.client, edits);
+        }
         let event = AccessEvent::PolicyChange { change: change.clone(), approvers: AccessEvent::approvers(approvals) };
         self.edit_policy(context, &change.edits, event, Vec::new())
     }
@@ -224,8 +190,13 @@ impl<S: Service> BatchExecutor<S> {
     }
 
     /// The revision of the service's policy, or 0 if it has none.
-    #[doc(hidden)]
-    pub fn policy_revision(&self) -> u64 {
+    pub(super) fn policy_revision(&self) -> u64 {
         self.policy().map_or(0, |policy| policy.revision)
+    }
+
+    /// The revisions that decide which proposals are stale.
+    #[doc(hidden)]
+    pub fn revisions(&self) -> Revisions {
+        Revisions { policy: self.policy_revision(), clients: self.cluster.safeguards().order.client_revision }
     }
 }

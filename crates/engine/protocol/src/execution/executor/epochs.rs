@@ -4,13 +4,10 @@ use super::BatchExecutor;
 use crate::execution::service_setup::{check_versions, configure};
 use crate::service::{Context, Service};
 use pbft_message::{
-    AccessEvent, Amendment, Change, ChangeError, ClientId, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch,
-    HandOff, PostedChange, Ready, Request, SequenceNumber, SignatureList, WithdrawalError, codec,
+    AccessEvent, Amendment, Change, ChangeError, ClientStatus, ClusterAction, ClusterOperation, Configuration, Epoch, HandOff,
+    Ready, Request, SequenceNumber, SignatureList, codec,
 };
 use std::sync::Arc;
-
-/// The maximum number of names in one lookup.
-const MAX_LOOKUP: usize = 100;
 
 impl<S: Service> BatchExecutor<S> {
     /// The configuration under which the next batch runs.
@@ -75,35 +72,33 @@ impl<S: Service> BatchExecutor<S> {
                 self.apply(&context, action, &ready).ok()
             }
             ClusterOperation::Names(clients) if is_operator && self.cluster.has_names() => {
-                let names: Vec<_> = clients.into_iter().take(MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
+                let names: Vec<_> =
+                    clients.into_iter().take(ClusterOperation::MAX_LOOKUP).map(|client| self.cluster.name(client)).collect();
                 Some(codec::encode(&names))
             }
-            ClusterOperation::ChangePolicy { change, approvals } if self.policy().is_some() => {
+            ClusterOperation::ChangePolicy { change, approvals } if self.takes_edits_of(&change) => {
                 Some(codec::encode(&self.change_policy(&context, &change, &approvals)))
             }
             ClusterOperation::Suspend { client, signed } if is_operator || signed.operator == request.client => {
                 self.suspend(client, signed).then(|| ClusterOperation::DONE.to_vec())
             }
             ClusterOperation::SetWithdrawn { change, is_withdrawn } if is_operator && self.has_safeguards() => {
-                Some(codec::encode(&self.set_withdrawn(request.client, &change, is_withdrawn)))
+                Some(codec::encode(&self.set_withdrawn(&context, &change, is_withdrawn)))
+            }
+            ClusterOperation::Reinstate { change, seen } if is_operator && self.orders_withdrawals() => {
+                Some(codec::encode(&self.reinstate(request.client, &change, seen)))
+            }
+            ClusterOperation::ClientRevision if is_operator && self.has_client_edits() => {
+                let revisions = self.revisions();
+                Some(codec::encode(&(revisions.policy == 0).then_some(revisions.clients)))
+            }
+            ClusterOperation::Suspended(mut clients) if is_operator && self.has_client_edits() => {
+                clients.truncate(ClusterOperation::MAX_LOOKUP);
+                clients.retain(|client| self.clients.is_suspended(*client));
+                Some(codec::encode(&clients))
             }
             _ => None,
         }
-    }
-
-    /// An operator must not be told that it has withdrawn from a change that was executed before.
-    fn set_withdrawn(
-        &mut self,
-        operator: ClientId,
-        change: &PostedChange,
-        is_withdrawn: bool,
-    ) -> Result<Vec<ClientId>, WithdrawalError> {
-        let is_stale = change.configuration() != self.configuration().digest() || change.is_stale_at(self.policy_revision());
-        let is_executed = matches!(change, PostedChange::Configuration(change) if self.cluster.pending() == Some(change));
-        if is_stale || is_executed {
-            return Err(WithdrawalError::TooLate);
-        }
-        self.cluster.update_safeguards(|safeguards| safeguards.set_withdrawn(operator, change, is_withdrawn))
     }
 
     /// Checks an action against the replicated state. Returns the next configuration, if it is a change.

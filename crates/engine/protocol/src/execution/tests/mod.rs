@@ -4,6 +4,7 @@
 
 mod capabilities;
 mod checkpoint;
+mod client_edits;
 mod client_table;
 mod clock;
 mod executor;

@@ -86,6 +86,31 @@ fn r36_a_withdrawn_approval_does_not_count_until_its_operator_reinstates_it() {
 }
 
 #[test]
+fn r36_a_request_that_the_primary_holds_back_does_not_undo_a_later_withdrawal() {
+    let mut fixture = fixture(ORDERED_WITHDRAWALS_PROTOCOL);
+    let change = quota(&fixture, 2048);
+    let reinstate = |fixture: &mut Fixture, seen| -> Result<Vec<ClientId>, WithdrawalError> {
+        let operation = ClusterOperation::Reinstate { change: PostedChange::Configuration(change.clone()), seen };
+        codec::decode(&send(fixture, 11, operation.encode())).unwrap()
+    };
+    let still_withdrawn = Ok(vec![client(11)]);
+    set(&mut fixture, 11, &change, true);
+    assert_eq!(set(&mut fixture, 11, &change, false), Some(still_withdrawn.clone()), "the request that comes with each approval");
+    let before_second_withdrawal = fixture.executor.executed();
+    set(&mut fixture, 11, &change, true);
+    let with_second_withdrawal = fixture.executor.executed();
+
+    // These requests have higher timestamps than the withdrawal, as those from a machine whose clock is ahead do.
+    let mut fixture = fixture.restored();
+    assert_eq!(reinstate(&mut fixture, before_second_withdrawal), still_withdrawn);
+    assert_eq!(reinstate(&mut fixture, with_second_withdrawal), still_withdrawn);
+    assert!(!apply(&mut fixture, signed(&change, &[10, 11])));
+
+    assert_eq!(reinstate(&mut fixture, with_second_withdrawal.next()), Ok(vec![]));
+    assert!(apply(&mut fixture, signed(&change, &[10, 11])));
+}
+
+#[test]
 fn r36_a_hand_off_names_only_the_approvals_that_counted() {
     let mut fixture = fixture(SAFEGUARDS_PROTOCOL);
     let change = quota(&fixture, 2048);

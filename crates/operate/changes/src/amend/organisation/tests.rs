@@ -4,11 +4,16 @@
 
 use super::*;
 use crate::explain::organisation::{client_warnings, exposed_secrets, follow_ups};
+use crate::explain::policy_text::newcomer_edit_text;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::{CardError, PublicKeys};
 use pbft_crypto::SecretKey;
-use pbft_message::{ClientRole, ClientStatus, Genesis, ORGANISATIONS_PROTOCOL, Parameters, ServiceParameters, ServiceSettings};
-use pbft_services::kv::{Founders, Interval, NEWEST_STORE_VERSION, SealedRange, SecretId, Transition};
+use pbft_message::{
+    CLIENT_CHANGES_PROTOCOL, ClientRole, ClientStatus, Genesis, ORGANISATIONS_PROTOCOL, Parameters, ServiceParameters,
+    ServiceSettings,
+};
+use pbft_services::kv::{Founders, Interval, NEWEST_STORE_VERSION, Right, SealedRange, SecretId, Transition};
+use std::assert_matches;
 use std::sync::Arc;
 
 /// The first four have every role. Then come a founder without a replica, and a newcomer.
@@ -38,6 +43,8 @@ fn card(name: &str, organisation: usize) -> Card {
 struct Cluster {
     chain: Chain,
     policy: Option<Policy>,
+    /// The edits of each change that has led to the policy.
+    changes: Vec<Vec<PolicyEdit>>,
 }
 
 impl Cluster {
@@ -54,7 +61,20 @@ impl Cluster {
         genesis.set_service_settings(ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: 6 << 20 });
         genesis.set_protocol_version(ORGANISATIONS_PROTOCOL);
         Founders::add_to(&mut genesis, &NAMES[..EPSILON]);
-        Self { policy: Some(Policy::first(&genesis).unwrap()), chain: Chain::new(Arc::new(genesis)) }
+        Self { policy: Some(Policy::first(&genesis).unwrap()), chain: Chain::new(Arc::new(genesis)), changes: Vec::new() }
+    }
+
+    fn change(&mut self, edits: &[PolicyEdit]) {
+        self.policy = Some(self.edited(edits));
+        self.changes.push(edits.to_vec());
+    }
+
+    /// Epsilon's account after its admission, and the warnings that come with it.
+    fn admit_epsilon(&self) -> Result<(Account, Vec<String>), Error> {
+        let edits = edits(&self.plan(None, Some(card("epsilon", EPSILON)))?);
+        let after = self.edited(&edits);
+        let warnings = follow_ups(&Transition { before: self.policy.as_ref().unwrap(), after: &after, edits: &edits });
+        Ok((after.account("epsilon").unwrap().clone(), warnings))
     }
 
     fn edited(&self, edits: &[PolicyEdit]) -> Policy {
@@ -68,7 +88,10 @@ impl Cluster {
         }
         let names = Names::from_iter(names);
         let authorised: Vec<ClientId> = (0..EPSILON).map(|index| id(index, Role::Client)).collect();
-        let planner = Planner { chain: &self.chain, names: &names, policy: self.policy.as_ref(), authorised: &authorised };
+        let first = Policy::first(self.chain.head().genesis()).unwrap();
+        let past = self.policy.as_ref().map(|policy| PolicyPast::replay(first, &self.changes, policy)).unwrap_or_default();
+        let planner =
+            Planner { chain: &self.chain, names: &names, policy: self.policy.as_ref(), past: &past, authorised: &authorised };
         let intent = planner.plan(&OrganisationRequest { leaver, newcomer, ..OrganisationRequest::default() })?;
         let Intent::Make(amendment) = intent else { panic!("{intent:?}") };
 
@@ -122,6 +145,67 @@ fn r22_an_admission_keeps_the_ratio_of_signatures_and_gives_an_equal_share() {
     let account = after.account("epsilon").unwrap();
     assert_eq!(account.quota_bytes, 1 << 20);
     assert_eq!(account.write.intervals(), ["epsilon/", "shared/"].map(Interval::prefix));
+}
+
+#[test]
+fn r22_a_newcomers_name_opens_no_range_that_another_account_holds_or_has_held() {
+    let grant = |name, right, prefix| edit(name, AccountEdit::Grant(right, Interval::prefix(prefix)));
+    let join = edit("epsilon", AccountEdit::AddKey { keys: keys(10, Role::Client).into(), user: None });
+    let leave = edit("epsilon", AccountEdit::RevokeKey(id(10, Role::Client)));
+    let histories = [
+        vec![vec![grant("alpha", Right::Write, "epsilon/")]],
+        vec![vec![grant("alpha", Right::Write, "epsilon/salaries/")]],
+        vec![vec![grant("alpha", Right::Write, "e")]],
+        vec![vec![grant("alpha", Right::Read, "epsilon/")]],
+        vec![vec![grant("default", Right::Write, "")], vec![edit("default", AccountEdit::RevokeAll)]],
+        vec![
+            vec![grant("alpha", Right::Write, "epsilon/")],
+            vec![edit("alpha", AccountEdit::Revoke(Right::Write, Interval::prefix("e")))],
+        ],
+        vec![
+            vec![edit("epsilon", AccountEdit::Create), join, grant("epsilon", Right::Write, "epsilon/")],
+            vec![leave, edit("epsilon", AccountEdit::RevokeAll)],
+        ],
+    ];
+    for history in histories {
+        let mut cluster = Cluster::new();
+        history.iter().for_each(|edits| cluster.change(edits));
+        let (account, warnings) = cluster.admit_epsilon().unwrap();
+        assert_eq!(account.write.intervals(), [Interval::prefix("shared/")], "{history:?}");
+        assert_eq!(account.read, account.write);
+        assert!(warnings[0].ends_with("pbft account grant epsilon --read-write epsilon/ --post"), "{warnings:?}");
+    }
+}
+
+#[test]
+fn r22_a_newcomer_gets_its_range_beside_an_auditor_but_not_if_earlier_changes_are_unknown() {
+    let mut cluster = Cluster::new();
+    cluster.change(&[edit("audit", AccountEdit::Create), edit("audit", AccountEdit::Grant(Right::Read, Interval::prefix("")))]);
+    let (account, warnings) = cluster.admit_epsilon().unwrap();
+    assert_eq!((account.write.intervals(), warnings.len()), (&["epsilon/", "shared/"].map(Interval::prefix)[..], 0));
+
+    // The register lacks the changes from before store version 5, and the edits of a very large one.
+    for changes in [vec![], vec![vec![]]] {
+        cluster.changes = changes;
+        assert_eq!(cluster.admit_epsilon().unwrap().0.write.intervals(), [Interval::prefix("shared/")]);
+    }
+}
+
+#[test]
+fn r22_a_newcomer_gets_a_prepared_account_but_not_one_whose_clients_have_left() {
+    let mut cluster = Cluster::new();
+    cluster.change(&[
+        edit("epsilon", AccountEdit::Create),
+        edit("epsilon", AccountEdit::Grant(Right::Read, Interval::prefix("alpha/"))),
+    ]);
+    assert_eq!(cluster.admit_epsilon().unwrap().0.read.intervals(), [Interval::prefix("alpha/")]);
+    let joining = &edits(&cluster.plan(None, Some(card("epsilon", EPSILON))).unwrap())[0];
+    let text = newcomer_edit_text(joining, cluster.policy.as_ref().unwrap());
+    assert!(text.ends_with(r#"That account may read the keys that begin with "alpha/"."#), "{text}");
+
+    cluster.change(&[edit("epsilon", AccountEdit::AddKey { keys: keys(10, Role::Client).into(), user: None })]);
+    cluster.change(&[edit("epsilon", AccountEdit::RevokeKey(id(10, Role::Client)))]);
+    assert_matches!(cluster.admit_epsilon(), Err(Error::BadEdits(error)) if error.to_string().contains("from an earlier holder"));
 }
 
 #[test]
@@ -184,11 +268,11 @@ fn r22_approvers_see_each_client_that_an_expulsion_leaves_without_an_owner_or_di
     table.push(client(11, keys(EPSILON, Role::Replica).transport_key));
     table.extend([12, EPSILON].map(|number| (id(number, Role::Client), ClientStatus::Revoked)));
 
-    let warnings = client_warnings(&amendment, Some(&table), &names);
+    let warnings = client_warnings(&amendment, Some(&table), &cluster.chain, &names);
     let named = |warning: &String| (0..13).filter(|number| warning.contains(&id(*number, Role::Client).to_string())).collect();
     assert_eq!(warnings.iter().map(named).collect::<Vec<Vec<usize>>>(), [[10], [11], [EPSILON]]);
-    assert!(client_warnings(&amendment, Some(&table[..3]), &names).is_empty());
-    assert!(client_warnings(&amendment, None, &names)[0].contains("could not be listed"));
+    assert!(client_warnings(&amendment, Some(&table[..3]), &cluster.chain, &names).is_empty());
+    assert!(client_warnings(&amendment, None, &cluster.chain, &names)[0].contains("could not be listed"));
 }
 
 #[test]
@@ -197,4 +281,20 @@ fn r22_a_replacement_sets_the_keys_of_a_new_client_that_is_authorised_already() 
     let request = Leaver { keeps_replica: true, ..leaver("beta") };
     let change = cluster.plan(Some(request), Some(card("gamma", 2))).unwrap();
     assert_eq!(change.add_clients, [ClientEntry::from(keys(2, Role::Client))]);
+}
+
+#[test]
+fn r22_an_expulsion_names_the_clients_that_one_operator_may_have_rekeyed() {
+    let cluster = Cluster { policy: None, ..Cluster::new() };
+    let change = cluster.plan(Some(Leaver { keeps_replica: true, ..leaver("beta") }), None).unwrap();
+    let amendment = Amendment::Organisation(Box::new(change));
+    let names = Names::from_iter([(id(0, Role::Client).0, "alpha".to_owned())]);
+    let transport_key = keys(10, Role::Client).transport_key;
+    let table = [(id(0, Role::Client), ClientStatus::Client { transport_key, role: ClientRole::Write })];
+    let warnings = client_warnings(&amendment, Some(&table), &cluster.chain, &names);
+    assert_matches!(&warnings[..], [only] if only.contains("a new transport key") && only.ends_with(&table[0].0.to_string()));
+
+    let mut genesis = Genesis::clone(cluster.chain.head().genesis());
+    genesis.set_protocol_version(CLIENT_CHANGES_PROTOCOL);
+    assert_eq!(client_warnings(&amendment, Some(&table), &Chain::new(Arc::new(genesis)), &names), [""; 0]);
 }

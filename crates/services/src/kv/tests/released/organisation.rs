@@ -16,7 +16,7 @@ fn consortium(protocol: u16) -> Recorder {
     genesis.set_protocol_version(protocol);
     Founders::add_to(&mut genesis, &["a", "b", "c"]);
     let mut recorder = Recorder::new(genesis, Sizes::STANDARD);
-    recorder.policy_revision = recorder.executor.policy_revision();
+    recorder.policy_revision = recorder.executor.revisions().policy;
     recorder.edit_policy(&[PolicyEdit::AppendOnly(guard(&["a", "b", "c"]))]);
     recorder
 }
@@ -37,7 +37,9 @@ fn amendment(recorder: &mut Recorder, newcomer: Option<u8>) -> Amendment {
     let peers = ["a", "b", "c"].map(|name| policy.account(name).unwrap());
     let mut edits = policy.expulsion_edits(&peers[..1], &[entry(0).signing_key]);
     if let Some(number) = newcomer {
-        let admission = Admission { name: "d", client: entry(number), peers: &peers, replaced: &peers[..1], quota_bytes: QUOTA };
+        let past = &PolicyPast::replay(policy.clone(), &[], &policy);
+        let admission =
+            Admission { name: "d", client: entry(number), peers: &peers, replaced: &peers[..1], quota_bytes: QUOTA, past };
         edits.extend(policy.admission_edits(&admission).unwrap());
     }
     Amendment::Organisation(Box::new(OrganisationChange {

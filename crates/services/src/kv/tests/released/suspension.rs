@@ -40,6 +40,6 @@ fn r28_from_version_4_on_a_successor_can_revoke_a_listed_client_that_its_genesis
         let mut recorder = Recorder::new(genesis.clone(), Sizes::STANDARD);
         recorder.executor = BatchExecutor::new(genesis.into(), store);
         recorder.submit_policy(1, &edit(AccountEdit::RevokeKey(entry(50).signing_key)), OPERATOR);
-        assert_eq!(recorder.executor.policy_revision(), revision);
+        assert_eq!(recorder.executor.revisions().policy, revision);
     }
 }

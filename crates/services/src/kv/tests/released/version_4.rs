@@ -17,7 +17,7 @@ fn founded(quota_bytes: u64) -> Recorder {
     let mut genesis = genesis(4, quota_bytes);
     Founders::add_to(&mut genesis, &["a", "b"]);
     let mut recorder = Recorder::new(genesis, Sizes::STANDARD);
-    recorder.policy_revision = recorder.executor.policy_revision();
+    recorder.policy_revision = recorder.executor.revisions().policy;
     recorder
 }
 

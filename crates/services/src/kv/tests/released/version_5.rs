@@ -20,7 +20,7 @@ fn founded(version: u32) -> Recorder {
     let mut genesis = genesis(version, 6 << 20);
     Founders::add_to(&mut genesis, &["a", "b"]);
     let mut recorder = Recorder::new(genesis, Sizes::STANDARD);
-    recorder.policy_revision = recorder.executor.policy_revision();
+    recorder.policy_revision = recorder.executor.revisions().policy;
     let guard = Guard { keys: Interval::prefix("shared/"), accounts: ["a", "b"].map(str::to_owned).into(), threshold: 2 };
     recorder.edit_policy(&[PolicyEdit::AppendOnly(guard)]);
     recorder

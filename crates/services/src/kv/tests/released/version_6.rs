@@ -23,7 +23,7 @@ fn founded(sizes: Sizes) -> Recorder {
     genesis.set_protocol_version(3);
     Founders::add_to(&mut genesis, &["a", "b", "c"]);
     let mut recorder = Recorder::new(genesis, sizes);
-    recorder.policy_revision = recorder.executor.policy_revision();
+    recorder.policy_revision = recorder.executor.revisions().policy;
     let guard =
         Guard { keys: Interval::prefix("shared/rules/"), accounts: ["a", "b", "c"].map(str::to_owned).into(), threshold: 3 };
     recorder.edit_policy(&[PolicyEdit::Guard(guard), edit("a", AccountEdit::Compaction(true))]);

@@ -2,8 +2,8 @@
 
 use pbft_crypto::PublicKey;
 use pbft_message::{
-    ClientEntry, ClientId, ClientRole, ClientStatus, Genesis, MembershipError, MembershipOperation, MembershipResult,
-    OrganisationChange, ReplicaEntry,
+    ClientEntry, ClientId, ClientRole, ClientStatus, Configuration, Genesis, MembershipError, MembershipOperation,
+    MembershipResult, OrganisationChange, ReplicaEntry,
 };
 use pbft_services::kv::{AccountEdit, Operation, PolicyEdit, Step};
 use std::collections::BTreeMap;
@@ -86,8 +86,12 @@ impl Clients {
     }
 
     /// Applies an operator's operation. `List` is not modelled, because simulated operators never send it.
-    pub fn apply(&mut self, operation: &[u8]) -> MembershipResult {
+    pub fn apply(&mut self, operation: &[u8], configuration: &Configuration) -> MembershipResult {
+        let needs_approvals = configuration.protocol_version() >= 4 && configuration.threshold() > 1;
         let done = match MembershipOperation::decode(operation) {
+            Ok(MembershipOperation::Add { .. } | MembershipOperation::Rotate { .. }) if needs_approvals => {
+                Err(MembershipError::NeedsApprovals)
+            }
             Ok(MembershipOperation::Add { client, role }) => self.add(client, role),
             Ok(MembershipOperation::Revoke { client }) => self.revoke(client),
             Ok(MembershipOperation::Rotate { client }) => self.rotate(client),

@@ -223,7 +223,7 @@ impl ReferenceModel {
             _ if self.clients.is_operator(request.client) && needs_several => {
                 MembershipResult::Refused(MembershipError::Malformed).encode()
             }
-            _ if self.clients.is_operator(request.client) => self.clients.apply(operation).encode(),
+            _ if self.clients.is_operator(request.client) => self.clients.apply(operation, &self.configuration).encode(),
             CLOCK_OPERATION => time.to_le_bytes().to_vec(),
             _ => self.store.execute(&context, operation),
         });
