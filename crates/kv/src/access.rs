@@ -5,7 +5,7 @@ use crate::store::{Store, wall_clock};
 use pbft_crypto::Digest;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, PolicyRefusal, codec};
 use pbft_services::kv::{
-    ApprovedAction, AuthCommand, AuthResult, Command, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport,
+    ApprovedAction, AuthCommand, AuthResult, Command, JointError, JointWrite, KeyHistory, LeaseId, PolicyEdit, PolicyReport,
     REGISTER_STORE_VERSION, RegisterCursor, RegisterEntry, RegisterPage, RegisterQuery, RegisterScope, Response, ResponseBody,
     Rights, SealedRanges, StoreError, TimedHistory, Transaction, ZONES_STORE_VERSION,
 };
@@ -142,7 +142,12 @@ impl Store {
 
     /// Approves a joint write for this client's account. The last approval that it needs also runs it.
     pub async fn approve(&self, id: LeaseId, digest: Digest) -> Result<JointWrite, Error> {
-        self.joint(&Command::Approve { id, digest }).await
+        match self.joint(&Command::Approve { id, digest }).await {
+            Err(Error::Store(StoreError::Joint(JointError::Withdrawn(withdrawals)))) => {
+                self.joint(&Command::ApproveAgain { id, digest, withdrawals }).await
+            }
+            result => result,
+        }
     }
 
     /// Removes a pending joint write of this client's account. From another account's, it removes this account's approval, which

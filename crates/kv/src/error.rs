@@ -76,7 +76,7 @@ pub enum Loss {
 pub enum PurgeError {
     /// The cluster's store is older than version 6.
     #[error(
-        "this cluster's store version cannot erase old values: its operators can run `pbft change version --service-version 6`"
+        "this cluster's store version cannot erase old values: its operators can run `pbft change version --service-version 7`"
     )]
     OldStoreVersion,
     /// Some of the keys are guarded, and the client may not compact.

@@ -354,7 +354,7 @@ fn a_store_of_version_1_serves_the_released_forms_and_names_the_remedy_for_the_o
     assert_eq!((text(&network, "get a"), text(&network, "del a")), ("1".into(), "deleted; revision 3\n".into()));
     let lines = "get a --prefix,get a --rev 2,del a b,put a 1 --lease 1,watch a,compact 2,lease list,lock a,elect a b,elect -l a";
     lines.split(',').for_each(|line| network.refuse(line, "OldStoreVersion"));
-    assert!(network.line("lease grant 5").stderr.contains("pbft change version --service-version 6"));
+    assert!(network.line("lease grant 5").stderr.contains("pbft change version --service-version 7"));
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The first chunk of a snapshot. Each version of the store appends a part to it.
 
-use super::access::AccountId;
+use super::access::{AccountId, Withdrawals};
 use super::history::{Catalogue, Extent, PurgedRanges};
 use super::leases::{ClockCorrection, LeaseClock};
 use super::state::State;
@@ -19,6 +19,7 @@ pub(super) struct WholeHeader {
     pub version_4: Option<Version4>,
     pub version_5: Version5,
     pub version_6: Version6,
+    pub version_7: Version7,
 }
 
 /// The part that every version has.
@@ -64,6 +65,11 @@ pub(super) struct Version6 {
     pub spare: Spare,
 }
 
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct Version7 {
+    pub withdrawals: Withdrawals,
+}
+
 impl WholeHeader {
     pub fn of(state: &State) -> Self {
         Self {
@@ -80,6 +86,7 @@ impl WholeHeader {
                 .then(|| Version4 { history: state.history.catalogue(), paused_until: state.paused_until }),
             version_5: Version5 { register_entries: state.register_entries },
             version_6: Version6 { version: state.version as u32, purged: state.history.purged.clone(), spare: state.spare.clone() },
+            version_7: Version7 { withdrawals: state.withdrawals.clone() },
         }
     }
 
@@ -91,13 +98,14 @@ impl WholeHeader {
             StoreVersion::V4 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4)),
             StoreVersion::V5 => codec::encode(&(&self.base, &self.version_2, &self.version_3, &self.version_4, &self.version_5)),
             StoreVersion::V6 => [self.encode(StoreVersion::V5), codec::encode(&self.version_6)].concat(),
+            StoreVersion::V7 => [self.encode(StoreVersion::V6), codec::encode(&self.version_7)].concat(),
         }
     }
 
     /// The version of a snapshot that has the chunks of version 3. Only the header's further parts tell the later ones apart.
     pub fn version_from_3_on(bytes: &[u8]) -> StoreVersion {
         let is_of = |version: &StoreVersion| Self::decode(bytes, *version).is_ok_and(|header| header.version_4.is_some());
-        [StoreVersion::V4, StoreVersion::V5, StoreVersion::V6].into_iter().find(is_of).unwrap_or(StoreVersion::V3)
+        [StoreVersion::V4, StoreVersion::V5, StoreVersion::V6, StoreVersion::V7].into_iter().find(is_of).unwrap_or(StoreVersion::V3)
     }
 
     pub fn decode(bytes: &[u8], version: StoreVersion) -> Result<Self, DecodeError> {
@@ -112,7 +120,11 @@ impl WholeHeader {
             }
             StoreVersion::V6 => {
                 let (base, version_2, version_3, version_4, version_5, version_6) = codec::decode(bytes)?;
-                header = Self { base, version_2, version_3, version_4, version_5, version_6 };
+                header = Self { base, version_2, version_3, version_4, version_5, version_6, ..header };
+            }
+            StoreVersion::V7 => {
+                let (base, version_2, version_3, version_4, version_5, version_6, version_7) = codec::decode(bytes)?;
+                header = Self { base, version_2, version_3, version_4, version_5, version_6, version_7 };
             }
         }
         Ok(header)

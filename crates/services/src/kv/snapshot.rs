@@ -147,7 +147,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
     let header = read_chunk(0, chunks.first().cloned().ok_or_else(|| refuse(0, "it is missing".to_owned()))?)?;
     let version = if version == StoreVersion::V3 { WholeHeader::version_from_3_on(&header) } else { version };
     let decoded = WholeHeader::decode(&header, version);
-    let WholeHeader { base: header, version_2, version_3, version_4, version_5, version_6 } =
+    let WholeHeader { base: header, version_2, version_3, version_4, version_5, version_6, version_7 } =
         decoded.map_err(|error| refuse(0, format!("the header has a {error}")))?;
     let layout = Layout::new(count, version_4.as_ref().map_or(RING_SLOTS, |added| added.history.slots));
     if version_4.is_some() && chunks.len() <= layout.access as usize {
@@ -180,6 +180,7 @@ pub(super) fn restore(mut chunks: Vec<Chunk>, count: u32, storage: &Storage) -> 
         state.history = history.map_err(|reason| refuse(layout.history, reason))?;
         state.history.purged = version_6.purged;
         state.spare = version_6.spare;
+        state.withdrawals = version_7.withdrawals;
         state.entries.buckets.stop_hashing_keys(version_2.open_bucket);
         state.clock = version_2.clock;
     }

@@ -1,6 +1,6 @@
 //! The store's contents.
 
-use super::access::{Access, AccountId, Policy};
+use super::access::{Access, AccountId, Policy, Withdrawals};
 use super::changes::Change;
 use super::entries::StoredEntry;
 use super::history::{History, RING_SLOTS, Record};
@@ -43,6 +43,7 @@ pub(super) struct State {
     pub spare: Spare,
     /// Before version 3, it restricts nobody and has no chunks.
     pub access: Access,
+    pub withdrawals: Withdrawals,
     /// The epoch's quota, which the chunks do not hold.
     pub quota: u64,
     /// The number of entries in the register.
@@ -94,6 +95,7 @@ impl State {
             debts: Debts::default(),
             spare: Spare::default(),
             access: Access::default(),
+            withdrawals: Withdrawals::new(),
             quota: DEFAULT_QUOTA_BYTES,
             register_entries: 0,
             account_bytes: BTreeMap::new(),

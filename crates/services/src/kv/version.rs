@@ -4,7 +4,7 @@
 //! version, which the operators switch on with an ordered change (R22).
 
 /// The store's newest version, which new clusters get.
-pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V6 as u32;
+pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V7 as u32;
 /// The version that adds accounts, users, authors and joint writes.
 pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
 /// The version from which logins, guards and leases follow a change of the policy.
@@ -33,6 +33,7 @@ pub(super) enum StoreVersion {
     V4,
     V5,
     V6,
+    V7,
 }
 
 /// The behaviour that depends on the version.
@@ -73,6 +74,8 @@ pub(super) struct Rules {
     pub has_register: bool,
     /// An account that has approved a joint write can withdraw its approval.
     pub withdraws_approvals: bool,
+    /// After such a withdrawal, only an approval that names it counts.
+    pub counts_withdrawals: bool,
     /// The operators' safeguards apply at any protocol version.
     pub has_safeguards: bool,
     /// A sealed range also accepts values of format 2, which a revealed key cannot forge.
@@ -88,7 +91,8 @@ impl StoreVersion {
             3 => Self::V3,
             4 => Self::V4,
             5 => Self::V5,
-            6.. => Self::V6,
+            6 => Self::V6,
+            7.. => Self::V7,
         }
     }
 
@@ -110,6 +114,7 @@ impl StoreVersion {
             has_register: self >= Self::V5,
             shares_spare_work: self >= Self::V6,
             withdraws_approvals: self >= Self::V6,
+            counts_withdrawals: self >= Self::V7,
             has_safeguards: self >= Self::V6,
             accepts_sealed_value_2: self >= Self::V6,
         }

@@ -140,7 +140,9 @@ fn command_text(command: &Command) -> String {
         }
         Command::PurgedHistory { key, through } => format!("list the authors of {} up to revision {through}", quote(key)),
         Command::Propose { transaction, ttl, .. } => format!("propose for {ttl} s: {}", proposed_text(transaction)),
-        Command::Approve { id, digest } => format!("approve joint write {} with the digest {digest}", lease_hex(*id)),
+        Command::Approve { id, digest } | Command::ApproveAgain { id, digest, .. } => {
+            format!("approve joint write {} with the digest {digest}", lease_hex(*id))
+        }
         Command::JointWrite { id } => format!("describe joint write {}", lease_hex(*id)),
         Command::Register(query) => register_query_text(query),
         other => format!("{other:?}"),

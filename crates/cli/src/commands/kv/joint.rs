@@ -112,7 +112,7 @@ fn warn_of_old_store(store: &Store) {
     if store.client().chain().head().service_version() < REGISTER_STORE_VERSION {
         print_warning(
             "before store version 5, a suspended key's proposals and approvals still count, and only the history records a joint \
-             write: have the operators run pbft change version --service-version 6",
+             write: have the operators run pbft change version --service-version 7",
         );
     }
 }

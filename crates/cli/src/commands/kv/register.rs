@@ -91,7 +91,7 @@ impl Register {
         if is_whole && !has_register(&chain) {
             print_warning(
                 "this store has no register, so only the changes of the cluster are listed. Joint writes and changes of the policy \
-                 are recorded once the operators run pbft change version --service-version 6",
+                 are recorded once the operators run pbft change version --service-version 7",
             );
             return Ok(earlier_changes);
         }

@@ -226,7 +226,7 @@ fn quota_warning(current: &Configuration, next: &Configuration) -> Option<String
     let Some(new) = new else {
         let is_changed = current.service_settings().quota_bytes != next.service_settings().quota_bytes;
         return (is_changed && is_store(next.amended()))
-            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 6".to_owned());
+            .then(|| "service version 1 has no quota: it takes effect with pbft change version --service-version 7".to_owned());
     };
     let holder = if is_store(next.amended()) { "store" } else { "service" };
     let warning = format!("if the {holder} holds more than the quota of {}, writes that grow it are refused", size::display(new));

@@ -11,7 +11,7 @@ use pbft_services::kv::{
 
 /// The warning for those who cannot ask the replicas which accounts have enabled authentication.
 pub const UNKNOWN_LOGINS: &str = "in store version 3, a gateway that changes its account leaves its users behind, and asks for no \
-     password unless the new account has enabled authentication: first run pbft change version --service-version 6";
+     password unless the new account has enabled authentication: first run pbft change version --service-version 7";
 
 const UNKNOWN_POLICY: &str = "without the current policy, it is unknown whose keys this affects: compare it with pbft account list, or \
      have it posted and read pbft proposal list";
@@ -60,13 +60,13 @@ pub fn assess(transition: &Transition<'_>, configuration: &Configuration, signer
     }
     if !is_strict(configuration) && transition.narrowed_writers().next().is_some() {
         let warning = "in store version 3, an account that loses the right to write still renews its leases, and so keeps its locks: \
-                       revoke its keys too, or run pbft change version --service-version 6";
+                       revoke its keys too, or run pbft change version --service-version 7";
         warnings.push(warning.to_owned());
     }
     let appends = |edit: &PolicyEdit| matches!(edit, PolicyEdit::AppendOnly(_));
     if configuration.service_version() < REGISTER_STORE_VERSION && transition.edits.iter().any(appends) {
         let warning = "before store version 5, any writer of an append-only range can push a joint deletion out of the history, and \
-                       create the key again: run pbft change version --service-version 6";
+                       create the key again: run pbft change version --service-version 7";
         warnings.push(warning.to_owned());
     }
     Assessment { agreed, warnings }

@@ -42,9 +42,9 @@ fn of_accounts(observed: &Observation, accounts: &[AccountStatus]) -> Vec<Findin
 fn exposed(observed: &Observation, subject: &str, exposure: Exposure, name: &str) -> Option<Finding> {
     let message = format!("{subject} {exposure}, so one stolen client key endangers everyone's data");
     let first = match observed.store_version {
-        ..ACCESS_STORE_VERSION => "Accounts need pbft change version --service-version 6 first. ",
+        ..ACCESS_STORE_VERSION => "Accounts need pbft change version --service-version 7 first. ",
         ACCESS_STORE_VERSION..STRICT_POLICY_STORE_VERSION => {
-            "Run pbft change version --service-version 6, so that gateways keep their passwords. "
+            "Run pbft change version --service-version 7, so that gateways keep their passwords. "
         }
         _ => "",
     };
@@ -86,7 +86,7 @@ fn discarding(observed: &Observation, AccountStatus { name, last_discard, .. }: 
     }
     let message = format!("the writes of the account {name} make the store discard history that is less than 10 minutes old");
     let action = if observed.store_version < ZONES_STORE_VERSION {
-        "Run pbft change version --service-version 6, which keeps more history, and keeps it by range"
+        "Run pbft change version --service-version 7, which keeps more history, and keeps it by range"
     } else {
         "Lists and watches of the ranges that it writes may end early. Write less there, or raise the budget with pbft change quota"
     };

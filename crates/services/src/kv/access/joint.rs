@@ -3,11 +3,14 @@
 use super::key_set::{Interval, KeySet};
 use super::policy::{AccountId, Guard, Policy};
 use super::writer::Writer;
-use crate::kv::{Action, JointError, Put, RangeEnd, Transaction};
+use crate::kv::{Action, JointError, LeaseId, Put, RangeEnd, Transaction};
 use pbft_crypto::Digest;
 use pbft_message::{Blob, ClientId, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+
+/// How often each account has withdrawn its approval of each joint write.
+pub(in crate::kv) type Withdrawals = BTreeMap<(LeaseId, AccountId), u64>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(in crate::kv) struct Proposal {

@@ -23,7 +23,7 @@ pub(super) use caller::Caller;
 pub use edit::{AccountEdit, PolicyEdit, PolicyError};
 pub use exposure::Exposure;
 pub(super) use founders::founding_edits;
-pub(super) use joint::Proposal;
+pub(super) use joint::{Proposal, Withdrawals};
 pub use key_set::{Interval, KeySet};
 pub use organisation::Admission;
 pub use past::PolicyPast;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum StoreError {
     /// The cluster runs a version of the store that lacks the command.
     #[error(
-        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 6`"
+        "this cluster's store version is too old for this command: its operators can run `pbft change version --service-version 7`"
     )]
     Unsupported,
     /// The nested transactions do not form a tree.
@@ -108,6 +108,8 @@ pub enum JointError {
     NotOnlyWrites,
     #[error("the proposer no longer has the rights for this joint write: restore them, or have another client propose it")]
     ProposerDenied,
+    #[error("this account has withdrawn its approval of the joint write: to approve it all the same, repeat the command")]
+    Withdrawn(u64),
 }
 
 impl StoreError {

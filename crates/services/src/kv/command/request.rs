@@ -126,6 +126,15 @@ pub enum Command {
     /// Reports that the sender's own callers compete for the store's time, as a gateway's may (R19). It needs store version 6.
     #[doc(hidden)]
     Compete,
+    /// Like [`Approve`](Self::Approve), after the account has withdrawn its approval. It needs store version 7.
+    ApproveAgain {
+        /// The joint write's id.
+        id: LeaseId,
+        /// Its digest.
+        digest: Digest,
+        /// The number in the refusal [`JointError::Withdrawn`](super::JointError::Withdrawn).
+        withdrawals: u64,
+    },
 }
 
 /// A read or write, alone or in a transaction.
@@ -271,6 +280,7 @@ impl Command {
             Self::TimedHistory { .. } | Self::AppendOnly | Self::Zones => StoreVersion::V4,
             Self::Register(_) | Self::SealedRanges => StoreVersion::V5,
             Self::Reseal(_) | Self::Purge(_) | Self::PurgedHistory { .. } | Self::Compete => StoreVersion::V6,
+            Self::ApproveAgain { .. } => StoreVersion::V7,
         }
     }
 
@@ -310,7 +320,7 @@ impl Command {
             Self::Compete => true,
             Self::Reseal(_) | Self::Purge(_) => false,
             Self::Auth(command) => command.is_read(),
-            Self::Propose { .. } | Self::Approve { .. } | Self::Import(_) => false,
+            Self::Propose { .. } | Self::Approve { .. } | Self::ApproveAgain { .. } | Self::Import(_) => false,
             Self::Compact { .. } | Self::Grant { .. } | Self::Renew { .. } | Self::Revoke { .. } => false,
         }
     }

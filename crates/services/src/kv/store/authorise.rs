@@ -62,7 +62,7 @@ impl State {
                 let mut leases = page.entries.iter().map(|entry| entry.lease).filter(|id| *id != 0);
                 leases.try_for_each(|id| self.check_lease_use(caller, id, work))
             }
-            Command::Compact { .. } | Command::Approve { .. } => caller.check_root(),
+            Command::Compact { .. } | Command::Approve { .. } | Command::ApproveAgain { .. } => caller.check_root(),
             Command::Grant { .. } if caller.account.write.intervals().is_empty() => Err(Denial::Account),
             Command::Renew { id, .. } => self.check_renewal(caller, *id, work),
             Command::Revoke { id } if self.has_approved(caller.id, *id) => caller.check_root(),

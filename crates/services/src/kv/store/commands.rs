@@ -88,7 +88,8 @@ impl KeyValueStore {
                 state.answer_report(command, call)
             }
             Command::Propose { ref transaction, ttl, sent } => state.propose(call, transaction, ttl, sent).map(joint),
-            Command::Approve { id, digest } => state.approve(call, id, digest).map(joint),
+            Command::Approve { id, digest } => state.approve(call, id, digest, 0).map(joint),
+            Command::ApproveAgain { id, digest, withdrawals } => state.approve(call, id, digest, withdrawals).map(joint),
             Command::JointWrite { id } => state.joint_write(call, id).map(joint),
             Command::JointWrites => call.deliver(state.joint_writes(call)?).map(ResponseBody::JointWrites),
             Command::Register(ref query) => {

@@ -44,7 +44,16 @@ impl State {
     }
 
     /// If the transaction is refused, so is the approval that would have run it. That approval can be repeated later.
-    pub(super) fn approve(&mut self, call: &Call<'_>, id: LeaseId, digest: Digest) -> Result<JointWrite, StoreError> {
+    ///
+    /// `known_withdrawals` shows that the sender has seen all of its account's withdrawals. Otherwise a primary could hold back an
+    /// earlier approval, and order it after one of them.
+    pub(super) fn approve(
+        &mut self,
+        call: &Call<'_>,
+        id: LeaseId,
+        digest: Digest,
+        known_withdrawals: u64,
+    ) -> Result<JointWrite, StoreError> {
         let (Writer { account, client, .. }, policy) = (&call.writer, self.access.policy());
         let proposal = self.visible_proposal(call, id)?;
         if !proposal.asks(*account, policy) {
@@ -56,6 +65,10 @@ impl State {
         // A change of the policy may have made the earlier approvals enough.
         if proposal.writer(policy).approvers.contains(account) && !proposal.is_approved(policy) {
             return Err(JointError::AlreadyApproved.into());
+        }
+        let withdrawals = self.withdrawals.get(&(id, *account)).copied().unwrap_or(0);
+        if known_withdrawals != withdrawals {
+            return Err(JointError::Withdrawn(withdrawals).into());
         }
         let owner = proposal.proposer.account;
         call.work.pay(Task::ChangeAccount(self.access.data(owner).map_or(0, |data| data.bytes())))?;
@@ -90,6 +103,11 @@ impl State {
                 proposal.approvals.remove(&call.writer.account);
             }
         });
+        if self.rules().counts_withdrawals {
+            self.withdrawals.retain(|(pending, _), _| self.leases.get(*pending).is_some());
+            let count = self.withdrawals.entry((id, call.writer.account)).or_default();
+            *count = count.saturating_add(1);
+        }
         Ok(())
     }
 

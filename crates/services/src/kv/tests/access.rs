@@ -276,6 +276,23 @@ fn r29_an_approval_fits_one_proposal_which_runs_once_or_expires() {
 }
 
 #[test]
+fn r29_an_approval_that_the_primary_holds_back_does_not_undo_a_later_withdrawal() {
+    let mut fixture = Fixture::with_accounts();
+    fixture.edit(&[edit("c", AccountEdit::Create), guard("j", &["a", "b", "c"], 3)]).unwrap();
+    let JointWrite { id, digest, .. } = fixture.joint(proposal(b"1")).unwrap();
+    let approvals = [Command::Approve { id, digest }, Command::ApproveAgain { id, digest, withdrawals: 1 }];
+    for (count, approval) in (1..).zip(&approvals) {
+        assert_eq!(fixture.by(2).joint(approval.clone()).unwrap().author.approvers, ["a", "b"]);
+        fixture.run(Command::Revoke { id }).unwrap();
+        fixture = fixture.restored();
+        for held_back in &approvals[..count] {
+            assert_eq!(fixture.by(2).joint(held_back.clone()), Err(JointError::Withdrawn(count as u64).into()));
+        }
+        assert_eq!(fixture.joint(Command::JointWrite { id }).unwrap().author.approvers, ["a"]);
+    }
+}
+
+#[test]
 fn r29_proposals_are_bounded_and_can_neither_read_nor_use_leases() {
     let mut fixture = Fixture::with_accounts();
     let put = Put::new("j", "");

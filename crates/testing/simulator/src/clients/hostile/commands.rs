@@ -37,6 +37,9 @@ pub fn draw(rng: &mut Rng, model: &Model, client: ClientId, clock: u64) -> Vec<C
         23 if model.version() >= 4 => Command::TimedHistory { key: key(rng), through: u64::MAX },
         23..25 => Command::History { key: key(rng), through: u64::MAX },
         25..30 => Command::Propose { transaction: transaction(rng, joint_action), ttl: 3, sent: clock },
+        30..33 if let withdrawals @ 1.. = model.withdrawals_of(account, proposal) => {
+            Command::ApproveAgain { id: proposal, digest, withdrawals }
+        }
         30..34 => Command::Approve { id: proposal, digest: if rng.percent(90) { digest } else { Digest::ZERO } },
         34 if rng.percent(30) => Command::JointWrites,
         34 => Command::JointWrite { id: proposal },

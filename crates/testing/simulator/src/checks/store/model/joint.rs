@@ -19,7 +19,8 @@ impl Model {
         match command.clone() {
             Command::Propose { transaction, ttl, sent } => {
                 let (id, digest) = chosen;
-                let mut proposal = Proposal { proposer: sender.clone(), digest, transaction, approvals: BTreeMap::new() };
+                let mut proposal =
+                    Proposal { proposer: sender.clone(), digest, transaction, approvals: BTreeMap::new(), withdrawals: Vec::new() };
                 (sender.account > 0 && self.may_propose(&proposal) && !self.guards(&proposal).is_empty()).then_some(())?;
                 if self.may_approve(sender, &proposal) {
                     proposal.approvals.insert(sender.account, sender.author.client);
@@ -30,6 +31,10 @@ impl Model {
                 self.advance(id, proposal)
             }
             Command::Approve { id, digest } => {
+                self.apply_joint(sender, &Command::ApproveAgain { id, digest, withdrawals: 0 }, chosen)
+            }
+            Command::ApproveAgain { id, digest, withdrawals } => {
+                (withdrawals == self.withdrawals_of(sender.account, id)).then_some(())?;
                 let mut proposal =
                     self.proposals.get(&id).filter(|found| found.digest == digest && self.may_approve(sender, found))?.clone();
                 (self.is_approved(&proposal) || !self.approvers(&proposal).contains(&sender.author.account)).then_some(())?;
@@ -73,7 +78,18 @@ impl Model {
     }
 
     pub(super) fn withdraw_approval(&mut self, account: usize, id: LeaseId) {
-        self.proposals.entry(id).and_modify(|proposal| _ = proposal.approvals.remove(&account));
+        let is_counted = self.version() >= 7;
+        let Some(proposal) = self.proposals.get_mut(&id) else { return };
+        proposal.approvals.remove(&account);
+        if is_counted {
+            proposal.withdrawals.push(account);
+        }
+    }
+
+    /// The number that the account's next approval of a joint write must name.
+    pub fn withdrawals_of(&self, account: usize, id: LeaseId) -> u64 {
+        let all = self.proposals.get(&id).into_iter().flat_map(|proposal| &proposal.withdrawals);
+        all.filter(|withdrawn| **withdrawn == account).count() as u64
     }
 
     pub fn has_pending_approval_of(&self, client: ClientId) -> bool {

@@ -53,6 +53,8 @@ pub struct Proposal {
     pub digest: Digest,
     transaction: Vec<Transaction>,
     approvals: BTreeMap<usize, ClientId>,
+    /// The account of each withdrawal that a later approval must name.
+    withdrawals: Vec<usize>,
 }
 
 pub struct Model {

@@ -43,7 +43,7 @@ impl Model {
             Command::History { key, .. } | Command::TimedHistory { key, .. } => key_bit(key) & sender.keys.read != 0,
             Command::Register(RegisterQuery { scope: RegisterScope::Key(key), .. }) => key_bit(key) & sender.keys.read != 0,
             Command::Auth(AuthCommand::User(name, UserCommand::Get)) if sender.author.user.as_ref() == Some(name) => true,
-            Command::Auth(_) | Command::Approve { .. } => sender.is_root,
+            Command::Auth(_) | Command::Approve { .. } | Command::ApproveAgain { .. } => sender.is_root,
             _ => true,
         }
     }

@@ -106,7 +106,10 @@ impl Oracle {
                     Rc::make_mut(&mut self.model.access).change_users(sender.account, command.clone());
                 }
             }
-            (Command::Propose { .. } | Command::Approve { .. } | Command::JointWrite { .. }, Some(sender)) => {
+            (
+                Command::Propose { .. } | Command::Approve { .. } | Command::ApproveAgain { .. } | Command::JointWrite { .. },
+                Some(sender),
+            ) => {
                 self.follow_joint(&sender, command, found);
             }
             (_, Some(sender)) => {
@@ -134,7 +137,7 @@ impl Oracle {
             (Command::Propose { ttl, sent, .. }, Some((JointState::Pending { .. }, _))) => {
                 self.start_lease(id, *ttl, *sent);
             }
-            (Command::Approve { .. }, Some((JointState::Ran { .. }, _))) => {
+            (Command::Approve { .. } | Command::ApproveAgain { .. }, Some((JointState::Ran { .. }, _))) => {
                 self.situations.reach(Situation::JointWriteApproved);
                 self.end_lease(id);
             }
