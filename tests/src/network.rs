@@ -49,16 +49,13 @@ impl Network {
         let keys = |count: usize| (0..count).map(|_| Keys::generate().unwrap()).collect::<Vec<_>>();
         let (replica_keys, client_keys) = (keys(plan.replicas as usize), keys(CLIENTS));
         let operator_keys = Keys::generate().unwrap();
-        let mut genesis = Genesis {
-            // Monitoring must show these characters escaped.
-            name: "test\u{1b}\u{202e}\n".to_owned(),
-            test_network: plan.test_network,
-            parameters: plan.parameters.clone(),
-            service: ServiceParameters::default(),
-            replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
-            operators: vec![operator_keys.client_entry()],
-            clients: client_keys.iter().map(Keys::client_entry).collect(),
-        };
+        // Monitoring must show these characters escaped.
+        let name = "test\u{1b}\u{202e}\n";
+        let mut genesis = Genesis::new(name, ServiceParameters::default(), replica_keys.iter().map(Keys::replica_entry).collect());
+        genesis.test_network = plan.test_network;
+        genesis.parameters = plan.parameters.clone();
+        genesis.operators = vec![operator_keys.client_entry()];
+        genesis.clients = client_keys.iter().map(Keys::client_entry).collect();
         genesis.set_protocol_version(plan.protocol_version);
         genesis.set_service_settings(ServiceSettings { version: plan.store_version, ..ServiceSettings::default() });
         let addresses: Vec<SocketAddr> = replica_keys.iter().map(|_| free_port()).collect();
@@ -73,15 +70,9 @@ impl Network {
         };
         let routes = network.links.as_ref().map_or(&network.addresses[..], Links::proxies);
         for id in network.ids() {
-            let config = ReplicaConfig {
-                replica: id,
-                listen: network.address(id),
-                listen_clients: None,
-                http: None,
-                replicas: routes.iter().map(SocketAddr::to_string).collect(),
-                timing: plan.timing.clone(),
-                limits: plan.limits.clone(),
-            };
+            let mut config = ReplicaConfig::new(id, network.address(id), routes.iter().map(SocketAddr::to_string).collect());
+            config.timing = plan.timing.clone();
+            config.limits = plan.limits.clone();
             write_replica_home(&network.home(id), network.replica_keys(id), &config, &network.genesis).unwrap();
         }
         network

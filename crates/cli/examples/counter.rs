@@ -4,8 +4,8 @@
 
 use pbft_client::Client;
 use pbft_localnet::{Keys, free_ports, write_home, write_replica_home};
-use pbft_message::{Genesis, Parameters, ServiceParameters};
-use pbft_node::{Home, LimitsConfig, ReplicaConfig, TimingConfig};
+use pbft_message::{Genesis, ServiceParameters};
+use pbft_node::{Home, ReplicaConfig};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -93,25 +93,19 @@ async fn call(client: &Client, operation: &str) -> Result<String, Box<dyn Error>
 }
 
 /// Writes the homes of four replicas and of one client, as a key ceremony would. Returns those of the replicas.
-fn create_homes(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+pub fn create_homes(folder: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
     let ports = free_ports(4)?;
     let addresses: Vec<String> = ports.iter().map(ToString::to_string).collect();
     let keys = ports.iter().map(|_| Keys::generate()).collect::<Result<Vec<_>, _>>()?;
     let client_keys = Keys::generate()?;
-    let genesis = Genesis {
-        name: "example".to_owned(),
-        test_network: true,
-        parameters: Parameters::default(),
-        service: ServiceParameters { name: "counter".to_owned(), ..ServiceParameters::default() },
-        replicas: keys.iter().map(Keys::replica_entry).collect(),
-        operators: Vec::new(),
-        clients: vec![client_keys.client_entry()],
-    };
+    let service = ServiceParameters { name: "counter".to_owned(), ..ServiceParameters::default() };
+    let mut genesis = Genesis::new("example", service, keys.iter().map(Keys::replica_entry).collect());
+    genesis.test_network = true;
+    genesis.clients.push(client_keys.client_entry());
     write_home(&folder.join("client"), &client_keys, &BTreeMap::from([("replicas", &addresses)]), &genesis)?;
     let mut homes = Vec::new();
     for ((replica, keys), listen) in genesis.replica_ids().zip(&keys).zip(ports) {
-        let (timing, limits, replicas) = (TimingConfig::default(), LimitsConfig::default(), addresses.clone());
-        let config = ReplicaConfig { replica, listen, listen_clients: None, http: None, replicas, timing, limits };
+        let config = ReplicaConfig::new(replica, listen, addresses.clone());
         let home = folder.join(format!("replica-{replica}"));
         write_replica_home(&home, keys, &config, &genesis)?;
         homes.push(home);

@@ -4,10 +4,11 @@ use pbft_crypto::{Digest, SecretKey, Signature};
 use pbft_message::{
     Authenticator, Batch, Blob, Blobs, Checkpoint, ClientEntry, ClientId, Commit, CommitCertificate, Genesis, NEWEST_PROTOCOL,
     NULL_DIGEST, NewView, NewViewPlan, Parameters, PrePrepare, Prepare, PreparedCertificate, ReplicaEntry, ReplicaId, Request,
-    SequenceNumber, ServiceParameters, ServiceSettings, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified,
-    View, ViewChange, sign_request,
+    SequenceNumber, ServiceSettings, SignatureList, Signed, Signer, StableCertificate, Timestamp, Verified, View, ViewChange,
+    sign_request,
 };
 use pbft_protocol::service::Service;
+use pbft_samples::first_genesis;
 use pbft_services::kv::KeyValueStore;
 use std::sync::{Arc, LazyLock};
 
@@ -47,15 +48,10 @@ fn genesis() -> Genesis {
     let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
     let client =
         |number| ClientEntry { signing_key: ClientId(client_key(number).public()), transport_key: key(300 + number).public() };
-    let mut genesis = Genesis {
-        name: "fuzz".into(),
-        test_network: true,
-        parameters: Parameters { checkpoint_interval: CHECKPOINT_INTERVAL, log_window: LOG_WINDOW, ..Parameters::default() },
-        service: ServiceParameters::default(),
-        replicas: (0..4).map(replica).collect(),
-        operators: vec![ClientEntry { signing_key: ClientId(key(400).public()), transport_key: key(401).public() }],
-        clients: (0..3).map(client).collect(),
-    };
+    let mut genesis = first_genesis("fuzz", (0..4).map(replica).collect());
+    genesis.parameters = Parameters { checkpoint_interval: CHECKPOINT_INTERVAL, log_window: LOG_WINDOW, ..Parameters::default() };
+    genesis.operators = vec![ClientEntry { signing_key: ClientId(key(400).public()), transport_key: key(401).public() }];
+    genesis.clients = (0..3).map(client).collect();
     let version = KeyValueStore::new(&genesis.service).max_version();
     genesis.set_service_settings(ServiceSettings { version, ..ServiceSettings::default() });
     genesis.set_protocol_version(NEWEST_PROTOCOL);

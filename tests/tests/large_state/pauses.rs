@@ -5,7 +5,7 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::execution::{BatchExecutor, InstalledState, Ordered};
 use pbft_replica::save_snapshot;
-use pbft_services::kv::{KeyValueStore, NEWEST_STORE_VERSION};
+use pbft_services::kv::KeyValueStore;
 use pbft_storage::{FileDisk, Identity, Snapshots};
 use pbft_tests::{Keys, Rng, put_command};
 use std::sync::Arc;
@@ -28,19 +28,9 @@ impl Store {
         let keys: Vec<Keys> = (0..4).map(|_| Keys::generate().unwrap()).collect();
         let client = SecretKey::generate().unwrap();
         let entry = |keys: &Keys| ReplicaEntry { signing_key: keys.signing.public(), transport_key: keys.transport.public() };
-        let mut genesis = Genesis {
-            name: "large".into(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: keys.iter().map(entry).collect(),
-            operators: vec![],
-            clients: vec![ClientEntry {
-                signing_key: ClientId(client.public()),
-                transport_key: Keys::generate().unwrap().transport.public(),
-            }],
-        };
-        genesis.set_service_settings(ServiceSettings { version: NEWEST_STORE_VERSION, ..ServiceSettings::default() });
+        let mut genesis = Genesis::new("large", ServiceParameters::default(), keys.iter().map(entry).collect());
+        let transport_key = Keys::generate().unwrap().transport.public();
+        genesis.clients.push(ClientEntry { signing_key: ClientId(client.public()), transport_key });
         let genesis = Arc::new(genesis);
         let executor = BatchExecutor::new(genesis.clone(), KeyValueStore::new(&genesis.service));
         Self { keys, client, authenticator: Authenticator::new(genesis), executor, timestamp: 0 }

@@ -7,7 +7,7 @@ mod example;
 use crate::harness::{Shell, consecutive_ports, edit_genesis, eventually};
 use example::Counter;
 use pbft_crypto::SecretKey;
-use pbft_message::{Authenticator, ClientId, SequenceNumber};
+use pbft_message::{Authenticator, ClientId, NEWEST_PROTOCOL, SequenceNumber};
 use pbft_node::Home;
 use pbft_protocol::service::{Context, Service};
 use pbft_recovery::snapshot::open;
@@ -41,6 +41,13 @@ fn the_counter_is_restored_from_its_snapshot() {
     assert_eq!(execute(&mut restored, b"add 1"), b"43");
     assert_eq!(restored.restore(vec![vec![1]]).unwrap_err().chunk, 0);
     assert_eq!(execute(&mut restored, b"read"), b"43");
+}
+
+#[test]
+fn the_example_founds_a_cluster_of_the_newest_protocol_version() {
+    let folder = tempfile::tempdir().unwrap();
+    let homes = example::create_homes(folder.path()).unwrap();
+    assert_eq!(Home::load(&homes[0]).unwrap().genesis.protocol_version(), NEWEST_PROTOCOL);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,8 +2,9 @@
 
 use crate::harness::{command, path, pbft, pbft_json};
 use pbft_crypto::{Digest, SecretKey};
-use pbft_message::{Authenticator, Genesis, Prepare, ReplicaId, SequenceNumber, Signer, View, codec};
+use pbft_message::{Authenticator, Prepare, ReplicaId, SequenceNumber, Signer, View, codec};
 use pbft_protocol::agreement::Record;
+use pbft_samples::first_genesis;
 use pbft_storage::{FileDisk, Identity, Journal};
 use serde_json::{Value, json};
 use std::fs;
@@ -15,15 +16,7 @@ use std::sync::Arc;
 const FILE: &str = "journal-00000001.log";
 
 fn prepare(view: u64, sequence: u64) -> Record {
-    let genesis = Genesis {
-        name: "a".to_owned(),
-        test_network: true,
-        parameters: Default::default(),
-        service: Default::default(),
-        replicas: vec![],
-        operators: vec![],
-        clients: vec![],
-    };
+    let genesis = first_genesis("a", vec![]);
     let signer = Signer::new(ReplicaId(2), *Authenticator::new(Arc::new(genesis)).domain(), SecretKey::from_seed(&[7; 32]));
     let digest = Digest::from_bytes([9; 32]);
     let body = Prepare { view: View(view), sequence: SequenceNumber(sequence), digest, replica: ReplicaId(2) };

@@ -5,9 +5,10 @@ use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{
     Amendment, Attestation, Blobs, ClientEntry, ClientId, ClientMessage, Configuration, Domain, Epoch, Genesis, Hello, Outcome,
     Parameters, RelayedQuery, ReplicaEntry, ReplicaId, ReplicaMessage, Reply, Request, RequestRefusal, Role, SequenceNumber,
-    ServiceParameters, Signed, Signer, View, codec,
+    Signed, Signer, View, codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use pbft_samples::first_genesis;
 use pbft_samples::hand_off;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -42,18 +43,12 @@ pub fn client_keys() -> [SecretKey; 2] {
 pub fn genesis(requests_in_flight: usize) -> Arc<Genesis> {
     let replica = |id: u8| ReplicaEntry { signing_key: signing(id).public(), transport_key: transport(id).public() };
     let [signing_key, transport_key] = client_keys().map(|key| key.public());
-    Arc::new(Genesis {
-        name: "test".into(),
-        test_network: true,
-        parameters: Parameters { requests_in_flight, ..Parameters::default() },
-        service: ServiceParameters::default(),
-        replicas: (0..N as u8).map(replica).collect(),
-        operators: vec![ClientEntry {
-            signing_key: ClientId(secret(OPERATOR).public()),
-            transport_key: secret(OPERATOR + 1).public(),
-        }],
-        clients: vec![ClientEntry { signing_key: ClientId(signing_key), transport_key }],
-    })
+    let mut genesis = first_genesis("test", (0..N as u8).map(replica).collect());
+    genesis.parameters = Parameters { requests_in_flight, ..Parameters::default() };
+    genesis.operators =
+        vec![ClientEntry { signing_key: ClientId(secret(OPERATOR).public()), transport_key: secret(OPERATOR + 1).public() }];
+    genesis.clients = vec![ClientEntry { signing_key: ClientId(signing_key), transport_key }];
+    Arc::new(genesis)
 }
 
 fn signing(id: u8) -> SecretKey {

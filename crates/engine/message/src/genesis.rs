@@ -3,7 +3,10 @@
 //! `docs/reference/configuration.md` is generated from the field comments in this file.
 
 use crate::call::MIN_RESULT_BYTES;
-use crate::{ClientId, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, Signed, View, codec};
+use crate::{
+    ClientId, NEWEST_DEFAULT_SERVICE, NEWEST_PROTOCOL, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, ServiceSettings, Signed,
+    View, codec,
+};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::size;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -14,9 +17,10 @@ pub const MIN_REPLICAS: usize = 4;
 
 /// The definition of a cluster, shared by all its members. Its hash is the cluster id (R1).
 ///
-/// Addresses are not part of it; they are in each replica's configuration.
+/// Addresses are not part of it; they are in each replica's configuration. Create one with [`Genesis::new`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
+#[non_exhaustive]
 pub struct Genesis {
     /// A display name. Suffixes such as `(store 4, quota 2147483648)` hold the first store version, quota and protocol version.
     pub name: String,
@@ -274,6 +278,26 @@ fn first_broken<const N: usize>(rules: [(&'static str, bool, &'static str); N]) 
 }
 
 impl Genesis {
+    /// The genesis of a new cluster, with the newest versions and the default parameters. It has no clients or operators yet.
+    ///
+    /// `name` also holds the versions, so assigning to that field later would lose them.
+    pub fn new(name: &str, service: ServiceParameters, replicas: Vec<ReplicaEntry>) -> Self {
+        let mut genesis = Self {
+            name: name.to_owned(),
+            test_network: false,
+            parameters: Parameters::default(),
+            service,
+            replicas,
+            operators: Vec::new(),
+            clients: Vec::new(),
+        };
+        if genesis.has_default_service() {
+            genesis.set_service_settings(ServiceSettings { version: NEWEST_DEFAULT_SERVICE, ..genesis.service_settings() });
+        }
+        genesis.set_protocol_version(NEWEST_PROTOCOL);
+        genesis
+    }
+
     /// Validates the replica and client counts, the keys and the parameter ranges.
     pub fn check(&self) -> Result<(), GenesisError> {
         if self.replicas.len() < MIN_REPLICAS {
@@ -400,6 +424,16 @@ mod tests {
             replicas: (0..replicas).map(|id| ReplicaEntry { signing_key: key(2 * id), transport_key: key(2 * id + 1) }).collect(),
             operators: vec![],
             clients: vec![ClientEntry { signing_key: ClientId(key(1000)), transport_key: key(1001) }],
+        }
+    }
+
+    #[test]
+    fn a_new_genesis_has_the_newest_versions_whatever_its_service() {
+        for (service, version) in [(DEFAULT_SERVICE, NEWEST_DEFAULT_SERVICE), ("counter", 1)] {
+            let service = ServiceParameters { name: service.to_owned(), ..ServiceParameters::default() };
+            let new = Genesis::new("example", service, genesis(4).replicas);
+            assert_eq!((new.protocol_version(), new.service_settings().version), (NEWEST_PROTOCOL, version));
+            assert_eq!((new.display_name().as_str(), new.test_network, new.check()), ("example", false, Ok(())));
         }
     }
 

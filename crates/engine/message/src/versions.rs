@@ -26,5 +26,8 @@ pub const FIXED_ENVIRONMENT_PROTOCOL: u16 = 4;
 /// The highest protocol version that this build implements. New clusters start with it.
 pub const NEWEST_PROTOCOL: u16 = 4;
 
+/// The newest version of the service that a genesis has by default. New clusters of that service start with it.
+pub const NEWEST_DEFAULT_SERVICE: u32 = 7;
+
 /// The version number that every signature covers (R1). It stays 1 in later protocol versions, so that clients need not know them.
 pub const PROTOCOL_VERSION: u16 = 1;

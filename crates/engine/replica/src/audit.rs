@@ -147,9 +147,9 @@ mod tests {
     use super::*;
     use pbft_crypto::{Digest, SecretKey};
     use pbft_message::{
-        Checkpoint, Commit, CommitCertificate, EvidenceKind, Genesis, NEWEST_PROTOCOL, Parameters, Prepare, ReplicaEntry,
-        ServiceParameters, Signed, Signer, ViewChange,
+        Checkpoint, Commit, CommitCertificate, EvidenceKind, NEWEST_PROTOCOL, Prepare, ReplicaEntry, Signed, Signer, ViewChange,
     };
+    use pbft_samples::first_genesis;
     use std::sync::Arc;
 
     fn key(number: u8) -> SecretKey {
@@ -158,15 +158,7 @@ mod tests {
 
     fn authenticator() -> Authenticator {
         let replica = |number: u8| ReplicaEntry { signing_key: key(number).public(), transport_key: key(number | 128).public() };
-        let mut genesis = Genesis {
-            name: "audit".into(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: (0..4).map(replica).collect(),
-            operators: vec![],
-            clients: vec![],
-        };
+        let mut genesis = first_genesis("audit", (0..4).map(replica).collect());
         genesis.set_protocol_version(NEWEST_PROTOCOL);
         Authenticator::new(Arc::new(genesis))
     }

@@ -9,6 +9,7 @@ use pbft_message::{
     ReplicaId, ReplicaMessage, Role, SequenceNumber, alpn, codec,
 };
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Inbound, Lane, Settings};
+use pbft_samples::first_genesis;
 use pbft_samples::hand_off;
 use pbft_services::kv::{Cursor, Event, PlacedEvent, WatchAnswer, WatchPage};
 use std::net::SocketAddr;
@@ -42,15 +43,10 @@ fn key(seed: u8) -> SecretKey {
 fn genesis(store_version: u32) -> Arc<Genesis> {
     let client = |seed| ClientEntry { signing_key: ClientId(key(seed).public()), transport_key: key(seed + 1).public() };
     let replica = |id: u8| ReplicaEntry { signing_key: key(10 + id).public(), transport_key: key(20 + id).public() };
-    Arc::new(Genesis {
-        name: format!("test (store {store_version}, quota 1048576)"),
-        test_network: true,
-        parameters: Default::default(),
-        service: Default::default(),
-        replicas: (0..4).map(replica).collect(),
-        operators: vec![client(200)],
-        clients: vec![client(100)],
-    })
+    let mut genesis = first_genesis(&format!("test (store {store_version}, quota 1048576)"), (0..4).map(replica).collect());
+    genesis.operators = vec![client(200)];
+    genesis.clients = vec![client(100)];
+    Arc::new(genesis)
 }
 
 /// The hand-off with which the replicas switch to store version 3.

@@ -83,19 +83,12 @@ mod tests {
     use crate::shared::requested_bodies::MAX_REQUESTED;
     use pbft_crypto::{Digest, SecretKey};
     use pbft_message::{Blob, CommitCertificate, ReplicaEntry, SequenceNumber};
+    use pbft_samples::first_genesis;
 
     #[test]
     fn r19_a_view_change_renews_the_budgets_of_its_two_primaries_only() {
         let key = SecretKey::from_seed(&[1; 32]).public();
-        let members = Genesis {
-            name: "test".into(),
-            test_network: true,
-            parameters: Default::default(),
-            service: Default::default(),
-            replicas: vec![ReplicaEntry { signing_key: key, transport_key: key }; 4],
-            operators: Vec::new(),
-            clients: Vec::new(),
-        };
+        let members = first_genesis("test", vec![ReplicaEntry { signing_key: key, transport_key: key }; 4]);
         let mut budget = VerifyBudget::new(0);
         let mut spend_all_in = |view| {
             budget.follow_view(View(view), &members);

@@ -19,6 +19,7 @@ const MIN_TRANSFER_RATE: u64 = 1 << 20;
 /// `[primary]`, `[service]`, `[tcp]` and `[[routes]]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "ConfigFile")]
+#[non_exhaustive]
 pub struct ReplicaConfig {
     /// This replica's ID: its index in the genesis. Ignored if the replica's keys are not in the genesis.
     pub replica: ReplicaId,
@@ -233,6 +234,13 @@ impl LimitsConfig {
 }
 
 impl ReplicaConfig {
+    /// The settings of a replica with the default timing and limits. `replicas` has the address of every replica of the genesis.
+    pub fn new(replica: ReplicaId, listen: SocketAddr, replicas: Vec<String>) -> Self {
+        let timing = TimingConfig::default();
+        let limits = LimitsConfig::default();
+        Self { replica, listen, listen_clients: None, http: None, replicas, timing, limits }
+    }
+
     /// The address of the HTTP monitoring endpoints.
     pub fn http_address(&self) -> SocketAddr {
         self.http.unwrap_or_else(|| (Ipv4Addr::LOCALHOST, self.listen.port()).into())

@@ -6,7 +6,7 @@ use crate::codes::CONFIGURATION;
 use crate::genesis_checks::{ImpossibleAccounts, check_accounts};
 use crate::profile::Profile;
 use crate::service_options::{ServiceOptions, UnusedQuota};
-use pbft_message::{Chain, Genesis, GenesisError, Parameters, ServiceParameters};
+use pbft_message::{Chain, Genesis, GenesisError, ServiceParameters};
 use pbft_process::{CodedError, ExitCode};
 use pbft_services::kv::Founders;
 use std::collections::BTreeSet;
@@ -91,15 +91,10 @@ impl Cards {
     pub fn found(self, founding: Founding) -> Result<ClusterFile, CombineError> {
         let Self(cards) = self;
         let keys = |role| cards.iter().filter_map(move |card| card.member(role));
-        let mut genesis = Genesis {
-            name: founding.name,
-            test_network: founding.test_network,
-            parameters: Parameters::default(),
-            service: founding.service,
-            replicas: keys(Role::Replica).map(Into::into).collect(),
-            operators: keys(Role::Operator).map(Into::into).collect(),
-            clients: keys(Role::Client).map(Into::into).collect(),
-        };
+        let mut genesis = Genesis::new(&founding.name, founding.service, keys(Role::Replica).map(Into::into).collect());
+        genesis.test_network = founding.test_network;
+        genesis.operators = keys(Role::Operator).map(Into::into).collect();
+        genesis.clients = keys(Role::Client).map(Into::into).collect();
         founding.service_options.apply(&mut genesis)?;
         match founding.access {
             Access::FounderAccounts => Founders::add_to(&mut genesis, &founders(&cards)),

@@ -1,7 +1,7 @@
 //! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
 
 use crate::card::PublicKeys;
-use pbft_message::{Genesis, Parameters, ServiceParameters};
+use pbft_message::{Genesis, ServiceParameters};
 use std::path::Path;
 use toml::de::DeTable;
 
@@ -12,15 +12,9 @@ const FINAL_HEADER: &str = "# Finalised genesis: changing any value makes it the
 
 /// The text of a draft without members.
 pub fn empty() -> Result<String, toml::ser::Error> {
-    let genesis = Genesis {
-        name: "cluster".to_owned(),
-        test_network: false,
-        parameters: Parameters::default(),
-        service: ServiceParameters::default(),
-        replicas: Vec::new(),
-        operators: Vec::new(),
-        clients: Vec::new(),
-    };
+    let mut genesis = Genesis::new("", ServiceParameters::default(), Vec::new());
+    // People edit this name, and may choose another service. Finalising the draft adds the versions.
+    "cluster".clone_into(&mut genesis.name);
     with_header(DRAFT_HEADER, &genesis)
 }
 

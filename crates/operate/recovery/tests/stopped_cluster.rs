@@ -5,7 +5,7 @@
 use pbft_ceremony::profile::Profile;
 use pbft_changes::{Proposal, Subject};
 use pbft_crypto::{Digest, PublicKey, SecretKey};
-use pbft_message::{Approval, Chain, ClientEntry, ClientId, Genesis, Parameters, ReplicaEntry, ServiceParameters};
+use pbft_message::{Approval, Chain, ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
 use pbft_node::initialise_data;
 use pbft_process::{CodedError, ExitCode};
 use pbft_protocol::service::Service;
@@ -13,6 +13,7 @@ use pbft_recovery::snapshot::{self, Replica};
 use pbft_recovery::successor::{NewReplica, Recovered, Recovery, raise_revision, write_genesis};
 use pbft_recovery::{Error, audit, journal};
 use pbft_replica::BackupError;
+use pbft_samples::first_genesis;
 use pbft_services::kv::KeyValueStore;
 use pbft_services::null::NullService;
 use pbft_storage::FileDisk;
@@ -43,15 +44,9 @@ struct Cluster {
 
 impl Cluster {
     fn new(service: &str) -> Self {
-        let genesis = Genesis {
-            name: "test".to_owned(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters { name: service.to_owned(), ..ServiceParameters::default() },
-            replicas: replicas([1, 2, 3, 4]),
-            operators: vec![ClientEntry { signing_key: ClientId(key(OPERATOR)), transport_key: key(!OPERATOR) }],
-            clients: Vec::new(),
-        };
+        let mut genesis = first_genesis("test", replicas([1, 2, 3, 4]));
+        genesis.service = ServiceParameters { name: service.to_owned(), ..ServiceParameters::default() };
+        genesis.operators = vec![ClientEntry { signing_key: ClientId(key(OPERATOR)), transport_key: key(!OPERATOR) }];
         let folder = tempfile::tempdir().unwrap();
         let homes = Vec::from_iter((0..4).map(|id| folder.path().join(format!("replica-{id}"))));
         for (home, replica) in homes.iter().zip(&genesis.replicas) {

@@ -34,10 +34,10 @@ pub fn genesis_warnings(genesis: &Genesis) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_samples::first_genesis;
 
     fn genesis() -> Genesis {
-        let (name, parameters, service) = Default::default();
-        Genesis { name, test_network: true, parameters, service, replicas: vec![], operators: vec![], clients: vec![] }
+        first_genesis("test", Vec::new())
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 /// The store's newest version, which new clusters get.
 pub const NEWEST_STORE_VERSION: u32 = StoreVersion::V7 as u32;
+const _: () = assert!(NEWEST_STORE_VERSION == pbft_message::NEWEST_DEFAULT_SERVICE);
 /// The version that adds accounts, users, authors and joint writes.
 pub const ACCESS_STORE_VERSION: u32 = StoreVersion::V3 as u32;
 /// The version from which logins, guards and leases follow a change of the policy.

@@ -8,6 +8,7 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Config, Limits, Persist, Record, Replica, Timing};
+use pbft_samples::first_genesis;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -51,15 +52,8 @@ impl Cluster {
     fn new() -> Self {
         let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
         let client = ClientEntry { signing_key: ClientId(key(50).public()), transport_key: key(51).public() };
-        let genesis = Genesis {
-            name: "bench".to_owned(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: (0..REPLICAS).map(replica).collect(),
-            operators: Vec::new(),
-            clients: vec![client],
-        };
+        let mut genesis = first_genesis("bench", (0..REPLICAS).map(replica).collect());
+        genesis.clients = vec![client];
         let authenticator = Authenticator::with_memory(Arc::new(genesis), 1024);
         let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits: Limits::default() };
         let now = Now { wall: 1_700_000_000_000_000, ..Now::default() };

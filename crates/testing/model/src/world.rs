@@ -2,12 +2,13 @@
 
 use pbft_crypto::SecretKey;
 use pbft_message::{
-    Authenticator, Batch, Blobs, ClientEntry, ClientId, Genesis, NULL_DIGEST, Parameters, ReplicaEntry, ReplicaId, Request,
-    ServiceParameters, Signed, Signer, Timestamp, Verified, View, sign_request,
+    Authenticator, Batch, Blobs, ClientEntry, ClientId, NULL_DIGEST, Parameters, ReplicaEntry, ReplicaId, Request, Signed, Signer,
+    Timestamp, Verified, View, sign_request,
 };
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, Limits, Timing};
 use pbft_protocol::execution::RequestWindow;
+use pbft_samples::first_genesis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,15 +44,9 @@ impl World {
     pub(crate) fn new(protocol_version: u16) -> Self {
         let entry = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() };
         let client = ClientEntry { signing_key: ClientId(key(2000).public()), transport_key: key(3000).public() };
-        let mut genesis = Genesis {
-            name: "m".into(),
-            test_network: true,
-            parameters: Parameters { checkpoint_interval: 4, log_window: 8, requests_in_flight: 4, ..Parameters::default() },
-            service: ServiceParameters::default(),
-            replicas: (0..u64::from(REPLICAS)).map(entry).collect(),
-            operators: vec![],
-            clients: vec![client],
-        };
+        let mut genesis = first_genesis("m", (0..u64::from(REPLICAS)).map(entry).collect());
+        genesis.parameters = Parameters { checkpoint_interval: 4, log_window: 8, requests_in_flight: 4, ..Parameters::default() };
+        genesis.clients = vec![client];
         genesis.set_protocol_version(protocol_version);
         genesis.check().unwrap();
         let authenticator = Authenticator::new(Arc::new(genesis));

@@ -1,10 +1,18 @@
-//! Validly signed messages for tests that have no cluster to produce them.
+//! Geneses and validly signed messages for tests that have no cluster to produce them.
 
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
-    Amendment, Checkpoint, CheckpointState, Configuration, HandOff, ReplicaId, SequenceNumber, SignedChange, Signer,
-    StableCertificate, View,
+    Amendment, Checkpoint, CheckpointState, Configuration, Genesis, HandOff, ReplicaEntry, ReplicaId, SequenceNumber,
+    ServiceParameters, SignedChange, Signer, StableCertificate, View,
 };
+
+/// The genesis of a test network with the first versions of the protocol and the store, whose id no new version changes.
+pub fn first_genesis(name: &str, replicas: Vec<ReplicaEntry>) -> Genesis {
+    let mut genesis = Genesis::new(name, ServiceParameters::default(), replicas);
+    name.clone_into(&mut genesis.name);
+    genesis.test_network = true;
+    genesis
+}
 
 /// A hand-off that ends the epoch of `configuration` at `end`, with a made-up state. The next epoch starts in view 0.
 ///

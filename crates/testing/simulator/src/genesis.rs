@@ -4,6 +4,7 @@ use crate::plan::{APPROVERS, Plan};
 use crate::program::ledger_parameters;
 use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
+use pbft_samples::first_genesis;
 use pbft_services::kv::Founders;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -54,15 +55,11 @@ fn key(kind: u8, id: u32) -> SecretKey {
 
 pub fn genesis(plan: &Plan) -> Arc<Genesis> {
     let approvers = APPROVERS.filter(|_| plan.activities.changes > 0 || plan.activities.has_accounts);
-    let mut genesis = Genesis {
-        name: "simulation".to_owned(),
-        test_network: true,
-        parameters: plan.parameters.clone(),
-        service: ServiceParameters { buckets: 16, ..ServiceParameters::default() },
-        replicas: (0..plan.replicas).map(replica_entry).collect(),
-        operators: (plan.clients..plan.clients + plan.operators).chain(approvers).map(client_entry).collect(),
-        clients: (0..plan.clients).map(client_entry).collect(),
-    };
+    let mut genesis = first_genesis("simulation", (0..plan.replicas).map(replica_entry).collect());
+    genesis.parameters = plan.parameters.clone();
+    genesis.service = ServiceParameters { buckets: 16, ..ServiceParameters::default() };
+    genesis.operators = (plan.clients..plan.clients + plan.operators).chain(approvers).map(client_entry).collect();
+    genesis.clients = (0..plan.clients).map(client_entry).collect();
     if plan.activities.has_program {
         genesis.service = ledger_parameters();
     }

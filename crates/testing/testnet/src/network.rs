@@ -6,8 +6,8 @@ use pbft_ceremony::service_options::ServiceOptions;
 use pbft_command::failure::Failure;
 use pbft_files::ServiceConfig;
 use pbft_files::paths::make_folder;
-use pbft_message::{Genesis, Parameters, ReplicaId};
-use pbft_node::{LimitsConfig, NetworkConfig, ReplicaConfig};
+use pbft_message::{Genesis, ReplicaId};
+use pbft_node::{NetworkConfig, ReplicaConfig};
 use pbft_process::ExitCode;
 use serde::Serialize;
 use std::net::SocketAddr;
@@ -70,15 +70,10 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     let operator_keys = Keys::generate().map_err(Failure::io)?;
     let choice = pbft_built_in::choose(&plan.service)?;
     let service = choice.parameters.program.then_some(choice.config);
-    let mut genesis = Genesis {
-        name: "testnet".to_owned(),
-        test_network: true,
-        parameters: Parameters::default(),
-        service: choice.parameters,
-        replicas: replica_keys.iter().map(Keys::replica_entry).collect(),
-        operators: vec![operator_keys.client_entry()],
-        clients: client_keys.iter().map(Keys::client_entry).collect(),
-    };
+    let mut genesis = Genesis::new("testnet", choice.parameters, replica_keys.iter().map(Keys::replica_entry).collect());
+    genesis.test_network = true;
+    genesis.operators.push(operator_keys.client_entry());
+    genesis.clients = client_keys.iter().map(Keys::client_entry).collect();
     plan.service_options.apply(&mut genesis)?;
     genesis.check().map_err(Failure::configuration)?;
     make_empty_folder(output)?;
@@ -86,15 +81,9 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     let (mut replicas, mut clients, network) = (Vec::new(), Vec::new(), plan.tuning.network);
     for ((number, keys), listen) in (0..).zip(&replica_keys).zip(&plan.listen) {
         let home = output.join(format!("replica-{number}"));
-        let settings = ReplicaConfig {
-            replica: ReplicaId(number),
-            listen: *listen,
-            listen_clients: plan.listen_clients.as_ref().and_then(|listen| listen.get(number as usize).copied()),
-            http: None,
-            replicas: plan.reach.clone(),
-            timing: plan.tuning.timing.clone(),
-            limits: LimitsConfig::default(),
-        };
+        let mut settings = ReplicaConfig::new(ReplicaId(number), *listen, plan.reach.clone());
+        settings.listen_clients = plan.listen_clients.as_ref().and_then(|listen| listen.get(number as usize).copied());
+        settings.timing = plan.tuning.timing.clone();
         write_replica_home(&home, keys, &ConfigFile { settings, network, service: service.clone() }, &genesis)
             .map_err(Failure::io)?;
         replicas.push(home);

@@ -10,6 +10,7 @@ use pbft_message::{
 };
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Config, Limits, Rejection, Timing};
+use pbft_samples::first_genesis;
 use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::Arc;
@@ -243,15 +244,9 @@ fn genesis(settings: &Settings) -> Genesis {
     let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
     let client = ClientEntry { signing_key: ClientId(key(CLIENT_SEED).public()), transport_key: key(CLIENT_SEED + 1).public() };
     let interval = settings.checkpoint_interval;
-    let mut genesis = Genesis {
-        name: "trace".to_owned(),
-        test_network: true,
-        parameters: Parameters { checkpoint_interval: interval, log_window: 4 * interval, ..Parameters::default() },
-        service: Default::default(),
-        replicas: (0..settings.replicas).map(replica).collect(),
-        operators: Vec::new(),
-        clients: vec![client],
-    };
+    let mut genesis = first_genesis("trace", (0..settings.replicas).map(replica).collect());
+    genesis.parameters = Parameters { checkpoint_interval: interval, log_window: 4 * interval, ..Parameters::default() };
+    genesis.clients = vec![client];
     genesis.set_protocol_version(if settings.has_fast_path { NEWEST_PROTOCOL } else { 1 });
     genesis
 }

@@ -6,8 +6,9 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
     Address, Amendment, Approval, Blobs, Chain, Checkpoint, CheckpointState, ClientEntry, ClientId, Configuration, Epoch, Genesis,
     HandOff, JoiningReplica, ORGANISATIONS_PROTOCOL, OrganisationChange, Parameters, Receipt, ReplicaEntry, ReplicaId, Request,
-    SequenceNumber, ServiceParameters, SignedChange, Signer, StableCertificate, Timestamp, View, codec, sign_request,
+    SequenceNumber, SignedChange, Signer, StableCertificate, Timestamp, View, codec, sign_request,
 };
+use pbft_samples::first_genesis;
 use pbft_services::kv::{Entry, KvResult, Operation, StepResult};
 use std::collections::BTreeMap;
 use std::fs;
@@ -34,15 +35,10 @@ fn secret_of(public: pbft_crypto::PublicKey) -> SecretKey {
 }
 
 fn genesis() -> Genesis {
-    Genesis {
-        name: "receipt vectors".to_owned(),
-        test_network: true,
-        parameters: Parameters::default(),
-        service: ServiceParameters::default(),
-        replicas: (0..4).map(replica).collect(),
-        operators: (20..23).map(client).collect(),
-        clients: vec![client(CLIENT)],
-    }
+    let mut genesis = first_genesis("receipt vectors", (0..4).map(replica).collect());
+    genesis.operators = (20..23).map(client).collect();
+    genesis.clients = vec![client(CLIENT)];
+    genesis
 }
 
 /// A cluster whose secret keys are all known, in one epoch.
@@ -161,6 +157,8 @@ fn forged_attestations(first: &Cluster, last: &Cluster) -> Vec<(&'static str, Re
     let other_request = first.receipt(&Operation::put("colour", "red"), StepResult::Put { revision: 7, previous: Some(3) });
     let unsigned_request = sign_request((*first.put().request).clone(), first.configuration.domain(), &key(STRANGER));
     let next = first.amended(Amendment::Quota { bytes: 1 << 32 });
+    let mut another = genesis();
+    another.name = "another".to_owned();
     vec![
         ("result", changed(first.put(), |receipt| receipt.results = Blobs::new(&[b"red"]))),
         ("request", changed(first.put(), |receipt| receipt.request = other_request.request)),
@@ -169,7 +167,7 @@ fn forged_attestations(first: &Cluster, last: &Cluster) -> Vec<(&'static str, Re
         ("one-signer", first.attested(first.put(), [1])),
         ("repeated-signer", first.attested(first.put(), [1, 1])),
         ("unknown-signer", changed(first.put(), |receipt| receipt.signatures[1].0 = ReplicaId(4))),
-        ("other-cluster", Cluster::new(Genesis { name: "another".to_owned(), ..genesis() }).put()),
+        ("other-cluster", Cluster::new(another).put()),
         ("too-few-signers-after-growth", last.attested(last.put(), [0, 1])),
         ("signed-in-an-earlier-epoch", first.attested(next.put(), [0, 1])),
         ("missing-hand-off", changed(next.put(), |receipt| receipt.hand_offs.clear())),

@@ -252,7 +252,9 @@ fn r17_only_contradictions_become_evidence() {
 #[test]
 fn r04_a_request_or_batch_over_a_limit_is_refused() {
     let limits = Parameters { max_request_bytes: 1024, max_operations: 2, max_batch_bytes: 5120, ..Parameters::default() };
-    let authenticator = Authenticator::new(Arc::new(Genesis { parameters: limits, ..(*genesis()).clone() }));
+    let mut changed = Genesis::clone(&genesis());
+    changed.parameters = limits;
+    let authenticator = Authenticator::new(Arc::new(changed));
     let request = |timestamp, operations: &[&[u8]]| {
         let client = key(200);
         let body =

@@ -2,6 +2,7 @@
 
 use pbft_crypto::{Digest, SecretKey, Signature};
 use pbft_message::*;
+use pbft_samples::first_genesis;
 use std::sync::Arc;
 
 pub fn key(number: u64) -> SecretKey {
@@ -11,15 +12,12 @@ pub fn key(number: u64) -> SecretKey {
 }
 
 pub fn genesis() -> Arc<Genesis> {
-    Arc::new(Genesis {
-        name: "test".into(),
-        test_network: true,
-        parameters: Parameters::default(),
-        service: ServiceParameters::default(),
-        replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() }).collect(),
-        operators: vec![],
-        clients: vec![ClientEntry { signing_key: ClientId(key(200).public()), transport_key: key(300).public() }],
-    })
+    let mut genesis = first_genesis(
+        "test",
+        (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() }).collect(),
+    );
+    genesis.clients = vec![ClientEntry { signing_key: ClientId(key(200).public()), transport_key: key(300).public() }];
+    Arc::new(genesis)
 }
 
 pub fn authenticator() -> Authenticator {

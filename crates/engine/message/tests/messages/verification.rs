@@ -9,7 +9,9 @@ use std::sync::Arc;
 #[test]
 fn r01_a_signature_is_valid_in_its_own_cluster_epoch_and_message_type_only() {
     let certificate = committed(0, 1, DIGEST);
-    let other = Authenticator::new(Arc::new(Genesis { name: "another cluster".into(), ..(*genesis()).clone() }));
+    let mut changed = Genesis::clone(&genesis());
+    changed.name = "another cluster".into();
+    let other = Authenticator::new(Arc::new(changed));
     assert!(authenticator().verify_committed(certificate.clone()).is_ok());
     assert_eq!(other.verify_committed(certificate), Err(Invalid::BadSignature));
 

@@ -9,9 +9,8 @@ mod rotation;
 
 use super::*;
 use pbft_crypto::PublicKey;
-use pbft_message::{
-    Blobs, ClientEntry, Epoch, Parameters, ReplicaEntry, RequestState, SequenceNumber, ServiceParameters, sign_request,
-};
+use pbft_message::{Blobs, ClientEntry, Epoch, Parameters, ReplicaEntry, RequestState, SequenceNumber, sign_request};
+use pbft_samples::first_genesis;
 
 const WALL: u64 = 1_700_000_000_000_000;
 
@@ -36,15 +35,12 @@ fn session(n: u8) -> Session {
 }
 
 fn fresh_session(n: u8) -> Session {
-    let genesis = Genesis {
-        name: "test".into(),
-        test_network: true,
-        parameters: Parameters { requests_in_flight: 3, max_request_bytes: 1024, max_operations: 2, ..Parameters::default() },
-        service: ServiceParameters::default(),
-        replicas: (0..n).map(|id| ReplicaEntry { signing_key: key(2 * id + 1), transport_key: key(2 * id + 2) }).collect(),
-        operators: vec![],
-        clients: vec![ClientEntry { signing_key: ClientId(key(200)), transport_key: key(201) }],
-    };
+    let mut genesis = first_genesis(
+        "test",
+        (0..n).map(|id| ReplicaEntry { signing_key: key(2 * id + 1), transport_key: key(2 * id + 2) }).collect(),
+    );
+    genesis.parameters = Parameters { requests_in_flight: 3, max_request_bytes: 1024, max_operations: 2, ..Parameters::default() };
+    genesis.clients = vec![ClientEntry { signing_key: ClientId(key(200)), transport_key: key(201) }];
     genesis.check().unwrap();
     Session::new(Authenticator::new(Arc::new(genesis)), secret(200))
 }

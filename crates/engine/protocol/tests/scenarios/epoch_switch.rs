@@ -27,7 +27,9 @@ impl Backup {
     fn new() -> Self {
         let operator = ClientEntry { signing_key: ClientId(key(OPERATOR).public()), transport_key: key(OPERATOR + 1).public() };
         let base = genesis(4, Parameters { checkpoint_interval: 1, ..Parameters::default() });
-        let authenticator = Authenticator::new(Arc::new(Genesis { operators: vec![operator], ..(*base).clone() }));
+        let mut changed = Genesis::clone(&base);
+        changed.operators = vec![operator];
+        let authenticator = Authenticator::new(Arc::new(changed));
         let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits: Limits::default() };
         let (now, signer) = (Now { monotonic: Duration::ZERO, wall: 1 }, authenticator.signer(ReplicaId(OWN), key(OWN.into())));
         Self { replica: Replica::new(config, signer, now), authenticator, now, amendment: Amendment::Quota { bytes: 1 << 20 } }

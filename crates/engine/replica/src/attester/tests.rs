@@ -2,12 +2,10 @@
 
 use super::*;
 use crate::{ExecutionEffect, ExecutorCommand};
-use pbft_message::{
-    Authenticator, Batch, Blobs, ClientEntry, Genesis, Parameters, ReplicaEntry, ReplicaId, Request, SequenceNumber,
-    ServiceParameters,
-};
+use pbft_message::{Authenticator, Batch, Blobs, ClientEntry, Parameters, ReplicaEntry, ReplicaId, Request, SequenceNumber};
 use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Snapshot};
+use pbft_samples::first_genesis;
 use pbft_storage::{FetchedChunks, MemoryDisk};
 use std::sync::Arc;
 
@@ -39,17 +37,13 @@ struct Fixture {
 
 impl Fixture {
     fn new(max_cached_result_bytes: usize) -> Self {
-        let genesis = Arc::new(Genesis {
-            name: "test".to_owned(),
-            test_network: true,
-            parameters: Parameters { max_cached_result_bytes, ..Parameters::default() },
-            service: ServiceParameters::default(),
-            replicas: (0..4)
-                .map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(id | 128).public() })
-                .collect(),
-            operators: vec![],
-            clients: vec![ClientEntry { signing_key: ClientId(key(20).public()), transport_key: key(21).public() }],
-        });
+        let mut genesis = first_genesis(
+            "test",
+            (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(id | 128).public() }).collect(),
+        );
+        genesis.parameters = Parameters { max_cached_result_bytes, ..Parameters::default() };
+        genesis.clients = vec![ClientEntry { signing_key: ClientId(key(20).public()), transport_key: key(21).public() }];
+        let genesis = Arc::new(genesis);
         let executor = BatchExecutor::new(genesis.clone(), NullService);
         let execution = ExecutionStage::new(executor, vec![], FetchedChunks::new(MemoryDisk::default()), 1);
         Self { authenticator: Authenticator::new(genesis), execution, attester: Attester::new(key(2)) }

@@ -7,6 +7,7 @@ use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Config, JournalPosition, Limits, Replica, Timing};
+use pbft_samples::first_genesis;
 use pbft_storage::{Identity, MemoryDisk};
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,15 +31,8 @@ impl Primary {
     /// Creates a primary that is ready to propose.
     fn new() -> Self {
         let replicas = (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(10 + id).public() });
-        let genesis = Genesis {
-            name: "journal".into(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: replicas.collect(),
-            operators: vec![],
-            clients: vec![ClientEntry { signing_key: ClientId(key(20).public()), transport_key: key(30).public() }],
-        };
+        let mut genesis = first_genesis("journal", replicas.collect());
+        genesis.clients = vec![ClientEntry { signing_key: ClientId(key(20).public()), transport_key: key(30).public() }];
         let authenticator = Authenticator::new(Arc::new(genesis));
         let limits = Limits { pipeline: 64, batch_requests: 1, ..Limits::default() };
         let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits };

@@ -266,7 +266,10 @@ impl<S: Service> Salvaged<S> {
     pub fn successor(&self, replicas: Vec<ReplicaEntry>) -> Succession {
         let head = self.chain.head();
         let clients = self.clients.iter().filter(|(_, role)| *role == ClientRole::Write).map(|(entry, _)| entry.clone()).collect();
-        let mut successor = Genesis { replicas, clients, operators: self.operators.clone(), ..(**head.amended()).clone() };
+        let mut successor = Genesis::clone(head.amended());
+        successor.replicas = replicas;
+        successor.clients = clients;
+        successor.operators.clone_from(&self.operators);
         // A change may have lowered the limit below the number of clients, which a genesis must not exceed.
         let listed = successor.clients.len().saturating_add(successor.operators.len());
         successor.parameters.max_clients = successor.parameters.max_clients.max(listed);

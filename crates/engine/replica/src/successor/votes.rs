@@ -61,7 +61,8 @@ impl<'a> SalvagedVotes<'a> {
 mod tests {
     use super::*;
     use pbft_crypto::SecretKey;
-    use pbft_message::{CommitCertificate, Genesis, NULL_DIGEST, PrePrepare, PreparedCertificate, ReplicaEntry};
+    use pbft_message::{CommitCertificate, NULL_DIGEST, PrePrepare, PreparedCertificate, ReplicaEntry};
+    use pbft_samples::first_genesis;
     use std::sync::Arc;
 
     const ONE: SequenceNumber = SequenceNumber(1);
@@ -75,8 +76,7 @@ mod tests {
 
     fn authenticator(protocol: u16) -> Authenticator {
         let replicas = (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect();
-        let (name, parameters, service, operators, clients) = Default::default();
-        let mut genesis = Genesis { name, test_network: true, parameters, service, replicas, operators, clients };
+        let mut genesis = first_genesis("test", replicas);
         genesis.set_protocol_version(protocol);
         Authenticator::new(Arc::new(genesis))
     }

@@ -8,6 +8,7 @@ use pbft_protocol::agreement::*;
 use pbft_protocol::execution::{BatchExecutor, FrozenState, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
 use pbft_replica::*;
+use pbft_samples::first_genesis;
 use pbft_samples::hand_off;
 use pbft_storage::{Disk, FetchedChunks, Identity, Journal, MemoryDisk, SnapshotReader};
 use std::ops::Range;
@@ -39,15 +40,13 @@ pub fn key(number: u8) -> SecretKey {
 }
 
 pub fn genesis() -> Arc<Genesis> {
-    let mut genesis = Genesis {
-        name: "test".into(),
-        test_network: true,
-        parameters: Parameters { checkpoint_interval: 4, log_window: 8, ..Parameters::default() },
-        service: ServiceParameters::default(),
-        replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() }).collect(),
-        operators: vec![ClientEntry { signing_key: ClientId(key(210).public()), transport_key: key(211).public() }],
-        clients: vec![ClientEntry { signing_key: ClientId(key(200).public()), transport_key: key(201).public() }],
-    };
+    let mut genesis = first_genesis(
+        "test",
+        (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() }).collect(),
+    );
+    genesis.parameters = Parameters { checkpoint_interval: 4, log_window: 8, ..Parameters::default() };
+    genesis.operators = vec![ClientEntry { signing_key: ClientId(key(210).public()), transport_key: key(211).public() }];
+    genesis.clients = vec![ClientEntry { signing_key: ClientId(key(200).public()), transport_key: key(201).public() }];
     genesis.set_protocol_version(NEWEST_PROTOCOL);
     Arc::new(genesis)
 }

@@ -26,6 +26,7 @@ use crossbeam_channel::{Receiver, bounded};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_network::{Channels, Class, Directory, Endpoint, Handshake, Lane, Settings};
+use pbft_samples::first_genesis;
 use std::path::PathBuf;
 use tokio::sync::mpsc;
 
@@ -40,15 +41,8 @@ fn genesis() -> Arc<Genesis> {
     let replica = |id: u8| ReplicaEntry { signing_key: secret(2 * id + 1).public(), transport_key: secret(2 * id + 2).public() };
     let client =
         |number| ClientEntry { signing_key: ClientId(secret(number).public()), transport_key: secret(number + 1).public() };
-    let mut genesis = Genesis {
-        name: "test".into(),
-        test_network: true,
-        parameters: Parameters::default(),
-        service: ServiceParameters::default(),
-        replicas: (0..4).map(replica).collect(),
-        operators: vec![],
-        clients: vec![client(100), client(102)],
-    };
+    let mut genesis = first_genesis("test", (0..4).map(replica).collect());
+    genesis.clients = vec![client(100), client(102)];
     genesis.set_protocol_version(NEWEST_PROTOCOL);
     Arc::new(genesis)
 }

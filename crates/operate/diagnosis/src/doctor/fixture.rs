@@ -13,17 +13,12 @@ use std::sync::Arc;
 /// Four healthy replicas in view 0.
 pub fn healthy() -> Observation {
     let key = |number: u8| SecretKey::from_seed(&[number; 32]).public();
-    let genesis = Genesis {
-        name: "test".to_owned(),
-        test_network: true,
-        parameters: Parameters::default(),
-        service: ServiceParameters::default(),
-        replicas: (1..5)
-            .map(|number| ReplicaEntry { signing_key: key(number), transport_key: key(number.saturating_add(10)) })
-            .collect(),
-        operators: vec![ClientEntry { signing_key: ClientId(key(20)), transport_key: key(21) }],
-        clients: Vec::new(),
-    };
+    let replica = |number: u8| ReplicaEntry { signing_key: key(number), transport_key: key(number.saturating_add(10)) };
+    let mut genesis = Genesis::new("test", ServiceParameters::default(), (1..5).map(replica).collect());
+    genesis.set_protocol_version(1);
+    genesis.set_service_settings(ServiceSettings::default());
+    genesis.test_network = true;
+    genesis.operators = vec![ClientEntry { signing_key: ClientId(key(20)), transport_key: key(21) }];
     let reports = genesis.replica_ids().map(|id| (id, report(id, &genesis))).collect();
     let addresses = (0..4).map(|id| format!("127.0.0.1:710{id}")).collect();
     Observation {

@@ -196,9 +196,8 @@ pub fn binary_form(bytes: Vec<u8>) -> Result<Vec<u8>, ReadError> {
 mod tests {
     use super::*;
     use pbft_crypto::SecretKey;
-    use pbft_message::{
-        Authenticator, Parameters, PrePrepare, ReplicaEntry, ReplicaId, SequenceNumber, ServiceParameters, Signed, Signer, View,
-    };
+    use pbft_message::{Authenticator, PrePrepare, ReplicaEntry, ReplicaId, SequenceNumber, Signed, Signer, View};
+    use pbft_samples::first_genesis;
 
     fn key(number: u8) -> SecretKey {
         SecretKey::from_seed(&[number; 32])
@@ -206,15 +205,7 @@ mod tests {
 
     fn genesis(name: &str) -> Genesis {
         let replica = |number: u8| ReplicaEntry { signing_key: key(number).public(), transport_key: key(number | 128).public() };
-        Genesis {
-            name: name.to_owned(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: (1..=4).map(replica).collect(),
-            operators: vec![],
-            clients: vec![],
-        }
+        first_genesis(name, (1..=4).map(replica).collect())
     }
 
     fn pre_prepare(digest: u8) -> Signed<PrePrepare> {

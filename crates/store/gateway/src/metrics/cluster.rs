@@ -112,7 +112,8 @@ mod tests {
     use crate::budgets::Budgets;
     use pbft_client::ClientConfig;
     use pbft_crypto::SecretKey;
-    use pbft_message::{Genesis, ReplicaEntry};
+    use pbft_message::ReplicaEntry;
+    use pbft_samples::first_genesis;
     use std::net::UdpSocket;
 
     #[test]
@@ -126,15 +127,10 @@ mod tests {
     #[tokio::test]
     async fn a_gateway_that_is_too_busy_to_ask_still_reports_a_lost_quorum() {
         let key = |seed: u8| SecretKey::from_seed(&[seed; 32]);
-        let genesis = Genesis {
-            name: "test".into(),
-            test_network: true,
-            parameters: Default::default(),
-            service: Default::default(),
-            replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect(),
-            operators: Vec::new(),
-            clients: Vec::new(),
-        };
+        let genesis = first_genesis(
+            "test",
+            (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect(),
+        );
         let silent = [(); 4].map(|()| UdpSocket::bind("127.0.0.1:0").unwrap());
         let addresses = silent.iter().map(|socket| socket.local_addr().unwrap());
         let client = Client::connect(ClientConfig::new(genesis.into(), key(100), key(101), addresses)).unwrap();

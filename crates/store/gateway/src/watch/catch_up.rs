@@ -142,7 +142,8 @@ mod tests {
     use crate::watch::registry::Interest;
     use pbft_client::{Client, ClientConfig};
     use pbft_crypto::SecretKey;
-    use pbft_message::{Genesis, ReplicaEntry};
+    use pbft_message::ReplicaEntry;
+    use pbft_samples::first_genesis;
     use pbft_services::kv::Interval;
     use std::net::UdpSocket;
     use std::sync::Arc;
@@ -150,15 +151,10 @@ mod tests {
     /// A store whose replicas are these sockets, which never answer.
     fn store_of(silent: &[UdpSocket; 4]) -> Store {
         let key = |seed: u8| SecretKey::from_seed(&[seed; 32]);
-        let genesis = Genesis {
-            name: "test".into(),
-            test_network: true,
-            parameters: Default::default(),
-            service: Default::default(),
-            replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect(),
-            operators: Vec::new(),
-            clients: Vec::new(),
-        };
+        let genesis = first_genesis(
+            "test",
+            (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(!id).public() }).collect(),
+        );
         let addresses = silent.iter().map(|socket| socket.local_addr().unwrap());
         Store::new(Client::connect(ClientConfig::new(genesis.into(), key(100), key(101), addresses)).unwrap())
     }

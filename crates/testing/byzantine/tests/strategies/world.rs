@@ -4,6 +4,7 @@ use pbft_byzantine::{Context, Strategy};
 use pbft_crypto::{Digest, SecretKey, Signature};
 use pbft_message::*;
 use pbft_protocol::{Now, Outbound, Outgoing, Traffic};
+use pbft_samples::first_genesis;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,15 +31,9 @@ impl World {
         let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() };
         let client =
             |id: u64| ClientEntry { signing_key: ClientId(key(2000 + id).public()), transport_key: key(3000 + id).public() };
-        let genesis = Genesis {
-            name: "lies".into(),
-            test_network: true,
-            parameters: Parameters { checkpoint_interval: 4, log_window: 16, ..Parameters::default() },
-            service: ServiceParameters::default(),
-            replicas: (0..replicas).map(replica).collect(),
-            operators: vec![],
-            clients: (0..3).map(client).collect(),
-        };
+        let mut genesis = first_genesis("lies", (0..replicas).map(replica).collect());
+        genesis.parameters = Parameters { checkpoint_interval: 4, log_window: 16, ..Parameters::default() };
+        genesis.clients = (0..3).map(client).collect();
         genesis.check().unwrap();
         Self { authenticator: Authenticator::new(Arc::new(genesis)) }
     }

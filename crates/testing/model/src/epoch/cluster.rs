@@ -4,12 +4,13 @@ use crate::world::{World, key};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{
     Amendment, Authenticator, Batch, Blobs, Checkpoint, ClientEntry, ClientId, ClusterAction, ClusterOperation, Epoch, Genesis,
-    HandOff, Parameters, Ready, ReplicaEntry, ReplicaId, Request, SequenceNumber, ServiceParameters, SignatureList, SignedChange,
-    Signer, StableCertificate, Timestamp, Verified, View,
+    HandOff, Parameters, Ready, ReplicaEntry, ReplicaId, Request, SequenceNumber, SignatureList, SignedChange, Signer,
+    StableCertificate, Timestamp, Verified, View,
 };
 use pbft_protocol::agreement::{Config, Limits, Timing};
 use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_samples::first_genesis;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -123,15 +124,10 @@ impl Cluster {
 fn genesis() -> Genesis {
     let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() };
     let client = |id| ClientEntry { signing_key: ClientId(key(id).public()), transport_key: key(1000 + id).public() };
-    let genesis = Genesis {
-        name: "m".into(),
-        test_network: true,
-        parameters: Parameters { checkpoint_interval: 1, log_window: 4, requests_in_flight: 4, ..Parameters::default() },
-        service: ServiceParameters::default(),
-        replicas: (0..REPLICAS).map(replica).collect(),
-        operators: vec![client(OPERATOR)],
-        clients: vec![client(CLIENT)],
-    };
+    let mut genesis = first_genesis("m", (0..REPLICAS).map(replica).collect());
+    genesis.parameters = Parameters { checkpoint_interval: 1, log_window: 4, requests_in_flight: 4, ..Parameters::default() };
+    genesis.operators = vec![client(OPERATOR)];
+    genesis.clients = vec![client(CLIENT)];
     genesis.check().unwrap();
     genesis
 }

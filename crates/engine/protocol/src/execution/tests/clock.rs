@@ -47,7 +47,9 @@ impl Service for Clocks {
 }
 
 fn executor(clocks: Option<Vec<u64>>) -> BatchExecutor<Clocks> {
-    BatchExecutor::new(Arc::new(Genesis { operators: vec![entry(4)], ..genesis() }), Clocks(clocks))
+    let mut changed = genesis();
+    changed.operators = vec![entry(4)];
+    BatchExecutor::new(Arc::new(changed), Clocks(clocks))
 }
 
 fn replica(id: u64) -> ClientId {
@@ -167,7 +169,9 @@ fn r26_an_operator_may_not_ask_for_the_services_data() {
 fn r22_a_replica_reports_although_a_revoked_client_had_its_key() {
     // The genesis stands in for an expelled operator that gave a client the key of its successor's replica.
     let clients = vec![ClientEntry { signing_key: replica(1), ..entry(5) }];
-    let genesis = Genesis { operators: vec![entry(4)], clients, ..genesis() };
+    let mut genesis = genesis();
+    genesis.operators = vec![entry(4)];
+    genesis.clients = clients;
     let mut executor = BatchExecutor::new(Arc::new(genesis), Clocks(Some(vec![])));
     let revoked = submit(&mut executor, 1008, 1, &MembershipOperation::Revoke { client: replica(1) }.encode());
     assert_eq!(revoked, Outcome::Executed(Blobs::new(&[MembershipResult::Done.encode()])));

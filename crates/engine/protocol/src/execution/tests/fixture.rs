@@ -6,6 +6,7 @@ use crate::execution::*;
 use crate::service::{Context, Reads, RestoreError, Service, Snapshot};
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
+use pbft_samples::first_genesis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -31,17 +32,14 @@ pub fn entry(number: u64) -> ClientEntry {
 
 /// A genesis with four replicas and the clients 0 to 3.
 pub fn genesis() -> Genesis {
-    Genesis {
-        name: "test".into(),
-        test_network: true,
-        parameters: Parameters { checkpoint_interval: K, log_window: 2 * K, requests_in_flight: W, ..Parameters::default() },
-        service: ServiceParameters { max_result_bytes: 64, ..ServiceParameters::default() },
-        replicas: (0..4)
-            .map(|id| ReplicaEntry { signing_key: key(2 * id).public(), transport_key: key(2 * id + 1).public() })
-            .collect(),
-        operators: vec![],
-        clients: (0..4).map(entry).collect(),
-    }
+    let mut genesis = first_genesis(
+        "test",
+        (0..4).map(|id| ReplicaEntry { signing_key: key(2 * id).public(), transport_key: key(2 * id + 1).public() }).collect(),
+    );
+    genesis.parameters = Parameters { checkpoint_interval: K, log_window: 2 * K, requests_in_flight: W, ..Parameters::default() };
+    genesis.service = ServiceParameters { max_result_bytes: 64, ..ServiceParameters::default() };
+    genesis.clients = (0..4).map(entry).collect();
+    genesis
 }
 
 /// A map of strings with a list of changed chunks. The first byte of a key selects its chunk.

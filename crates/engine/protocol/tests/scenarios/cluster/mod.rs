@@ -11,6 +11,7 @@ use pbft_crypto::SecretKey;
 use pbft_message::*;
 use pbft_protocol::Now;
 use pbft_protocol::agreement::*;
+use pbft_samples::first_genesis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,15 +104,9 @@ pub fn genesis(n: u64, parameters: Parameters) -> Arc<Genesis> {
     let replicas = (0..n).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(1000 + id).public() });
     let clients =
         (0..3).map(|id| ClientEntry { signing_key: ClientId(key(2000 + id).public()), transport_key: key(3000 + id).public() });
-    let mut genesis = Genesis {
-        name: "scenario".into(),
-        test_network: true,
-        parameters,
-        service: ServiceParameters::default(),
-        replicas: replicas.collect(),
-        operators: vec![],
-        clients: clients.collect(),
-    };
+    let mut genesis = first_genesis("scenario", replicas.collect());
+    genesis.parameters = parameters;
+    genesis.clients = clients.collect();
     genesis.set_protocol_version(NEWEST_PROTOCOL);
     genesis.check().unwrap();
     Arc::new(genesis)

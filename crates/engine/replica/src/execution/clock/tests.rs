@@ -2,10 +2,11 @@
 
 use crate::{ExecutionStage, ExecutorCommand};
 use pbft_crypto::SecretKey;
-use pbft_message::{Authenticator, Batch, Genesis, ReplicaEntry, View};
+use pbft_message::{Authenticator, Batch, ReplicaEntry, View};
 use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Clock, Context, RestoreError, Service, Snapshot};
 use pbft_protocol::{Now, capabilities};
+use pbft_samples::first_genesis;
 use pbft_storage::{FetchedChunks, MemoryDisk};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,8 +44,7 @@ impl Service for Alarm {
 fn reports<const N: usize>(steps: [(f64, u64, bool); N]) -> [bool; N] {
     let key = |seed| SecretKey::from_seed(&[seed; 32]);
     let replicas = (0..4).map(|id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(id + 4).public() }).collect();
-    let (name, parameters, service, operators, clients) = Default::default();
-    let genesis = Arc::new(Genesis { name, test_network: true, parameters, service, replicas, operators, clients });
+    let genesis = Arc::new(first_genesis("test", replicas));
     let (authenticator, executor) = (Authenticator::new(genesis.clone()), BatchExecutor::new(genesis, Alarm(Some(100_000_000))));
     let mut execution = ExecutionStage::new(executor, vec![], FetchedChunks::new(MemoryDisk::default()), 1);
     steps.map(|(monotonic, wall, is_executed)| {

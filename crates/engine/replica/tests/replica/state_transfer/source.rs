@@ -5,6 +5,7 @@ use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::execution::{BatchExecutor, Ordered};
 use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_samples::first_genesis;
 use pbft_storage::{Identity, Journal};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,15 +75,11 @@ pub fn newcomer() -> ClientId {
 
 pub fn genesis() -> Arc<Genesis> {
     let entry = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
-    Arc::new(Genesis {
-        name: "installing".into(),
-        test_network: true,
-        parameters: Parameters { checkpoint_interval: 4, log_window: 8, ..Parameters::default() },
-        service: ServiceParameters::default(),
-        replicas: (0..4).map(entry).collect(),
-        operators: vec![client_entry(210)],
-        clients: vec![client_entry(200)],
-    })
+    let mut genesis = first_genesis("installing", (0..4).map(entry).collect());
+    genesis.parameters = Parameters { checkpoint_interval: 4, log_window: 8, ..Parameters::default() };
+    genesis.operators = vec![client_entry(210)];
+    genesis.clients = vec![client_entry(200)];
+    Arc::new(genesis)
 }
 
 pub fn identity() -> Identity {

@@ -8,10 +8,8 @@ use crate::explain::policy_text::newcomer_edit_text;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_ceremony::{CardError, PublicKeys};
 use pbft_crypto::SecretKey;
-use pbft_message::{
-    CLIENT_CHANGES_PROTOCOL, ClientRole, ClientStatus, Genesis, ORGANISATIONS_PROTOCOL, Parameters, ServiceParameters,
-    ServiceSettings,
-};
+use pbft_message::{CLIENT_CHANGES_PROTOCOL, ClientRole, ClientStatus, Genesis, ORGANISATIONS_PROTOCOL, ServiceSettings};
+use pbft_samples::first_genesis;
 use pbft_services::kv::{Founders, Interval, NEWEST_STORE_VERSION, Right, SealedRange, SecretId, Transition};
 use std::assert_matches;
 use std::sync::Arc;
@@ -49,15 +47,9 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
-        let mut genesis = Genesis {
-            name: "test".to_owned(),
-            test_network: true,
-            parameters: Parameters::default(),
-            service: ServiceParameters::default(),
-            replicas: (0..SHOP).map(|index| keys(index, Role::Replica).into()).collect(),
-            operators: (0..EPSILON).map(|index| keys(index, Role::Operator).into()).collect(),
-            clients: (0..EPSILON).map(|index| keys(index, Role::Client).into()).collect(),
-        };
+        let mut genesis = first_genesis("test", (0..SHOP).map(|index| keys(index, Role::Replica).into()).collect());
+        genesis.operators = (0..EPSILON).map(|index| keys(index, Role::Operator).into()).collect();
+        genesis.clients = (0..EPSILON).map(|index| keys(index, Role::Client).into()).collect();
         genesis.set_service_settings(ServiceSettings { version: NEWEST_STORE_VERSION, quota_bytes: 6 << 20 });
         genesis.set_protocol_version(ORGANISATIONS_PROTOCOL);
         Founders::add_to(&mut genesis, &NAMES[..EPSILON]);

@@ -9,6 +9,7 @@ use pbft_message::{
     SignedChange, Signer, Timestamp, View, codec,
 };
 use pbft_protocol::execution::{BatchExecutor, Ordered};
+use pbft_samples::first_genesis;
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -29,21 +30,17 @@ pub fn entry(number: u8) -> ClientEntry {
 /// A cluster with a checkpoint after every batch. Each shows the clients' debts, which pins the prices of work.
 pub fn genesis(version: u32, quota_bytes: u64) -> Genesis {
     let replica = |keys: ClientEntry| ReplicaEntry { signing_key: keys.signing_key.0, transport_key: keys.transport_key };
-    let mut genesis = Genesis {
-        name: "recorded".to_owned(),
-        test_network: true,
-        parameters: Parameters {
-            checkpoint_interval: 1,
-            requests_in_flight: 4,
-            max_operations: 65_536,
-            max_cached_result_bytes: 256 << 10,
-            ..Parameters::default()
-        },
-        service: ServiceParameters { buckets: 8, ..ServiceParameters::default() },
-        replicas: (FIRST_REPLICA..FIRST_REPLICA + 4).map(entry).map(replica).collect(),
-        operators: vec![entry(OPERATOR)],
-        clients: (0..CLIENTS).map(entry).collect(),
+    let mut genesis = first_genesis("recorded", (FIRST_REPLICA..FIRST_REPLICA + 4).map(entry).map(replica).collect());
+    genesis.parameters = Parameters {
+        checkpoint_interval: 1,
+        requests_in_flight: 4,
+        max_operations: 65_536,
+        max_cached_result_bytes: 256 << 10,
+        ..Parameters::default()
     };
+    genesis.service = ServiceParameters { buckets: 8, ..ServiceParameters::default() };
+    genesis.operators = vec![entry(OPERATOR)];
+    genesis.clients = (0..CLIENTS).map(entry).collect();
     genesis.set_service_settings(ServiceSettings { version, quota_bytes });
     genesis
 }

@@ -4,7 +4,8 @@
 
 use super::*;
 use pbft_crypto::{PublicKey, SecretKey};
-use pbft_message::{Authenticator, Blobs, ClientEntry, Parameters, ReplicaEntry, ServiceParameters, sign_request};
+use pbft_message::{Authenticator, Blobs, ClientEntry, Parameters, ReplicaEntry, sign_request};
+use pbft_samples::first_genesis;
 use std::sync::Arc;
 
 /// Maximum requests in flight per client.
@@ -34,15 +35,12 @@ impl Fixture {
         let mut clients: Vec<SecretKey> = (200..203).map(secret).collect();
         clients.sort_by_key(|client| ClientId(client.public()));
         let entry = |client: &SecretKey| ClientEntry { signing_key: ClientId(client.public()), transport_key: client.public() };
-        let genesis = Genesis {
-            name: "requests".into(),
-            test_network: true,
-            parameters: Parameters { requests_in_flight: IN_FLIGHT, ..Parameters::default() },
-            service: ServiceParameters::default(),
-            replicas: (0..4).map(|id| ReplicaEntry { signing_key: key(2 * id + 1), transport_key: key(2 * id + 2) }).collect(),
-            operators: vec![],
-            clients: clients.iter().map(entry).collect(),
-        };
+        let mut genesis = first_genesis(
+            "requests",
+            (0..4).map(|id| ReplicaEntry { signing_key: key(2 * id + 1), transport_key: key(2 * id + 2) }).collect(),
+        );
+        genesis.parameters = Parameters { requests_in_flight: IN_FLIGHT, ..Parameters::default() };
+        genesis.clients = clients.iter().map(entry).collect();
         let requests = RequestPool::new(&genesis, 100, 1 << 20);
         Self { requests, authenticator: Authenticator::new(Arc::new(genesis)), clients }
     }
