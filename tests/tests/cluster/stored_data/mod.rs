@@ -1,5 +1,6 @@
 //! Data written by each release opens whole. `tests/fixtures/write` says what the archives hold.
 
+mod consortium;
 mod founders;
 mod networks;
 mod organisations;
@@ -48,6 +49,22 @@ impl Stored {
         let output = command.env("PBFT_HOME", "net/client-0").env("PBFT_TIMEOUT", "90s").output().unwrap();
         assert!(output.status.success(), "pbft {arguments}: {output:?}");
         serde_json::from_slice(&output.stdout).unwrap()
+    }
+
+    /// Calls the network's program as client 0, and returns the JSON output.
+    pub fn call(&self, operation: &str) -> Value {
+        let mut command = pbft();
+        command.args(["call", operation, "--home", "net/client-0", "--timeout", "90s", "-o", "json"]);
+        serde_json::from_slice(&command.current_dir(&self.folder).output().unwrap().stdout).unwrap()
+    }
+
+    /// Has the first operator post a change, and the next two approve it, which makes it.
+    pub fn agree(&self, arguments: &str) {
+        let posted = self.pbft(&format!("{arguments} --post --home net/operator"));
+        let id = posted["digest"].as_str().unwrap();
+        let applied =
+            [1, 2].map(|number| self.pbft(&format!("proposal approve {id} --home net/operator-{number}"))["applied"] == true);
+        assert_eq!(applied, [false, true]);
     }
 
     /// The output that the release gave.

@@ -34,7 +34,7 @@ fn r40_the_replicas_continue_from_their_state_with_the_released_library() {
     // Without replica 3, a call needs the votes of replica 2, which has withdrawn its checkpoints.
     let _replicas = [0, 1, 2].map(|id| stored.start_home(&format!("net/replica-{id}")));
     for (operation, result) in [("balance bob", "6"), ("pay carol 1", "paid"), ("balance carol", "8"), ("total", "1000")] {
-        assert_eq!(run_with(&stored, "call --home net/client-0", operation)["result"], result, "{operation}");
+        assert_eq!(stored.call(operation)["result"], result, "{operation}");
     }
 }
 

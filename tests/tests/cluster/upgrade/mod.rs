@@ -1,5 +1,6 @@
 //! The programs of a release together with this build. `.ci/deep upgrade` builds each release and sets `PBFT_RELEASED`.
 
+mod program;
 mod restart;
 mod rolling;
 
@@ -28,6 +29,7 @@ fn released_plan() -> Plan {
         4..6 => Plan { store_version: 2, protocol_version: 1, ..Plan::of(4) },
         6 => Plan { store_version: 3, protocol_version: 2, ..Plan::of(4) },
         7 => Plan { store_version: 4, protocol_version: 2, ..Plan::of(4) },
-        8.. => Plan { store_version: 5, protocol_version: 2, ..Plan::of(4) },
+        8 => Plan { store_version: 5, protocol_version: 2, ..Plan::of(4) },
+        9.. => Plan { store_version: 6, protocol_version: 3, ..Plan::of(4) },
     }
 }

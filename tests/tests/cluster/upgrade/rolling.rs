@@ -2,7 +2,7 @@
 
 use super::{released, released_plan, stdout};
 use crate::{OBSERVER, assert_healthy, highest_view, wait_for_view_above};
-use pbft_message::ReplicaId;
+use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
 use pbft_tests::{Load, Network, Plan, Samples, eventually, pbft};
 use std::collections::BTreeSet;
 
@@ -85,7 +85,7 @@ async fn r10_a_half_upgraded_cluster_replaces_primaries_of_both_builds_and_rotat
     }
     // A released client would close each connection on which it is told of the view.
     stdout(released("pbft").args(["status", "--timeout=90s"]).env("PBFT_HOME", network.client_home(3)));
-    let change = ["change", "version", "--protocol-version", "3", "--timeout", "90s"];
+    let change = ["change", "version", "--protocol-version", &NEWEST_PROTOCOL.to_string(), "--timeout", "90s"];
     stdout(pbft().args(change).env("PBFT_HOME", network.operator_home()));
     for id in network.ids() {
         let rotates = |metrics: &Samples| metrics.of("pbft_rotations_total") >= 2.0;

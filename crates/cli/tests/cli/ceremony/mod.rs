@@ -1,6 +1,7 @@
 //! Tests of `pbft ceremony`, and of what builds on its homes: OpenSSH keys and volumes.
 
 mod approvals;
+mod clients;
 mod files;
 mod hardware;
 mod lifetime;

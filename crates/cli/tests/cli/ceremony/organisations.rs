@@ -101,6 +101,11 @@ fn r22_an_expelled_organisation_returns_with_a_new_card() {
     let approval = shell.succeed(&format!("proposal approve {id} --home beta/operator"));
     assert_contains(approval["warnings"].to_string(), "run pbft ceremony adopt cluster.toml DIR");
     assert!(approve(&shell, &id, "gamma"));
+    assert_contains(approval["warnings"].to_string(), "does not get the range delta/");
+    shell.succeed("put shared/price 1 --home delta-2/client");
+    shell.fail("get delta/key --home delta-2/client", 4, "PermissionDenied");
+    let id = post(&shell, "account grant delta --read-write delta/ --post");
+    assert_eq!(["beta", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
     shell.succeed("put delta/key 1 --home delta-2/client");
 }
 
@@ -170,7 +175,7 @@ fn r22_doctor_reports_an_evicted_liar_until_its_organisation_is_expelled() {
 #[test]
 #[ignore = "a long scenario"]
 fn r22_the_approvers_of_an_expulsion_see_the_clients_that_are_on_no_card() {
-    let (mut network, shell) = start_with(" --open");
+    let (mut network, shell) = start_with(" --open --protocol-version 3");
     let add_client = |name: &str| {
         shell.write("keys.toml", shell.line(&format!("keygen --output {name} --join delta/client")).text());
         shell.succeed("client add keys.toml --home delta/operator");

@@ -91,15 +91,15 @@ fn r28_without_accounts_no_operator_rekeys_another_and_readers_stay_readers() {
     for home in ["second", "reader", "suspended"] {
         shell.write(&format!("{home}.toml"), shell.line(&format!("keygen --output {home} --join net/operator")).text());
     }
-    shell.succeed("operator add second.toml");
-    assert_eq!(shell.succeed("member list")["signatures_required"], 2);
-    shell.write("next.toml", shell.line("key rotate-transport --home second").text());
-    shell.fail("client rotate next.toml", 4, "IsOperator");
-
-    shell.succeed("put fee 10 --home net/client-0");
     for home in ["reader", "suspended"] {
         shell.succeed(&format!("client add {home}.toml --role read"));
     }
+    shell.succeed("operator add second.toml");
+    assert_eq!(shell.succeed("member list")["signatures_required"], 2);
+    shell.write("next.toml", shell.line("key rotate-transport --home second").text());
+    shell.fail("client rotate next.toml", 4, "PermissionDenied");
+
+    shell.succeed("put fee 10 --home net/client-0");
     shell.succeed(&format!("client revoke {}", signing_key(&shell, "suspended")));
     for home in ["reader", "suspended"] {
         regrant(&shell, home);
