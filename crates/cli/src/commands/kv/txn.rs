@@ -5,7 +5,7 @@ use super::errors::{COMPARE_FAILED, ErrorBody, unexpected, usage};
 use super::input::{bytes, read_text};
 use super::request::{Position, RequestOptions};
 use super::text::{StepJson, step_line};
-use crate::json::parse_json;
+use crate::json::{not_null, objects, parse_json};
 use pbft_command::failure::Failure;
 use pbft_command::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
@@ -44,24 +44,32 @@ compare: target is value, version, create_revision or mod_revision; op is =, !=,
   Values compare as bytes, not as numbers: "9" > "10". Pad numbers to one width to order them.
 operations: {"op": "put", "key", "value"}, {"op": "get", "key"}, {"op": "delete", "key"}, and {"op": "range", "key"} with
   "prefix": true, "to": END or "all": true, and "limit": N.
-For binary data, use key_base64, value_base64 and to_base64 instead of key, value and to."#;
+For binary data, use key_base64, value_base64 and to_base64 instead of key, value and to.
+Leave out the fields that you do not set. An unknown, repeated or null field is an error."#;
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct TxnInput {
+    #[serde(deserialize_with = "objects")]
     compare: Vec<CompareInput>,
+    #[serde(deserialize_with = "objects")]
     success: Vec<StepInput>,
+    #[serde(deserialize_with = "objects")]
     failure: Vec<StepInput>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct CompareInput {
+    #[serde(default, deserialize_with = "not_null")]
     key: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     key_base64: Option<String>,
     target: TargetInput,
     op: RelationInput,
+    #[serde(default, deserialize_with = "not_null")]
     value: Option<OperandInput>,
+    #[serde(default, deserialize_with = "not_null")]
     value_base64: Option<String>,
 }
 
@@ -133,11 +141,17 @@ enum OpInput {
 #[serde(deny_unknown_fields)]
 struct StepInput {
     op: OpInput,
+    #[serde(default, deserialize_with = "not_null")]
     key: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     key_base64: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     value: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     value_base64: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     to: Option<String>,
+    #[serde(default, deserialize_with = "not_null")]
     to_base64: Option<String>,
     #[serde(default)]
     prefix: bool,
@@ -272,6 +286,9 @@ impl CompareInput {
     }
 
     fn number(&self) -> Result<u64, Failure> {
+        if self.value_base64.is_some() {
+            return Err(usage("value_base64 is only for a comparison with target value"));
+        }
         let number = self.value.as_ref().and_then(|value| match value {
             OperandInput::Number(number) => Some(*number),
             OperandInput::Text(text) => text.parse().ok(),
@@ -294,6 +311,9 @@ impl StepInput {
             return Err(usage(
                 r#"the key or the end of a deletion is empty or missing; to delete every key, write {"op": "delete", "all": true}"#,
             ));
+        }
+        if is_deletion && self.all && key.is_some() {
+            return Err(usage(r#"a deletion with "all" takes no key; for the keys that begin with it, write "prefix": true"#));
         }
         // A deletion names its keys as a range does.
         let step = if is_deletion { Self { op: OpInput::Range, ..self } } else { self }.step()?;
@@ -388,6 +408,12 @@ mod tests {
             let message = deletion(fields).unwrap_err().message;
             assert!(message.starts_with("success[0]: the key or the end of a deletion is empty"), "{fields}");
         }
+        for (fields, why) in
+            [(r#""key": null, "all": true"#, "invalid type: null"), (r#""key": "a/", "all": true"#, "takes no key")]
+        {
+            let message = deletion(fields).unwrap_err().message;
+            assert!(message.contains(why), "{fields}: {message}");
+        }
         for (fields, keys) in [(r#""all": true"#, KeyRange::all()), (r#""key": "a/", "prefix": true"#, KeyRange::prefix("a/"))] {
             assert_eq!(deletion(fields).unwrap().success, [Action::Delete { keys, previous: false }]);
         }
@@ -397,6 +423,15 @@ mod tests {
     fn an_invalid_transaction_is_a_usage_error_with_a_reason() {
         for (text, why) in [
             ("{", "not valid"),
+            (r#"{"success": []} {"success": []}"#, "trailing characters"),
+            (r#"{"compare": null}"#, "invalid type: null"),
+            (r#"{"compare": [], "compare": []}"#, "duplicate field `compare`"),
+            (r#"{"Compare": []}"#, "unknown field `Compare`"),
+            (r#"{"success": [["delete", "a"]]}"#, "invalid type: sequence, expected a JSON object"),
+            (r#"{"success": [{"op": "get", "key": "a", "key": "b"}]}"#, "duplicate field `key`"),
+            (r#"{"success": [{"op": "range", "key": "a", "to": null}]}"#, "invalid type: null"),
+            (r#"{"success": [{"op": "range", "key": null, "prefix": true}]}"#, "invalid type: null"),
+            (r#"{"compare": [{"key": "a", "target": "version", "op": "=", "value": 1, "value_base64": "Mg=="}]}"#, "only for a"),
             (r#"{"sucess": []}"#, "unknown field `sucess`"),
             (r#"{"success": [{"op": "put", "key": "a"}]}"#, "success[0]: put needs a value"),
             (r#"{"success": [{"op": "get", "key": "a", "value": "b"}]}"#, "not allowed for other operations"),
