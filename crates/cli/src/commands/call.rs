@@ -1,7 +1,7 @@
 //! `pbft call`: sends one operation to a service other than the store.
 
 use super::call_text::{CALL_REFUSED, answer_json};
-use super::kv::{Position, RequestOptions, argument_bytes, read_bytes_from_stdin};
+use super::kv::{Position, RequestOptions, argument_bytes, input_failure, read_bytes_from_stdin};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_client::Answer;
@@ -9,11 +9,16 @@ use pbft_command::client_home::Cluster;
 use pbft_command::failure::Failure;
 use pbft_command::output::{Format, print_stderr, print_text};
 use pbft_command::store_access::require_no_operator;
+use pbft_files::decode_text;
 use pbft_process::{ExitCode, escape};
 use pbft_services::kv::is_store;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::io::{IsTerminal, stdin};
+use std::path::Path;
+
+/// The marks of UTF-8 and UTF-16, which Windows puts before text. They are no part of an operation.
+const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
 
 /// Send an operation to the cluster's service, and print its result.
 ///
@@ -102,6 +107,9 @@ impl Call {
         }
         let is_forgotten = self.operation.is_none() && stdin().is_terminal();
         let mut piped = if is_forgotten { Vec::new() } else { read_bytes_from_stdin(self.base64)? };
+        if !self.base64 && BYTE_ORDER_MARKS.iter().any(|mark| piped.starts_with(mark)) {
+            piped = decode_text(&piped).map_err(|error| input_failure(Path::new("-"), &error))?.into_bytes();
+        }
         if !self.base64 && piped.pop_if(|last| *last == b'\n').is_some() {
             piped.pop_if(|last| *last == b'\r');
         }

@@ -21,6 +21,10 @@ fn a_call_gets_its_result_or_refusal_despite_a_liar() {
     assert_eq!(call(&["--read", "pay bob 5"]).0, 7);
     assert_eq!(network.pbft(&["call", "--read", "--json", "balance bob"]).json(), json!({ "ok": true, "result": "5" }));
 
+    let marked = "\u{feff}balance bob\r\n";
+    for input in [marked.as_bytes().to_vec(), marked.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+        assert_eq!(network.json_with_input(&["call", "--read"], &input), (0, json!({ "ok": true, "result": "5" })));
+    }
     assert_error(network.json_with_input(&["call"], b"\n"), 2, "Usage");
     assert_contains(network.shell().fail("call pay bob 5", 2, "Usage"), r#"put it in quotes, as in pbft call "pay bob 5""#);
     assert_contains(network.shell().fail("put a 1", 3, "WrongService"), "use pbft call");
