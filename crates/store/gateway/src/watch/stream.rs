@@ -141,38 +141,50 @@ impl WatchStream {
 
     async fn create(&mut self, request: WatchCreateRequest, shared: &mut Shared) -> Result<(), Status> {
         let keys = key_range(if request.key.is_empty() { &[0] } else { &request.key }, &request.range_end)?;
-        if matches!(&keys.end, RangeEnd::Before(end) if **end <= *keys.start) {
-            return self.refuse("mvcc: watcher range is empty".to_owned()).await;
-        }
-        if request.watch_id != 0 && (request.watch_id == NO_WATCHER || self.watchers.contains_key(&request.watch_id)) {
-            return self.refuse("mvcc: duplicate watch ID provided on the WatchStream".to_owned()).await;
-        }
-        let weight = (request.key.len().saturating_add(request.range_end.len()) / 1024).saturating_add(1);
-        let Ok(permit) = self.hub.capacity.clone().try_acquire_many_owned(weight as u32) else {
-            return self.refuse(format!("pbft: a gateway serves at most {} watchers", self.hub.budgets.watchers)).await;
-        };
         let read = self.start_for(&keys, shared).await?;
         self.enforce(&read.rights).await?;
-        if let Err(denial) = read.rights.check_read(&keys) {
-            return self.refuse(denial_reason(denial)).await;
-        }
+        let revision = read.status.revision.max(shared.reported);
+        let permit = match self.admit(&request, &keys, &read.rights) {
+            Ok(permit) => permit,
+            Err(cancel_reason) => {
+                let refusal = WatchResponse { created: true, canceled: true, cancel_reason, ..self.response(NO_WATCHER, revision) };
+                return self.outbound.send(&refusal).await;
+            }
+        };
         let mut status = read.status;
         if (1..=signed(status.compacted)).contains(&request.start_revision) {
             status.compacted = self.compacted_revision(&keys, &read).await?.unwrap_or(status.compacted);
         }
-        status.revision = status.revision.max(shared.reported);
+        status.revision = revision;
         let id = if request.watch_id == 0 { self.unused_id() } else { request.watch_id };
         self.outbound.send(&WatchResponse { created: true, ..self.response(id, status.revision) }).await?;
         let start = match u64::try_from(request.start_revision) {
             Ok(0) => status.revision.saturating_add(1),
             Ok(start) if start >= status.compacted => start.max(FIRST_CHANGE),
-            _ => return self.cancel(id, status.compacted.max(1)).await,
+            _ => return self.cancel(id, status.compacted).await,
         };
         self.subscription.add(id, Interest { keys: (&keys).into(), wants_previous: request.prev_kv, start }, status.revision);
         let watcher = Watcher::new(&request, keys, start, &status);
         let accounting = (permit, GaugeGuard::new(&self.hub.metrics.watchers));
         self.watchers.insert(id, Registered { watcher, is_quiet: true, _accounting: accounting });
         Ok(())
+    }
+
+    /// Returns a new watcher's share of the gateway's capacity, or the reason for refusing it. The checks are in etcd's order.
+    fn admit(&self, request: &WatchCreateRequest, keys: &KeyRange, rights: &Rights) -> Result<OwnedSemaphorePermit, String> {
+        if request.start_revision < 0 {
+            return Err(Status::from(EtcdError::Compacted).message().to_owned());
+        }
+        rights.check_read(keys).map_err(denial_reason)?;
+        if matches!(&keys.end, RangeEnd::Before(end) if **end <= *keys.start) {
+            return Err("mvcc: watcher range is empty".to_owned());
+        }
+        if request.watch_id != 0 && (request.watch_id == NO_WATCHER || self.watchers.contains_key(&request.watch_id)) {
+            return Err("mvcc: duplicate watch ID provided on the WatchStream".to_owned());
+        }
+        let weight = (request.key.len().saturating_add(request.range_end.len()) / 1024).saturating_add(1);
+        let permit = self.hub.capacity.clone().try_acquire_many_owned(weight as u32);
+        permit.map_err(|_| format!("pbft: a gateway serves at most {} watchers", self.hub.budgets.watchers))
     }
 
     /// The read from which a watcher of `keys` starts. Go's client creates its watchers one after another, so a recent read may admit
@@ -238,11 +250,6 @@ impl WatchStream {
         let id = (self.next_id..).find(|id| !self.watchers.contains_key(id)).unwrap_or_default();
         self.next_id = id.wrapping_add(1);
         id
-    }
-
-    async fn refuse(&self, cancel_reason: String) -> Result<(), Status> {
-        let response = self.response(NO_WATCHER, self.api.latest_revision());
-        self.outbound.send(&WatchResponse { created: true, canceled: true, cancel_reason, ..response }).await
     }
 
     /// Ends a watcher. `compacted` is 0 unless a compaction is the reason.
