@@ -97,9 +97,28 @@ fn refusals_have_etcds_codes_and_texts() {
     assert_eq!(gateway.error("kv/put", "{}"), "400 3 etcdserver: key is not provided");
     assert_eq!(gateway.error("kv/put", put("a", 1_600_000)), "400 3 etcdserver: request is too large");
     assert_eq!(gateway.error("kv/put", put("a", 2_400_000)), "429 8 pbft: a JSON request may have at most 3145728 bytes");
-    for malformed in [r#"{"key":"#, r#"{"key":"?"}"#, "[]"] {
+    for malformed in [r#"{"key":"#, r#"{"key":"?"}"#, "[]", r#"{"key":"YQ==","key":"Yg=="}"#] {
         assert!(gateway.error("kv/put", malformed).starts_with("400 3 pbft: malformed"), "{malformed}");
     }
+    // Each refused watcher gets one response, and uses up no ID.
+    let creation = |request: Value| json!({ "create_request": request });
+    let (a, b) = (base64("a"), base64("b"));
+    let compacted = "etcdserver: mvcc: required revision has been compacted";
+    let mut watches = gateway.stream_with("watch", &[creation(json!({ "key": a, "start_revision": -1 }))]);
+    assert_eq!(watches.status(), 200);
+    let refusal = |reason| json!({ "header": "1", "watch_id": "-1", "created": true, "canceled": true, "cancel_reason": reason });
+    assert_eq!(watches.next(), refusal(compacted));
+    for (request, response) in [
+        (json!({ "key": a, "watch_id": 3 }), json!({ "header": "1", "watch_id": "3", "created": true })),
+        (json!({ "key": a, "watch_id": 3 }), refusal("mvcc: duplicate watch ID provided on the WatchStream")),
+        (json!({ "key": b, "range_end": a, "watch_id": 3 }), refusal("mvcc: watcher range is empty")),
+        (json!({ "key": b, "range_end": a, "watch_id": 3, "start_revision": i64::MIN }), refusal(compacted)),
+        (json!({ "key": a }), json!({ "header": "1", "created": true })),
+    ] {
+        assert_eq!(watches.exchange(creation(request)), response);
+    }
+    drop(watches);
+
     assert_eq!(gateway.error("lease/revoke", json!({ "ID": 1 })), "404 5 etcdserver: requested lease not found");
     assert!(gateway.error("cluster/member/add", "{}").starts_with("501 12 "));
     assert_eq!(gateway.request("POST /v3/kv/nothing HTTP/1.1", ""), (404, "Not Found\n".to_owned()));

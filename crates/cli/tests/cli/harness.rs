@@ -203,7 +203,8 @@ impl Network {
         Self::start_edited(strategy, &[], |testnet| set_store_version(testnet, version))
     }
 
-    fn start_edited(strategy: Option<&str>, options: &[&str], edit: impl FnOnce(&Path)) -> Self {
+    /// Like [`Self::start_with`], and lets `edit` change the network's folder before the start.
+    pub fn start_edited(strategy: Option<&str>, options: &[&str], edit: impl FnOnce(&Path)) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let addresses = consecutive_ports(4);
         let (output, base_port) = (folder.path().join("net"), addresses[0].port().to_string());

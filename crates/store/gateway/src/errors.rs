@@ -98,18 +98,6 @@ pub fn gateway_error(code: Code, message: impl std::fmt::Display) -> Status {
     Status::new(code, format!("pbft: {message}"))
 }
 
-/// Replaces the transport's errors for an oversize request. They follow etcd, which means nothing to the sender of a `/v1/call`.
-pub fn with_call_limit(status: Status, max_bytes: usize) -> Status {
-    let is_too_large = status.message() == Status::from(EtcdError::RequestTooLarge).message();
-    let is_too_long_to_read = status.code() == Code::ResourceExhausted;
-    if !is_too_large && !is_too_long_to_read {
-        return status;
-    }
-    let message =
-        format!("the call is too large: its JSON may have {max_bytes} bytes, unless the gateway's --max-request-bytes is raised");
-    gateway_error(Code::InvalidArgument, message)
-}
-
 /// The error for a result of the wrong type.
 pub fn unexpected_result() -> Status {
     to_status(Error::UnexpectedResult)

@@ -26,6 +26,7 @@ mod database;
 mod errors;
 mod etcd_address;
 mod etcd_client;
+mod identity;
 pub mod import;
 mod limits;
 mod locks;

@@ -45,7 +45,8 @@ pub struct Arguments {
 ///
 /// If the cluster's service is not the key-value store, the gateway serves its calls instead, as JSON at POST /v1/call.
 ///
-/// It opens sealed values only for callers with a client certificate or a login, or on a Unix socket that keeps other users out.
+/// Outside test networks, it takes those calls only from callers with a client certificate, or on a Unix socket that keeps other
+/// users out. It opens sealed values only for such callers, and for those with a login.
 ///
 /// The TLS files are loaded again when they change. The gateway saves the cluster's changes of membership in its home. If that is read-only, set state_directory in its config.toml.
 #[derive(clap::Args)]
@@ -88,7 +89,7 @@ pub struct Gateway {
     #[arg(long, env = "PBFT_GATEWAY_CLIENT_CRL_FILE", value_name = "FILE", requires = "trusted_ca_file")]
     client_crl_file: Option<PathBuf>,
     /// Listen on an address other than loopback without client certificates. Anyone who reaches it can use the store, unless
-    /// the account has enabled authentication.
+    /// the account has enabled authentication. Sealed values and a service's calls still need an authenticated caller.
     #[arg(long, env = "PBFT_GATEWAY_ALLOW_UNAUTHENTICATED", value_parser = BoolishValueParser::new())]
     allow_unauthenticated: bool,
     /// The interval of progress notifications, for quiet watchers that ask for them. Less than 100ms counts as 100ms.
@@ -161,6 +162,7 @@ impl Gateway {
         match self.client.format {
             Format::Json => print_json(&serde_json::json!({ "event": "ready", "url": gateway.url() })),
             Format::Table if is_store(&home.config.genesis) => print_text(&format!("Serving the etcd v3 API at {}", gateway.url())),
+            Format::Table if gateway.url().starts_with("unix") => print_text(&format!("Serving calls at {}", gateway.url())),
             Format::Table => print_text(&format!("Serving calls at {}/v1/call", gateway.url())),
         }
         let monitor = tokio::spawn(log_cluster_state(client.clone(), self.client.timeout));

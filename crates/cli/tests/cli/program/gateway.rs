@@ -6,6 +6,7 @@ use crate::gateway::{CA, CERTIFICATE, KEY};
 use crate::harness::{Network, assert_contains, command, eventually, is_installed, path};
 use pbft_localnet::{Process, Signal};
 use serde_json::{Value, json};
+use std::io::{self, Write};
 use std::process::Command;
 use std::{fs, thread};
 
@@ -51,12 +52,48 @@ fn the_gateway_answers_calls_under_its_guards() {
 }
 
 #[test]
-fn an_oversize_call_is_told_the_limit() {
+fn a_call_runs_as_it_was_written_or_is_refused_with_the_cause() {
     let network = ledger_network(None);
+    network.succeed("call open");
     let gateway = start(&network, "60s");
+    let pay = r#"{"operation": "pay bob 5"}"#;
+    let refusal = |target: &str, headers: &str, body: &str| {
+        let (status, answer) = gateway.request(&format!("POST {target} HTTP/1.1{headers}"), body);
+        assert_eq!(status, 400, "{target} {headers} {body}: {answer}");
+        answer
+    };
+    for (body, cause) in [
+        (&*format!("{pay}\n{pay}"), "trailing characters at line 2"),
+        (r#"{"operation": "pay bob 5"}, "read": true}"#, "trailing characters"),
+        (r#"{"operation": "pay bob 5", "read": null}"#, "invalid type: null"),
+        (r#"{"operation": "pay bob 5", "operation_base64": null}"#, "invalid type: null"),
+        (r#"{"operation": "pay bob 5", "read": "true"}"#, "expected a boolean"),
+        (r#"{"read": true, "operation": "pay bob 5", "read": false}"#, "duplicate field `read`"),
+        (r#"{"operation": "total", "operation": "pay bob 5"}"#, "duplicate field `operation`"),
+        (r#"{"operation": "pay bob 5", "Read": true}"#, "unknown field `Read`"),
+        (r#"{"operation": "pay bob 5", "operation_base64": "dG90YWw="}"#, "give either"),
+        (r#"["pay bob 5"]"#, "expected one object"),
+        ("", "expected one object"),
+    ] {
+        assert_contains(refusal("/v1/call", "", body), cause);
+    }
+    assert_contains(refusal("/v1/call?read=true", "", pay), "no query string");
+    for headers in ["\r\nIdempotency-Key: \"\"", "\r\nIdempotency-Key: a\r\nIdempotency-Key: b"] {
+        assert_contains(refusal("/v1/call", headers, pay), "give one Idempotency-Key");
+    }
+    // The first chunk is a whole call, which must wait for the end of the body.
+    let mut chunked = gateway.connect();
+    let chunk = format!("{:x}\r\n{pay}\r\n", pay.len());
+    write!(chunked, "POST /v1/call HTTP/1.1\r\nTransfer-Encoding: chunked\r\nConnection: close\r\n\r\n{chunk}").unwrap();
+    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob" })), done("0"));
+    write!(chunked, "{chunk}0\r\n\r\n").unwrap();
+    assert_contains(io::read_to_string(chunked).unwrap(), "trailing characters");
+
+    assert_eq!(gateway.request("POST /v1/call HTTP/1.1", &format!("\u{feff} {pay}\r\n")).0, 200);
+    assert_eq!(post(&gateway, "", json!({ "operation": "balance bob" })), done("5"));
+
     let message =
         "pbft: the call is too large: its JSON may have 1572864 bytes, unless the gateway's --max-request-bytes is raised";
-    // The second is refused before it has been read whole.
     for bytes in [2 << 20, 4 << 20] {
         let (status, error) = post(&gateway, "", json!({ "operation": "x".repeat(bytes) }));
         assert_eq!((status, &error["message"]), (400, &json!(message)));

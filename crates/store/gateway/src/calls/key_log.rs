@@ -25,7 +25,7 @@ const MAX_LINE_BYTES: u64 = 4096;
 /// The request that a key stands for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Binding {
-    /// The digest of the operation, the cluster and the gateway's client.
+    /// The digest of the operation, the cluster, the gateway's client and the origin of the caller's certificate.
     pub call: Digest,
     pub timestamp: Timestamp,
     pub progress: Progress,

@@ -3,14 +3,18 @@
 //! Replicas execute a client's timestamp at most once (R8). So a key is bound to a timestamp on disk before anything is sent, and
 //! every attempt with that key sends the same request. The timestamp is reserved, so it cannot become too old while the disk syncs.
 
+use super::key::IdempotencyKey;
 use super::key_log::{Binding, KeyLog, KeyLogError, Progress};
-use super::request::{CallRequest, IdempotencyKey, encode_answer};
+use super::request::{CallRequest, encode_answer};
 use crate::errors::gateway_error;
+use crate::identity::Identity;
 use crate::limits::{MAX_REMEMBERED_ANSWER_BYTES, MIN_IDEMPOTENCY_KEY_LIFETIME};
 use crate::mutex::lock;
+use hyper::Request;
 use pbft_client::{Client, ClientError};
 use pbft_crypto::Digest;
 use pbft_message::{RequestRefusal, codec};
+use pbft_services::kv::is_store;
 use std::collections::HashSet;
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -18,6 +22,11 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use tonic::{Code, Status};
+
+/// The reason for refusing a call, and its remedies.
+pub const NOT_AUTHENTICATED: &str = "calls need an authenticated caller, because the gateway signs them with its client's key: use a \
+                                     Unix socket that other users cannot write to (--listen-client-urls unix://PATH), or a client \
+                                     certificate (--trusted-ca-file)";
 
 /// The calls of all connections.
 pub struct Calls {
@@ -51,14 +60,40 @@ impl Calls {
         Arc::new(Self { client, log: Mutex::default(), log_capacity, claimed: watch::Sender::default(), attempts })
     }
 
+    /// Whether callers need no authentication, as in a test network.
+    pub fn takes_anonymous_calls(&self) -> bool {
+        self.client.chain().head().genesis().test_network
+    }
+
+    /// Checks a call's caller, URL and headers, and returns its idempotency key.
+    pub fn admit<B>(&self, request: &Request<B>, caller: Option<&Identity>) -> Result<Option<IdempotencyKey>, Status> {
+        // A call would pass by the store's logins and seals.
+        if is_store(self.client.chain().head().genesis()) {
+            let message =
+                "this cluster's service is the key-value store, which takes no calls: use etcd's API, such as POST /v3/kv/put";
+            return Err(gateway_error(Code::Unimplemented, message));
+        }
+        if caller.is_none() && !self.takes_anonymous_calls() {
+            return Err(gateway_error(Code::Unauthenticated, NOT_AUTHENTICATED));
+        }
+        if request.uri().query().is_some_and(|query| !query.is_empty()) {
+            let message = r#"a call takes no query string: put everything in the body, as in {"operation": "total", "read": true}"#;
+            return Err(gateway_error(Code::InvalidArgument, message));
+        }
+        IdempotencyKey::of(request.headers(), caller)
+    }
+
     /// Runs a call, and returns the body of its response.
-    pub async fn answer(self: &Arc<Self>, request: CallRequest, key: Option<IdempotencyKey>) -> Result<Vec<u8>, Status> {
+    pub async fn answer(self: &Arc<Self>, body: Vec<u8>, key: Option<IdempotencyKey>) -> Result<Vec<u8>, Status> {
+        let request = CallRequest::parse(&body)?;
+        // The call may wait for long, and its memory is counted once.
+        drop(body);
         let is_read = request.read;
         let operation = request.into_operation()?;
         let answer = match key {
             None if is_read => self.client.call_read(operation).await,
             None => self.client.call(operation).await,
-            Some(IdempotencyKey(key)) => {
+            Some(key) => {
                 let operation = if is_read { self.client.as_read(&operation) } else { operation };
                 let late = "no answer in time, so the outcome is unknown; repeat the call with the same Idempotency-Key";
                 let answered = timeout(self.client.timeout(), self.run_once(key, operation)).await;
@@ -68,15 +103,22 @@ impl Calls {
         answer.map(|answer| encode_answer(&answer)).map_err(|error| call_status(&error))
     }
 
-    async fn run_once(self: &Arc<Self>, key: Digest, operation: Vec<u8>) -> Result<Vec<u8>, Status> {
-        let claim = self.claim(key).await;
+    async fn run_once(self: &Arc<Self>, key: IdempotencyKey, operation: Vec<u8>) -> Result<Vec<u8>, Status> {
+        // Attempts with the same `id` have the same `id_by_common_name` too, so this claim covers both.
+        let claim = self.claim(key.id_by_common_name).await;
+        let (key, known) = self.with_log(move |log| Ok(look_up(log, key))).await?;
         // Another cluster or client would not recognise the request, so for those the key counts as used for another call.
         let sender = codec::encode(&(self.client.chain().cluster_id(), self.client.id()));
-        let call = Digest::of("pbft idempotent call", &[&sender, &operation]);
-        let known = self.with_log(move |log| Ok(log.get(&key).cloned())).await?;
+        let mut call = Digest::of("pbft idempotent call", &[&sender, &operation]);
+        let mut conflict = "this Idempotency-Key was used for another call";
+        if let Some(origin) = key.origin {
+            call = Digest::of("pbft idempotent call with a certificate", &[call.as_bytes(), origin.as_bytes()]);
+            conflict = "this Idempotency-Key was used for another call, or with another certificate that has the same names";
+        }
+        let key = key.id;
         match &known {
             Some(binding) if binding.call != call => {
-                return Err(gateway_error(Code::InvalidArgument, "this Idempotency-Key was used for another call"));
+                return Err(gateway_error(Code::InvalidArgument, conflict));
             }
             Some(Binding { progress: Progress::Answered(body), .. }) => return Ok(body.clone()),
             _ => {}
@@ -162,6 +204,14 @@ impl Calls {
     fn open_log(&self) -> Result<KeyLog, KeyLogError> {
         let directory = self.client.state_directory().ok_or_else(|| io::Error::other("the gateway's client has no home"))?;
         KeyLog::open(directory, self.log_capacity)
+    }
+}
+
+/// A key as the log knows it, and its binding. Release 0.1.5 recorded keys by the common name, and without their origin.
+fn look_up(log: &KeyLog, key: IdempotencyKey) -> (IdempotencyKey, Option<Binding>) {
+    match (log.get(&key.id), log.get(&key.id_by_common_name)) {
+        (None, Some(binding)) => (IdempotencyKey { id: key.id_by_common_name, origin: None, ..key }, Some(binding.clone())),
+        (binding, _) => (key, binding.cloned()),
     }
 }
 

@@ -1,35 +1,37 @@
-//! A call's JSON document and idempotency key, and the document of its answer.
+//! The JSON documents of a call and of its answer.
 
 use crate::errors::gateway_error;
-use crate::limits::MAX_IDEMPOTENCY_KEY_BYTES;
+use crate::transport::malformed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use hyper::HeaderMap;
 use pbft_client::Answer;
-use pbft_crypto::Digest;
-use pbft_message::codec;
-use serde::Deserialize;
+use pbft_files::decode_text;
+use serde::{Deserialize, Deserializer};
 use serde_json::json;
 use tonic::{Code, Status};
 
-/// The body of a call. An unknown field is an error, because a misspelt `read` would let the call write.
-#[derive(Clone, PartialEq, prost::Message, Deserialize)]
-#[serde(deny_unknown_fields)]
+/// The body of a call. An unknown, repeated or null field is an error, because a misread `read` would let the call write.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct CallRequest {
-    #[prost(string, optional, tag = "1")]
+    #[serde(deserialize_with = "string")]
     operation: Option<String>,
-    #[prost(string, optional, tag = "2")]
+    #[serde(deserialize_with = "string")]
     operation_base64: Option<String>,
-    #[prost(bool, tag = "3")]
-    #[serde(default)]
     pub read: bool,
 }
 
-/// The digest of a caller's name and of the key that it chose. Equal keys of different callers are unrelated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct IdempotencyKey(pub(super) Digest);
-
 impl CallRequest {
+    /// Parses a body, which must be one object and nothing else.
+    pub fn parse(body: &[u8]) -> Result<Self, Status> {
+        let text = decode_text(body).map_err(|error| malformed("JSON", &error))?;
+        // Serde would fill a struct from an array, field by field.
+        if !text.trim_start().starts_with('{') {
+            return Err(malformed("JSON", &r#"expected one object, as in {"operation": "pay bob 5"}"#));
+        }
+        serde_json::from_str(&text).map_err(|error| malformed("JSON", &error))
+    }
+
     pub fn into_operation(self) -> Result<Vec<u8>, Status> {
         match (self.operation, self.operation_base64) {
             (Some(text), None) => Ok(text.into_bytes()),
@@ -39,16 +41,9 @@ impl CallRequest {
     }
 }
 
-impl IdempotencyKey {
-    /// The key in a request's headers, if any. `caller` is the common name in the client's certificate.
-    pub fn of(headers: &HeaderMap, caller: Option<&String>) -> Result<Option<Self>, Status> {
-        let mut values = headers.get_all("idempotency-key").iter();
-        let Some(key) = values.next() else { return Ok(None) };
-        if key.is_empty() || key.len() > MAX_IDEMPOTENCY_KEY_BYTES || values.next().is_some() {
-            return Err(invalid(format!("give one Idempotency-Key, of 1 to {MAX_IDEMPOTENCY_KEY_BYTES} bytes")));
-        }
-        Ok(Some(Self(Digest::of("pbft idempotency key", &[&codec::encode(&(caller, key.as_bytes()))]))))
-    }
+/// Reads an optional field that may be missing, but not null.
+fn string<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    String::deserialize(deserializer).map(Some)
 }
 
 pub fn encode_answer(answer: &Answer) -> Vec<u8> {
@@ -64,32 +59,4 @@ pub fn encode_answer(answer: &Answer) -> Vec<u8> {
 
 fn invalid(problem: impl std::fmt::Display) -> Status {
     gateway_error(Code::InvalidArgument, problem)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn key(values: &[&str], caller: Option<&str>) -> Result<Option<IdempotencyKey>, Code> {
-        let mut headers = HeaderMap::new();
-        for value in values {
-            headers.append("idempotency-key", value.parse().unwrap());
-        }
-        IdempotencyKey::of(&headers, caller.map(str::to_owned).as_ref()).map_err(|status| status.code())
-    }
-
-    #[test]
-    fn a_key_belongs_to_its_caller() {
-        assert_eq!(key(&["k"], Some("alice")), key(&["k"], Some("alice")));
-        assert_ne!(key(&["k"], Some("alice")), key(&["k"], Some("bob")));
-        assert_ne!(key(&["ek"], Some("alic")), key(&["k"], Some("alice")));
-        assert_eq!(key(&[], None), Ok(None));
-    }
-
-    #[test]
-    fn an_empty_long_or_repeated_key_is_refused() {
-        for values in [&[""][..], &["a", "b"], &[&"k".repeat(256)]] {
-            assert_eq!(key(values, None), Err(Code::InvalidArgument));
-        }
-    }
 }

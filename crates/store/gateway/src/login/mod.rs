@@ -22,8 +22,6 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use tokens::Tokens;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Code, Status};
-use x509_cert::Certificate;
-use x509_cert::der::Decode;
 
 /// The age at which the secrets are read again, so that a rotation needs no restart.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,11 +38,6 @@ pub struct Logins {
 /// Checks a file of secrets, so that a gateway does not start with a broken one.
 pub fn check_secret_file(path: &Path) -> Result<(), SecretError> {
     secrets::read(path).map(drop)
-}
-
-/// The common name of a verified client certificate.
-pub fn common_name(certificate: &[u8]) -> Option<String> {
-    Certificate::from_der(certificate).ok()?.tbs_certificate().subject().common_name().ok()?.map(String::from)
 }
 
 impl Logins {

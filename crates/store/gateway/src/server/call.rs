@@ -3,9 +3,10 @@
 use super::config::GatewayConfig;
 use crate::api::Api;
 use crate::calls::Calls;
-use crate::errors::{EtcdError, with_call_limit};
+use crate::errors::EtcdError;
+use crate::identity::Identity;
 use crate::limits::{DOWNLOAD_STALL_TIMEOUT, SMALL_MESSAGE_BYTES};
-use crate::methods::{CALLS, KV, Kind, LEASE, Method};
+use crate::methods::{KV, Kind, LEASE, Method};
 use crate::metrics::{CallRecord, GaugeGuard, Metrics};
 use crate::transport::{
     Body, Encoded, Encoding, Inbound, Outbound, RequestMessage, ResponseMessage, SendBudget, error_response, spooled_response,
@@ -17,7 +18,6 @@ use hyper::{Request, Response};
 use pbft_kv::Place;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -54,16 +54,22 @@ pub struct Shared {
 pub struct Connection {
     /// Closes the connection when cancelled.
     pub close: CancellationToken,
-    /// Whether the socket's mode or a client certificate has authenticated the client.
-    pub is_authenticated: AtomicBool,
-    /// The common name of the client's certificate.
-    pub common_name: OnceLock<String>,
+    /// The caller, if the socket's mode or a client certificate has authenticated it.
+    pub identity: OnceLock<Identity>,
     /// The client's address, for the log.
     pub peer: OnceLock<String>,
     /// The gateway's address, if the connection uses TCP.
     pub local_address: OnceLock<SocketAddr>,
     /// The connection's place in the line for the store's work.
     pub place: Place,
+}
+
+impl Connection {
+    pub fn authenticate(&self, identity: Option<Identity>) {
+        if let Some(identity) = identity {
+            _ = self.identity.set(identity);
+        }
+    }
 }
 
 /// A call whose headers have arrived.
@@ -124,7 +130,25 @@ impl Call {
                 () = self.shared.stopping.cancelled(), if is_waiting => Err(EtcdError::Stopped.into()),
             }
         };
-        match result.await {
+        let result = result.await;
+        self.respond(result).await
+    }
+
+    /// Answers with `handler` once the whole body has arrived.
+    pub async fn with_whole_body<F>(mut self, handler: impl FnOnce(Vec<u8>) -> F) -> Response<Body>
+    where
+        F: Future<Output = Result<Vec<u8>, Status>>,
+    {
+        let result = async {
+            let _permit = self.shared.api.admit()?;
+            handler(self.inbound.whole().await?).await.map(Encoded::Whole)
+        };
+        let result = result.await;
+        self.respond(result).await
+    }
+
+    async fn respond(self, result: Result<Encoded, Status>) -> Response<Body> {
+        match result {
             Ok(Encoded::Spooled(spool)) => {
                 self.record.finish(Code::Ok);
                 self.shared.metrics.sent_bytes.inc_by(spool.length() as u64);
@@ -137,10 +161,6 @@ impl Call {
                 metrics.sent_bytes.inc_by(bytes.len() as u64);
                 let budget = if bytes.len() > SMALL_MESSAGE_BYTES { response_budget } else { small_response_budget };
                 unary_response(self.encoding, budget.charge(bytes, &self.connection.close))
-            }
-            Err(status) if self.method.service == CALLS => {
-                let status = with_call_limit(status, self.shared.config.max_request_bytes);
-                self.fail(&status).await
             }
             Err(status) => {
                 let status = self.shared.api.explain(status);

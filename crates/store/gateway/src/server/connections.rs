@@ -5,6 +5,7 @@ use super::call::{Connection, Shared};
 use super::listener::{Arrival, Listener, Site};
 use super::routes;
 use crate::errors::gateway_error;
+use crate::identity::Identity;
 use crate::limits::{HANDSHAKE_TIMEOUT, MAX_CALLS_PER_CONNECTION, MAX_HEADER_BYTES, MAX_METRICS_CONNECTIONS};
 use crate::metrics::GaugeGuard;
 use crate::tls::Accepted;
@@ -18,7 +19,6 @@ use hyper_util::server::conn::auto::Builder;
 use pbft_client::deferred;
 use std::convert::Infallible;
 use std::pin::pin;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -112,21 +112,23 @@ impl OpenConnections {
     }
 }
 
-async fn serve_socket(Arrival { socket, peer, is_private, site }: Arrival, connection: Arc<Connection>, shared: Arc<Shared>) {
+async fn serve_socket(Arrival { socket, peer, local_user, site }: Arrival, connection: Arc<Connection>, shared: Arc<Shared>) {
     let _counted = GaugeGuard::new(&shared.metrics.connections);
     let serve = async {
         let peer = connection.peer.get_or_init(|| peer);
-        connection.is_authenticated.store(is_private, Ordering::Relaxed);
         if let Either::Left(tcp) = &socket
             && let Ok(address) = tcp.local_addr()
         {
             _ = connection.local_address.set(address);
         }
-        let Some(tls) = &site.tls else { return serve_http(socket, &site, &connection, &shared).await };
+        let local_user = local_user.map(Identity::LocalUser);
+        let Some(tls) = &site.tls else {
+            connection.authenticate(local_user);
+            return serve_http(socket, &site, &connection, &shared).await;
+        };
         match tls.accept(socket).await {
-            Ok(Accepted::Client { stream, is_verified, common_name }) => {
-                connection.is_authenticated.fetch_or(is_verified, Ordering::Relaxed);
-                common_name.into_iter().for_each(|name| _ = connection.common_name.set(name));
+            Ok(Accepted::Client { stream, holder }) => {
+                connection.authenticate(holder.map(Identity::Certificate).or(local_user));
                 serve_http(stream, &site, &connection, &shared).await;
             }
             Ok(Accepted::Refused { stream, reason }) => {

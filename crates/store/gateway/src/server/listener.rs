@@ -24,6 +24,12 @@ pub struct Site {
     pub serves_calls: bool,
 }
 
+impl Site {
+    pub fn is_private_socket(&self) -> bool {
+        matches!(&self.url.address, Address::Unix(path) if keeps_others_out(path))
+    }
+}
+
 pub struct Listener {
     socket: Either<TcpListener, UnixListener>,
     pub site: Arc<Site>,
@@ -34,8 +40,8 @@ pub struct Arrival {
     pub socket: Socket,
     /// The client's address, for the log.
     pub peer: String,
-    /// Whether it came through a Unix socket that other users cannot connect to.
-    pub is_private: bool,
+    /// The client's user ID, if it came through a Unix socket that other users cannot connect to.
+    pub local_user: Option<u32>,
     pub site: Arc<Site>,
 }
 
@@ -64,9 +70,12 @@ impl Listener {
             }
             Either::Right(listener) => (Either::Right(listener.accept().await?.0), self.site.url.to_string()),
         };
-        // The owner may change the mode while the gateway runs.
-        let is_private = matches!(&self.site.url.address, Address::Unix(path) if keeps_others_out(path));
-        Ok(Arrival { socket, peer, is_private, site: self.site.clone() })
+        let local_user = match &socket {
+            // The owner may change the mode while the gateway runs.
+            Either::Right(unix) if self.site.is_private_socket() => unix.peer_cred().ok().map(|peer| peer.uid()),
+            _ => None,
+        };
+        Ok(Arrival { socket, peer, local_user, site: self.site.clone() })
     }
 }
 

@@ -17,7 +17,7 @@ pub use config::{BindError, GatewayConfig};
 pub use url::ListenUrl;
 
 use crate::api::Api;
-use crate::calls::Calls;
+use crate::calls::{Calls, NOT_AUTHENTICATED};
 use crate::compaction;
 use crate::metrics::Metrics;
 use crate::tls::Tls;
@@ -100,11 +100,26 @@ impl Gateway {
             api,
             metrics,
         });
+        warn_of_refused_calls(&self.listeners, &shared);
         let retention = shared.config.auto_compaction.filter(|_| shared.api.is_store());
         let compaction = retention.map(|retention| compaction::run(shared.api.store().clone(), retention));
         Box::pin(async move {
             let _compacting = compaction.map(|compaction| AbortOnDropHandle::new(tokio::spawn(compaction)));
             connections::serve(self.listeners, budgets.connections, shared, stop.cancelled_owned()).await;
         })
+    }
+}
+
+/// Tells the operator at the start about each URL at which no call can succeed.
+fn warn_of_refused_calls(listeners: &[Listener], shared: &Shared) {
+    if shared.api.is_store() || shared.calls.takes_anonymous_calls() {
+        return;
+    }
+    let checks_certificates = shared.config.tls.as_ref().is_some_and(|tls| tls.client_authorities.is_some());
+    for Listener { site, .. } in listeners {
+        let authenticates = site.is_private_socket() || (site.tls.is_some() && checks_certificates);
+        if site.serves_calls && !authenticates {
+            tracing::warn!(event = "calls_refused", url = %site.url, "{NOT_AUTHENTICATED}");
+        }
     }
 }

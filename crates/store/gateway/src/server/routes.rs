@@ -5,18 +5,18 @@ use super::call::{Call, Connection, Shared};
 use super::listener::Site;
 use super::{browser, health, pages};
 use crate::api::Api;
-use crate::calls::IdempotencyKey;
 use crate::errors::gateway_error;
+use crate::identity::Identity;
 use crate::locks::Locks;
 use crate::methods::{self, AUTH, CALLS, CLUSTER, ELECTION, HEALTH, KV, LEASE, LOCK, MAINTENANCE, OTHER, WATCH};
 use crate::proto::EmptyRequest;
-use crate::transport::{Body, Encoded, Encoding};
+use crate::tls::Holder;
+use crate::transport::{Body, Encoding};
 use crate::{snapshot, watch};
 use hyper::body::Incoming;
 use hyper::{Method, Request, Response};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use tonic::{Code, Status};
+use tonic::Code;
 
 /// Answers an HTTP request.
 pub async fn respond(
@@ -42,15 +42,16 @@ pub async fn respond(
         return pages::method_not_allowed("POST");
     }
     if method.service == CALLS {
-        let key = IdempotencyKey::of(request.headers(), connection.common_name.get());
-        return Box::pin(respond_to_call(Call::new(method, request, connection, shared.clone()), key, &shared)).await;
+        return Box::pin(respond_to_call(method, request, connection, shared)).await;
     }
     if !shared.api.is_store() && method.service != HEALTH {
         let status = gateway_error(Code::Unimplemented, "this cluster's service is not the key-value store: use POST /v1/call");
         return Call::new(method, request, connection, shared).fail(&status).await;
     }
-    let base = if connection.is_authenticated.load(Ordering::Relaxed) { &shared.api } else { &shared.anonymous };
-    let mut api = shared.api.for_caller(base, request.headers(), connection.common_name.get());
+    let identity = connection.identity.get();
+    let base = if identity.is_some() { &shared.api } else { &shared.anonymous };
+    let user = identity.and_then(Identity::holder).and_then(Holder::user);
+    let mut api = shared.api.for_caller(base, request.headers(), user);
     api.store().record_call(&connection.place);
     // Only these calls do bulk work. The others share one place, which saves a copy of the store.
     if matches!((method.service, method.name), (KV, "Txn" | "DeleteRange" | "Compact") | (LEASE, "LeaseRevoke")) {
@@ -91,14 +92,18 @@ pub async fn respond(
     }
 }
 
-async fn respond_to_call(call: Call, key: Result<Option<IdempotencyKey>, Status>, shared: &Shared) -> Response<Body> {
-    // A call would pass by the store's logins and seals.
-    if shared.api.is_store() {
-        let message =
-            "this cluster's service is the key-value store, which takes no calls: use etcd's API, such as POST /v3/kv/put";
-        return call.fail(&gateway_error(Code::Unimplemented, message)).await;
+async fn respond_to_call(
+    method: &'static methods::Method,
+    request: Request<Incoming>,
+    connection: Arc<Connection>,
+    shared: Arc<Shared>,
+) -> Response<Body> {
+    let admission = shared.calls.admit(&request, connection.identity.get());
+    let call = Call::new(method, request, connection, shared.clone());
+    match admission {
+        Ok(key) => call.with_whole_body(|body| shared.calls.answer(body, key)).await,
+        Err(status) => call.fail(&status).await,
     }
-    call.unary_encoded(|request, _| async move { shared.calls.answer(request, key?).await.map(Encoded::Whole) }).await
 }
 
 async fn respond_to_maintenance(name: &str, call: Call, api: &Arc<Api>) -> Response<Body> {

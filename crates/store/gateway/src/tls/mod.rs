@@ -3,12 +3,13 @@
 mod advice;
 mod algorithms;
 mod files;
+mod holder;
 mod verifier;
 
 pub use files::TlsFiles;
+pub use holder::Holder;
 
 use crate::limits::HANDSHAKE_TIMEOUT;
-use crate::login::common_name;
 use crate::mutex::lock;
 use crate::pem::PemError;
 use files::Loaded;
@@ -51,9 +52,8 @@ type Stamp = (u64, u64, i64, i64);
 pub enum Accepted {
     Client {
         stream: TlsStream<Socket>,
-        /// Whether the client has shown a trusted certificate, which need not have a common name.
-        is_verified: bool,
-        common_name: Option<String>,
+        /// The holder of the client's trusted certificate, if the gateway asks for one.
+        holder: Option<Holder>,
     },
     /// The client is not authenticated. The connection only serves to tell it why.
     Refused { stream: TlsStream<Socket>, reason: String },
@@ -74,11 +74,11 @@ impl Tls {
             Some(cause) => advice::describe(cause),
             None => error.to_string(),
         })?;
-        let Some(verifier) = verifier else { return Ok(Accepted::Client { stream, is_verified: false, common_name: None }) };
+        let Some(verifier) = verifier else { return Ok(Accepted::Client { stream, holder: None }) };
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let (certificate, intermediates) = chain.split_first().ok_or("the client sent no certificate")?;
         Ok(match verifier.check(certificate, intermediates, UnixTime::now()) {
-            Ok(()) => Accepted::Client { common_name: common_name(certificate), is_verified: true, stream },
+            Ok(()) => Accepted::Client { holder: Some(Holder::of(certificate)), stream },
             Err(error) => Accepted::Refused { reason: advice::describe(&error), stream },
         })
     }

@@ -1,5 +1,6 @@
 //! The gRPC and JSON forms of messages and errors.
 
+use super::json;
 use crate::errors::gateway_error;
 use crate::limits::GRPC_MARGIN_BYTES;
 use bytes::Bytes;
@@ -7,7 +8,7 @@ use hyper::{HeaderMap, StatusCode};
 use prost::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 use tonic::{Code, Status};
 
 /// The size of a gRPC message's prefix: a compression flag and a length.
@@ -63,7 +64,7 @@ impl Encoding {
     pub fn decode<T: RequestMessage>(self, bytes: Bytes) -> Result<T, Status> {
         match self {
             Self::Grpc => T::decode(bytes).map_err(|error| malformed("protobuf", &error)),
-            Self::Json => decode_json(&bytes).map_err(|error| malformed("JSON", &error)),
+            Self::Json => json::decode(&bytes).map_err(|error| malformed("JSON", &error)),
         }
     }
 
@@ -96,26 +97,6 @@ impl Encoding {
 pub const fn grpc_prefix(length: u32) -> [u8; GRPC_PREFIX_BYTES] {
     let [first, second, third, fourth] = length.to_be_bytes();
     [0, first, second, third, fourth]
-}
-
-fn decode_json<T: DeserializeOwned>(bytes: &[u8]) -> serde_json::Result<T> {
-    serde_json::from_slice(bytes).or_else(|_| {
-        // Protobuf's JSON mapping reads null as the default. The generated code does not.
-        let mut value = serde_json::from_slice(bytes)?;
-        remove_nulls(&mut value);
-        serde_json::from_value(value)
-    })
-}
-
-fn remove_nulls(value: &mut Value) {
-    match value {
-        Value::Array(items) => items.iter_mut().for_each(remove_nulls),
-        Value::Object(fields) => {
-            fields.retain(|_, field| !field.is_null());
-            fields.values_mut().for_each(remove_nulls);
-        }
-        _ => {}
-    }
 }
 
 /// The error for a request that is not valid in its `format`.
@@ -165,18 +146,12 @@ pub const fn http_status(code: Code) -> StatusCode {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::proto::{LeaseResponse, PutRequest, RequestOp, TxnRequest, request_op};
+    use crate::proto::{LeaseResponse, RequestOp, TxnRequest, request_op};
 
     #[test]
     fn json_has_etcds_field_names_and_numbers_as_strings() {
         let line = Encoding::Json.encode_item(&LeaseResponse { header: None, id: 7, ttl: 0 }).unwrap();
         assert_eq!(line, b"{\"result\":{\"ID\":\"7\"}}\n");
-    }
-
-    #[test]
-    fn json_may_have_nulls_and_unknown_fields() {
-        let put: PutRequest = Encoding::Json.decode(r#"{"key":"YQ==","lease":null,"prevKv":true,"other":[1]}"#.into()).unwrap();
-        assert_eq!(put, PutRequest { key: "a".into(), prev_kv: true, ..PutRequest::default() });
     }
 
     #[test]

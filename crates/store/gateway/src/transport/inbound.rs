@@ -7,6 +7,7 @@ use super::encoding::{Encoding, RequestMessage, malformed};
 use super::splitter::Splitter;
 use crate::errors::{EtcdError, gateway_error};
 use crate::limits::{MAX_BACKLOG_BYTES, RECEIVE_TIMEOUT, SMALL_MESSAGE_BYTES};
+use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::body::{Body, Incoming};
 use prometheus_client::metrics::counter::Counter;
@@ -61,6 +62,27 @@ impl Inbound {
         if self.charge.is_none() { Ok(request) } else { Err(EtcdError::RequestTooLarge.into()) }
     }
 
+    /// The whole body of a service's call. The call must not run before its end is known, because that could change its meaning.
+    pub async fn whole(&mut self) -> Result<Vec<u8>, Status> {
+        let reading = async {
+            let mut body = Vec::new();
+            while !self.has_ended {
+                body.extend_from_slice(&self.next_frame().await?);
+                if body.len() > self.max_bytes {
+                    let message = format!(
+                        "the call is too large: its JSON may have {} bytes, unless the gateway's --max-request-bytes is raised",
+                        self.max_bytes
+                    );
+                    return Err(gateway_error(Code::InvalidArgument, message));
+                }
+                self.charge_for(body.len())?;
+            }
+            self.received_bytes.inc_by(body.len() as u64);
+            Ok(body)
+        };
+        timeout(RECEIVE_TIMEOUT, reading).await.map_err(|_| too_slow())?
+    }
+
     /// The next message, or `None` at the end of the body. Cancelling the call loses nothing.
     pub async fn next<T: RequestMessage>(&mut self) -> Result<Option<T>, Status> {
         loop {
@@ -73,9 +95,7 @@ impl Inbound {
             match (self.has_ended, self.deadline) {
                 (true, _) if is_incomplete => return Err(malformed("HTTP", &"the body ends within a message")),
                 (true, _) => return Ok(None),
-                (false, Some(deadline)) => timeout_at(deadline, self.receive())
-                    .await
-                    .map_err(|_| gateway_error(Code::DeadlineExceeded, "the request did not arrive in time"))??,
+                (false, Some(deadline)) => timeout_at(deadline, self.receive()).await.map_err(|_| too_slow())??,
                 (false, None) => self.receive().await?,
             }
         }
@@ -140,21 +160,34 @@ impl Inbound {
 
     /// Buffers the next frame of the body.
     async fn receive(&mut self) -> Result<(), Status> {
-        match self.body.frame().await.transpose().map_err(|error| gateway_error(Code::Cancelled, error))? {
-            Some(frame) => self.splitter.push(&frame.into_data().unwrap_or_default()),
-            None => self.has_ended = true,
-        }
+        let data = self.next_frame().await?;
+        self.splitter.push(&data);
         Ok(())
     }
 
-    /// Charges the buffered bytes, and releases the last message. It refuses rather than waits, because a waiting stream would block
-    /// its connection's window.
+    /// The data of the body's next frame, which is empty at the end.
+    async fn next_frame(&mut self) -> Result<Bytes, Status> {
+        let frame = self.body.frame().await.transpose().map_err(|error| gateway_error(Code::Cancelled, error))?;
+        self.has_ended = frame.is_none();
+        Ok(frame.and_then(|frame| frame.into_data().ok()).unwrap_or_default())
+    }
+
+    /// Charges the buffered bytes, and releases the last message.
     fn update_charge(&mut self) -> Result<(), Status> {
+        self.charge_for(self.splitter.buffered())
+    }
+
+    /// Replaces the charge. It refuses rather than waits, because a waiting stream would block its connection's window.
+    fn charge_for(&mut self, bytes: usize) -> Result<(), Status> {
         self.charge = None;
-        if self.splitter.buffered() > SMALL_MESSAGE_BYTES {
-            let bytes = u32::try_from(self.splitter.buffered()).unwrap_or(u32::MAX);
+        if bytes > SMALL_MESSAGE_BYTES {
+            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
             self.charge = Some(self.budget.clone().try_acquire_many_owned(bytes).map_err(|_| EtcdError::TooManyRequests)?);
         }
         Ok(())
     }
+}
+
+fn too_slow() -> Status {
+    gateway_error(Code::DeadlineExceeded, "the request did not arrive in time")
 }

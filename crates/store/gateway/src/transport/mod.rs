@@ -6,12 +6,13 @@
 mod encoding;
 mod gathering;
 mod inbound;
+mod json;
 mod outbound;
 mod range_spool;
 mod send_budget;
 mod splitter;
 
-pub use encoding::{Encoding, RequestMessage, ResponseMessage};
+pub use encoding::{Encoding, RequestMessage, ResponseMessage, malformed};
 pub use gathering::Gathering;
 pub use inbound::Inbound;
 pub use outbound::{Body, Encoded, Outbound, error_response, page_response, spooled_response, unary_response};
