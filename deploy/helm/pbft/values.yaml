@@ -69,7 +69,8 @@ gateway:
   enabled: true
   # A Secret with tls.crt, tls.key and ca.crt. Clients then need a certificate from that authority.
   tlsSecret: ""
-  # Without tlsSecret: accept that every pod that reaches the gateway can act as your client.
+  # Without tlsSecret: accept that every pod that reaches the gateway can act as your client in the store.
+  # Sealed values, and the calls of another service outside a test network, still need an authenticated caller.
   allowUnauthenticated: false
   # The volume in which `etcdctl snapshot save` is sorted, which needs room for the store's quota. Empty selects the node's disk.
   # Any source of a volume works, such as { ephemeral: { volumeClaimTemplate: ... } }.
