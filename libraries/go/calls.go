@@ -37,13 +37,21 @@ type Call struct {
 	// Version is the version of the service that the cluster runs.
 	Version uint64 `json:"-"`
 
-	time      uint64
-	askedTime bool
+	time uint64
+	// Only a read has it. It is a pointer, so that a copy of the call sets it too.
+	askedTime *bool
 }
 
-// Time returns the agreed time in microseconds since 1970. A call that uses it cannot be answered as a read.
+// needsOrdering is the panic that ends a read which has asked for the time.
+type needsOrdering struct{}
+
+// Time returns the agreed time in microseconds since 1970. A call that uses it cannot be answered as a read:
+// Time then panics, and the library refuses the call.
 func (c *Call) Time() uint64 {
-	c.askedTime = true
+	if c.askedTime != nil {
+		*c.askedTime = true
+		panic(needsOrdering{})
+	}
 	return c.time
 }
 
@@ -76,7 +84,12 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 	if request.Forget {
 		stored.cache.forget()
 	}
+	var askedTime *bool
+	if read {
+		askedTime = new(bool)
+	}
 	for i := range request.Calls {
+		request.Calls[i].askedTime = askedTime
 		request.Calls[i].Version = request.Version
 		request.Calls[i].time = request.Time
 	}
@@ -92,9 +105,11 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 	results := make([]result, len(request.Calls))
 	resultBytes := 0
 	for i := range request.Calls {
-		call := &request.Calls[i]
-		text, ok := runCall(service.Execute, state, call)
-		if read && (writes.callHasWritten() || call.askedTime) {
+		if read {
+			*askedTime = false
+		}
+		text, ok := runCall(service.Execute, state, &request.Calls[i])
+		if read && (writes.callHasWritten() || *askedTime) {
 			results[i] = result{notRead: true}
 		} else {
 			results[i] = result{text: text, ok: ok}
@@ -119,7 +134,7 @@ func runCall(execute Execute, state *State, call *Call) (text string, ok bool) {
 		cause := recover()
 		if refusal, refused := cause.(Refused); refused {
 			text, ok = string(refusal), false
-		} else if !returned {
+		} else if _, ended := cause.(needsOrdering); !ended && !returned {
 			fmt.Fprintf(os.Stderr, "panic: %v\n%s", cause, debug.Stack())
 			text, ok = string(failed), false
 		}

@@ -1,5 +1,7 @@
 package pbft
 
+import "strings"
+
 // appendDone avoids encoding/json, which would allocate for each write and sort the keys.
 func appendDone(line []byte, outcome done) []byte {
 	if outcome.tooLarge {
@@ -50,6 +52,12 @@ func appendString(line []byte, text string) []byte {
 	start := 0
 	for i := 0; i < len(text); i++ {
 		char := text[i]
+		// Some readers take these two characters for the end of a line.
+		if char == 0xe2 && (strings.HasPrefix(text[i:], "\u2028") || strings.HasPrefix(text[i:], "\u2029")) {
+			line = append(line, text[start:i]...)
+			line = append(line, '\\', 'u', '2', '0', '2', hex[text[i+2]&15])
+			start = i + len("\u2028")
+		}
 		if char >= ' ' && char != '"' && char != '\\' {
 			continue
 		}

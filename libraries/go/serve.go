@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
-	"syscall"
 )
 
 const protocol = 1
@@ -28,14 +26,13 @@ type Service struct {
 }
 
 // Serve answers the replica that started this process, and exits when the replica does.
-// From now on, os.Stdout is standard error, and os.Stdin is empty.
+// From now on, standard output goes to standard error, and standard input is empty.
 func Serve(service Service) {
-	// Collecting the original file would close the descriptor.
-	defer runtime.KeepAlive(os.Stdin)
-	replica := newPipes(polledInput(), os.Stdout)
-	os.Stdout = os.Stderr
-	// If the open fails, the nil file fails every read, which protects the dialogue just as well.
-	os.Stdin, _ = os.Open(os.DevNull)
+	input, output, err := takeStreams()
+	if err != nil {
+		leave(err)
+	}
+	replica := newPipes(input, output)
 
 	if service.Version == 0 {
 		service.Version = 1
@@ -53,19 +50,6 @@ func Serve(service Service) {
 			leave(errors.New("expected execute or read"))
 		}
 	}
-}
-
-// polledInput returns standard input, and makes a pipe wait in Go's poller.
-// During a blocking read, the runtime's monitor thread would wake about 50 times whenever the input pauses.
-func polledInput() *os.File {
-	info, err := os.Stdin.Stat()
-	if err != nil || info.Mode()&os.ModeNamedPipe == 0 {
-		return os.Stdin
-	}
-	if os.Stdin.Fd() != uintptr(syscall.Stdin) || syscall.SetNonblock(syscall.Stdin, true) != nil {
-		return os.Stdin
-	}
-	return os.NewFile(uintptr(syscall.Stdin), os.Stdin.Name())
 }
 
 // pipes is the replica at the other end of standard input and output.

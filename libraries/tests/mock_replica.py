@@ -12,7 +12,10 @@ TIME = 1_800_000_000_000_000
 
 
 def encode(message):
-    return json.dumps(message, ensure_ascii=False, separators=(",", ":")).encode() + b"\n"
+    line = json.dumps(message, ensure_ascii=False, separators=(",", ":"))
+    for separator in "\x85\u2028\u2029":
+        line = line.replace(separator, f"\\u{ord(separator):04x}")
+    return line.encode() + b"\n"
 
 
 def python_program(path):
@@ -54,6 +57,7 @@ class Replica:
         line = self.process.stdout.readline()
         assert line, f"the program has ended: {self.logged()}"
         assert len(line) <= 64 << 20
+        assert "\u2028".encode() not in line and "\u2029".encode() not in line
         return json.loads(line.decode())
 
     def execute(self, *operations, **fields):

@@ -1,13 +1,32 @@
 """A service whose operations are steps, separated by semicolons. go/scripted.go is the same in Go."""
 
+import copy
 import itertools
 import logging
+import os
+import subprocess
 import sys
+from collections import UserString
 from contextlib import suppress
 
 from pbft import Refused, serve
 
 RUNS = itertools.count()
+EARLY_INPUT = sys.stdin
+EARLY_OUTPUT = sys.stdout
+
+
+class Odd(str):
+    """A string with behaviour of its own, as a member of an enum has."""
+
+    def __str__(self):
+        return "odd"
+
+    def __hash__(self):
+        return 0
+
+    def __ge__(self, other):
+        return False
 
 
 def execute(state, call):
@@ -39,6 +58,20 @@ def run(state, call, words):
             return str(call.time)
         case ["print"]:
             print("printed" + sys.stdin.read())
+        case ["print", "early"]:
+            print("printed" + EARLY_INPUT.read(), file=EARLY_OUTPUT)
+        case ["print", "descriptor"]:
+            os.write(1, b"printed" + os.read(0, 1) + b"\n")
+        case ["print", "subprocess"]:
+            subprocess.run(["sh", "-c", "cat; echo printed"], check=True)
+        case ["typed", *step]:
+            return run(state, call, [step[0], *map(Odd, step[1:])])
+        case ["format", key]:
+            return str(state[key])
+        case ["copied", *step]:
+            return run(state, copy.copy(call), step)
+        case ["wrong", "key"]:
+            state.get(UserString("a"))
         case ["refuse"]:
             raise Refused("no")
         case ["fail"]:

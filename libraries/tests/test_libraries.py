@@ -1,5 +1,6 @@
 """The same tests for both libraries and all ledgers, as processes beside a mock of the replica."""
 
+import itertools
 import json
 import os
 import random
@@ -14,6 +15,23 @@ from mock_replica import CHECKOUT, TIME, Replica, go_program, python_program
 MIB = 1 << 20
 FAILED = {"refused": "the program failed on this call"}
 NOT_UTF8 = {"refused": "the text is not valid UTF-8"}
+
+# The kind of message, the operation, its result, and what it logs. The state has a = 1, written with strings of a type of their own,
+# and b = 2.
+CASES = [
+    ("execute", "format a", {"ok": "1"}, ""),
+    ("execute", "typed get b", {"ok": "2"}, ""),
+    ("execute", "typed set b 3;format b", {"ok": ",3"}, ""),
+    ("execute", "typed delete b;get b", {"ok": ",absent"}, ""),
+    ("execute", "set c 3;typed range a d", {"ok": ",a=1 b=2 c=3"}, ""),
+    ("execute", "set \u2028 \u2029;get \u2028;get \u2029;range \u2028 ", {"ok": ",\u2029,absent,\u2028=\u2029"}, ""),
+    ("execute", "time;print", {"ok": f"{TIME},"}, "printed\n"),
+    ("read", "time;print", None, ""),
+    ("read", "copied time;print", None, ""),
+    ("execute", "print early", {"ok": ""}, "printed\n"),
+    ("execute", "print descriptor", {"ok": ""}, "printed\n"),
+    ("read", "print subprocess", {"ok": ""}, "printed\n"),
+]
 
 
 def ok(*texts):
@@ -56,7 +74,7 @@ class Library(WithReplica):
         self.assertEqual((done["results"][4:], done["writes"]), (ok("1,absent", ""), {"a": "1", "b": "6"}))
 
     def test_any_character_survives_the_dialogue(self) -> None:
-        text = "".join(chr(code) for code in [*range(256), 0x2028, 0x10000] if chr(code) not in " ;")
+        text = "".join(chr(code) for code in [*range(256), 0x2027, 0x2028, 0x2029, 0x10000] if chr(code) not in " ;")
         done = self.replica.execute(f"set {text} {text};get {text}")
         self.assertEqual(done, {"results": ok(f",{text}"), "writes": {text: text}})
         self.assertEqual(self.replica.read(f"get {text}", forget=True), {"results": ok(text)})
@@ -70,9 +88,13 @@ class Library(WithReplica):
         done = self.replica.read("set a 1", "swallow set a 1", "set a 1;refuse", "time", "swallow time", "get a", "refuse")
         self.assertEqual(done, {"results": [None] * 5 + ok("absent") + [{"refused": "no"}]})
 
-    def test_the_function_cannot_disturb_the_dialogue(self):
-        self.assertEqual(self.replica.execute("print"), {"results": ok("")})
-        self.assertEqual(self.replica.logged(), "printed\n")
+    def test_each_case_has_its_result_and_its_log_with_and_without_the_cache(self):
+        for (kind, operation, result, logged), forget in itertools.product(CASES, [False, True]):
+            with self.subTest(kind=kind, operation=operation, forget=forget):
+                self.replica.execute("typed set a 1", "set b 2", forget=True)
+                before = self.replica.logged()
+                done = getattr(self.replica, kind)(operation, forget=forget)
+                self.assertEqual((done["results"], self.replica.logged().removeprefix(before)), ([result], logged))
 
     def test_ranges_agree_with_a_model(self):
         generator = random.Random(1)
@@ -134,6 +156,7 @@ class PythonLibrary(Library, unittest.TestCase):
 
     def test_a_wrong_type_fails_the_call(self):
         self.assertEqual(self.replica.execute("wrong result", "wrong value"), {"results": [FAILED, FAILED]})
+        self.assertEqual(self.replica.execute("get a;wrong key"), {"results": [FAILED]})
 
     def test_endless_recursion_leaves_the_dialogue_in_step(self):
         self.replica.state = {"a": "1"}
@@ -190,7 +213,10 @@ class GoLibrary(Library, unittest.TestCase):
 
     @unittest.skipUnless(sys.platform == "linux", "needs /proc")
     def test_it_waits_for_input_without_blocking_a_thread(self) -> None:
-        fields = Path(f"/proc/{self.replica.process.pid}/fdinfo/0").read_text().split()
+        process = Path(f"/proc/{self.replica.process.pid}")
+        pipe = os.readlink(f"/proc/self/fd/{self.replica.process.stdin.fileno()}")
+        [descriptor] = (link.name for link in (process / "fd").iterdir() if os.readlink(link) == pipe)
+        fields = (process / "fdinfo" / descriptor).read_text().split()
         self.assertTrue(int(fields[fields.index("flags:") + 1], 8) & os.O_NONBLOCK)
 
     def test_hinted_keys_are_fetched_together(self):

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ._prefetch import Prefetcher
-from ._state import Entries, Message, Refused, State, Stored, check_text
+from ._state import Entries, Message, Refused, State, Stored, plain_text
 
 MAX_DONE_BYTES = 8 << 20
 MAX_WRITES = 65536
@@ -93,16 +93,16 @@ def run_call(execute: Execute, state: State, call: Call) -> tuple[str, str]:
     try:
         try:
             result = execute(state, call)
-            if not (isinstance(result, str) and result.isascii()):
-                check_text(result)
+            if not (type(result) is str and result.isascii()):
+                result = plain_text(result)
             return "ok", result
         except Refused as refusal:
-            reason = str(refusal)
-            check_text(reason)
-            return "refused", reason
+            return "refused", plain_text(str(refusal))
     except Refused as invalid_reason:
         return "refused", str(invalid_reason)
     except NeedsOrdering:
+        # The function may have asked a copy of the call.
+        call._asked_time = True
         return "refused", FAILED
     except BaseException:  # noqa: BLE001 (not even SystemExit may end the program)
         with suppress(Exception):

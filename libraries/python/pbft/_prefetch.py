@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 
-from ._state import Interrupted, Message, Refused, Stored, check_text
+from ._state import Interrupted, Message, Refused, Stored, plain_text
 
 # Limits the dry runs for one message, relative to the number of its calls.
 DRY_RUNS_PER_CALL = 4
@@ -69,10 +69,9 @@ def usable_key(key: object) -> str | None:
     if not (isinstance(key, str) and 0 < len(key) <= MAX_PREFETCHED_KEY):
         return None
     try:
-        check_text(key)
+        return plain_text(key)
     except Refused:
         return None
-    return key
 
 
 @contextmanager
@@ -96,6 +95,8 @@ def redirect_output(descriptor: int) -> None:
 
 
 def flush() -> None:
-    # The function may have closed or replaced the stream.
-    with suppress(Exception):
-        sys.stderr.flush()
+    for stream in sys.stderr, sys.__stdout__:
+        # The function may have closed or replaced the stream.
+        with suppress(Exception):
+            if stream:
+                stream.flush()

@@ -1,5 +1,6 @@
 """The dialogue with the replica on standard input and output."""
 
+import io
 import json
 import os
 import signal
@@ -41,11 +42,16 @@ class Replica:
             os.dup2(empty.fileno(), 0)
         os.dup2(2, 1)
         sys.stdout.flush()
+        # A logger may have kept this stream. Its lines must reach the log at once, and no character may fail in one locale only.
+        if isinstance(sys.stdout, io.TextIOWrapper):
+            sys.stdout.reconfigure(line_buffering=True, errors="backslashreplace")
         sys.stdout = sys.stderr
 
     def send(self, message: Message) -> None:
+        # Some readers take these two characters for the end of a line.
+        line = self.encode(message).replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
         try:
-            self.output.write(self.encode(message).encode() + b"\n")
+            self.output.write(line.encode() + b"\n")
             self.output.flush()
         except BrokenPipeError:
             leave()

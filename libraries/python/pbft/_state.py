@@ -39,14 +39,19 @@ def require_frames(count: int) -> None:
         require_frames(count - 1)
 
 
-def check_text(text: object) -> None:
-    """Raises unless `text` is a string that UTF-8 can encode."""
+def plain_text(text: object) -> str:
+    """Returns `text` as the replica would send it back. Raises unless it is a string that UTF-8 can encode.
+
+    A subclass, such as an enum, may format, compare or hash in its own way, and only a replica that had cached it would see that.
+    """
     if not isinstance(text, str):
         raise TypeError(f"keys, values and results must be str, not {type(text).__name__}")
+    plain = str.__str__(text)
     try:
-        text.encode()
+        plain.encode()
     except UnicodeEncodeError:
         raise Refused(NOT_UTF8) from None
+    return plain
 
 
 class Stored:
@@ -84,8 +89,7 @@ class Stored:
         limit = sys.getrecursionlimit()
         sys.setrecursionlimit(limit + EXCHANGE_FRAMES)
         try:
-            check_text(key)
-            if not 0 < len(key.encode()) <= MAX_KEY_BYTES:
+            if not 0 < len(plain_text(key).encode()) <= MAX_KEY_BYTES:
                 return None
             self.has_missed = True
             value: str | None = self.ask({"get": [key]})["values"][0]
@@ -138,6 +142,8 @@ class State(MutableMapping[str, str]):
     def get(self, key: str, /, default: object = None) -> object:
         # A cached key needs no further frame, but the outcome must not depend on the cache.
         require_frames(FETCH_FRAMES)
+        if type(key) is not str:
+            key = plain_text(key)
         if key in self._own:
             value = self._own[key]
         elif key in self._earlier:
@@ -155,21 +161,21 @@ class State(MutableMapping[str, str]):
         return value
 
     def __setitem__(self, key: str, value: str) -> None:
-        if not (isinstance(key, str) and isinstance(value, str) and key.isascii() and value.isascii()):
-            check_text(key)
-            check_text(value)
+        if not (type(key) is str and type(value) is str and key.isascii() and value.isascii()):
+            key = plain_text(key)
+            value = plain_text(value)
         self._own[key] = value
 
     def __delitem__(self, key: str) -> None:
         if self.get(key) is None:
             raise KeyError(key)
-        self._own[key] = None
+        self._own[plain_text(key)] = None
 
     def range(self, start: str = "", stop: str | None = None) -> Iterator[tuple[str, str]]:
         """Yields the entries with `start <= key < stop` in order. It does not see writes that are made during the iteration."""
-        check_text(start)
+        start = plain_text(start)
         if stop is not None:
-            check_text(stop)
+            stop = plain_text(stop)
             if stop <= start:
                 return iter(())
         # Python compares strings by code point, which is also the order of their UTF-8 bytes.

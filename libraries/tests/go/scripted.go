@@ -5,11 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"pbft"
+)
+
+var (
+	earlyInput  = os.Stdin
+	earlyLogger = log.New(os.Stdout, "", 0)
 )
 
 func main() {
@@ -33,7 +41,7 @@ func execute(state *pbft.State, call *pbft.Call) (string, error) {
 
 func run(state *pbft.State, call *pbft.Call, words []string) (string, error) {
 	switch words[0] {
-	case "get":
+	case "get", "format":
 		if value, exists := state.Get(words[1]); exists {
 			return value, nil
 		}
@@ -65,8 +73,13 @@ func run(state *pbft.State, call *pbft.Call, words []string) (string, error) {
 	case "time":
 		return fmt.Sprint(call.Time()), nil
 	case "print":
-		input, _ := io.ReadAll(os.Stdin)
-		fmt.Println("printed" + string(input))
+		return "", useStreams(strings.Join(words[1:], ""))
+	case "typed":
+		// A string of another type is a plain one after its conversion.
+		return run(state, call, words[1:])
+	case "copied":
+		copied := *call
+		return run(state, &copied, words[1:])
 	case "refuse":
 		return "", fmt.Errorf("wrapped: %w", pbft.Refused("no"))
 	case "fail":
@@ -80,6 +93,25 @@ func run(state *pbft.State, call *pbft.Call, words []string) (string, error) {
 		_, _ = run(state, call, words[1:])
 	}
 	return "", nil
+}
+
+func useStreams(way string) (err error) {
+	switch way {
+	case "early":
+		input, _ := io.ReadAll(earlyInput)
+		earlyLogger.Println("printed" + string(input))
+	case "descriptor":
+		_, _ = syscall.Read(0, make([]byte, 1))
+		_, err = syscall.Write(1, []byte("printed\n"))
+	case "subprocess":
+		command := exec.Command("sh", "-c", "cat; echo printed")
+		command.Stdin, command.Stdout = os.Stdin, os.Stdout
+		err = command.Run()
+	default:
+		input, _ := io.ReadAll(os.Stdin)
+		fmt.Println("printed" + string(input))
+	}
+	return err
 }
 
 func useInvalidText(state *pbft.State, place string) error {
