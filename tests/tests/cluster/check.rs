@@ -275,23 +275,22 @@ fn check_refuses_a_build_that_could_not_take_over_from_the_running_replica() {
 }
 
 #[test]
-fn a_check_starts_the_program_and_says_so() {
+fn a_check_starts_the_program_and_names_it_without_its_secrets() {
     let folder = tempfile::tempdir().unwrap();
     let script = folder.path().join("ledger.sh");
     fs::write(&script, r#"echo '{"hello": {"protocol": 1, "service": "ledger", "version": 2}}'; read line"#).unwrap();
-    let testnet = ["testnet", "--replicas", "4", "--output", "net", "--service", "sh ledger.sh"];
+    let testnet = ["testnet", "--replicas", "4", "--output", "net", "--service", "env TOKEN=sesame sh ledger.sh"];
     assert!(pbft().args(testnet).current_dir(folder.path()).output().unwrap().status.success());
     let run = |command| {
         let options = [command, "--listen", "127.0.0.1:0", "--home"];
         pbftd().args(options).arg(folder.path().join("net/replica-0")).output().unwrap()
     };
     let checked = run("check");
-    let started = "started the program `sh ledger.sh`, which runs the service \"ledger\" up to version 2";
+    let started = "started the program `env ... sh ledger.sh`, which runs the service \"ledger\" up to version 2";
     assert_eq!((checked.status.code(), str::from_utf8(&checked.stdout).unwrap().lines().next()), (Some(0), Some(started)));
 
     edit(script, |text| text.replace("ledger", "auction"));
-    let refusal =
-        "pbftd: cannot use the program `sh ledger.sh`: the program is the service \"auction\", but the genesis names \"ledger\"\n";
+    let refusal = "pbftd: cannot use the program `env ... sh ledger.sh`: the program is the service \"auction\", but the genesis names \"ledger\"\n";
     for refused in ["check", "start"].map(run) {
         assert_eq!((refused.status.code(), str::from_utf8(&refused.stderr).unwrap()), (Some(3), refusal));
     }

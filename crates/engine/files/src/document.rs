@@ -46,7 +46,13 @@ fn is_too_dense(text: &str) -> bool {
 pub fn toml_mistake(text: &str, mut error: Error) -> String {
     // With its input, the error would quote the whole line, which may hold a secret.
     error.set_input(None);
-    let message = error.to_string().trim_end().replace("\nin `", ", in `");
+    let mut message = error.to_string().trim_end().replace("\nin `", ", in `");
+    // So may a string in place of a table, as in `service = "env TOKEN=... program"`.
+    if message.starts_with("invalid type: string")
+        && let Some((_, table)) = message.rsplit_once(", expected struct ")
+    {
+        message = format!("invalid type: string, expected struct {table}");
+    }
     let Some(before) = error.span().and_then(|span| text.get(..span.start)) else { return printable(&message) };
     let start_of_line = before.rsplit('\n').next().unwrap_or_default();
     let column = start_of_line.chars().count().saturating_add(1);
@@ -74,6 +80,12 @@ mod tests {
 
     fn mistake(text: &str) -> String {
         parse_toml::<Settings>(text).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn a_string_in_place_of_a_table_is_not_quoted() {
+        let error = parse_toml::<std::collections::BTreeMap<String, Settings>>("service = 'env TOKEN=sesame ledger'").unwrap_err();
+        assert_eq!(error.to_string(), "line 1, column 11: invalid type: string, expected struct Settings, in `service`");
     }
 
     #[test]
