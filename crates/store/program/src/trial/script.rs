@@ -2,6 +2,7 @@
 
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::ClientId;
+use pbft_process::escape;
 use std::collections::BTreeMap;
 
 /// Maximum number of calls in a file.
@@ -19,7 +20,7 @@ pub struct Script {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ScriptCall {
     pub line: usize,
-    /// The line as it was written.
+    /// The line, without the white space around it.
     pub text: String,
     pub client: ClientId,
     pub operation: String,
@@ -37,6 +38,9 @@ pub enum ScriptError {
     /// It names too many clients.
     #[error("it names more than {MAX_CLIENTS} clients")]
     TooManyClients,
+    /// A name on this line would pass for another.
+    #[error("line {0} has a control or invisible character in a word that starts with @: remove it")]
+    InvisibleCharacter(usize),
 }
 
 impl Script {
@@ -44,18 +48,27 @@ impl Script {
     pub fn parse(text: &str) -> Result<Self, ScriptError> {
         let mut clients = Clients::default();
         let mut calls = Vec::new();
-        for (line, text) in (1..).zip(text.trim_start_matches('\u{feff}').lines()) {
-            if text.trim().is_empty() || text.starts_with('#') {
+        let text = text.replace("\r\n", "\n");
+        for (line, text) in (1..).zip(text.split(['\n', '\r'])) {
+            // Files that were joined have a byte order mark at the start of each.
+            let text = text.trim_start_matches('\u{feff}').trim();
+            if text.is_empty() || text.starts_with('#') {
                 continue;
             }
             if calls.len() == MAX_CALLS {
                 return Err(ScriptError::TooManyCalls);
             }
-            let mut words = text.split(' ').peekable();
-            let name = words.next_if(|word| client_name(word).is_some()).and_then(client_name);
-            let client = clients.named(name.unwrap_or(DEFAULT_CLIENT))?;
-            let words: Vec<String> = words.map(|word| clients.expand(word)).collect::<Result<_, _>>()?;
-            calls.push(ScriptCall { line, text: text.to_owned(), client, operation: words.join(" ") });
+            if text.split_whitespace().filter_map(client_name).any(|name| escape(name) != name) {
+                return Err(ScriptError::InvisibleCharacter(line));
+            }
+            let (first, rest) = text.split_once(char::is_whitespace).unwrap_or((text, ""));
+            let (name, operation) = client_name(first).map_or((DEFAULT_CLIENT, text), |name| (name, rest.trim_start()));
+            calls.push(ScriptCall {
+                line,
+                text: text.to_owned(),
+                client: clients.named(name)?,
+                operation: clients.expand(operation)?,
+            });
         }
         if calls.is_empty() { Err(ScriptError::Empty) } else { Ok(Self { calls }) }
     }
@@ -77,11 +90,18 @@ impl<'a> Clients<'a> {
         if self.0.len() > MAX_CLIENTS { Err(ScriptError::TooManyClients) } else { Ok(client) }
     }
 
-    fn expand(&mut self, word: &'a str) -> Result<String, ScriptError> {
-        Ok(match client_name(word) {
-            Some(name) => self.named(name)?.to_string(),
-            None => word.strip_prefix('@').filter(|rest| rest.starts_with('@')).unwrap_or(word).to_owned(),
-        })
+    /// Replaces the names in an operation, and keeps the white space between its words.
+    fn expand(&mut self, operation: &'a str) -> Result<String, ScriptError> {
+        let mut expanded = String::new();
+        for piece in operation.split_inclusive(char::is_whitespace) {
+            let (word, space) = piece.split_at(piece.trim_end().len());
+            match client_name(word) {
+                Some(name) => expanded.push_str(&self.named(name)?.to_string()),
+                None => expanded.push_str(word.strip_prefix('@').filter(|rest| rest.starts_with('@')).unwrap_or(word)),
+            }
+            expanded.push_str(space);
+        }
+        Ok(expanded)
     }
 }
 
@@ -110,6 +130,27 @@ mod tests {
     #[test]
     fn a_file_from_windows_gives_the_same_calls() {
         assert_eq!(Script::parse("\u{feff}@alice open\r\n\r\ntotal\r\n").unwrap(), Script::parse("@alice open\n\ntotal").unwrap());
+    }
+
+    #[test]
+    fn indentation_other_spaces_and_other_line_ends_give_the_same_calls() {
+        let calls = |text| {
+            Vec::from_iter(Script::parse(text).unwrap().calls.into_iter().map(|call| (call.line, call.client, call.operation)))
+        };
+        for text in [
+            "\t# note\n@alice\topen\n@bob \t total",
+            "  # note\n  @alice   open  \n\t@bob total\t",
+            "# note\n@alice\u{a0}open\n\u{feff}@bob\u{3000}total",
+            "# note\r@alice open\r@bob total\r",
+        ] {
+            assert_eq!(calls(text), calls("# note\n@alice open\n@bob total"), "{text:?}");
+        }
+        assert_eq!(calls("pay\t@bob\t5")[0].2, format!("pay\t{}\t5", client_with_name("bob")));
+    }
+
+    #[test]
+    fn a_name_with_an_invisible_character_is_refused() {
+        assert_eq!(Script::parse("@alice open\npay @alice\u{200b} 5"), Err(ScriptError::InvisibleCharacter(2)));
     }
 
     #[test]
