@@ -14,7 +14,6 @@ use crate::epoch::join::Search;
 use crate::epoch::peers::listening_settings;
 use crate::error::RunError;
 use crate::ports::{Process, try_ports};
-use crate::setup::held_ports::has_open;
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::keys::NEXT_KEY_FILES;
@@ -26,6 +25,7 @@ use crate::shared::roster::Roster;
 use crate::startup::{RecoveryInputs, check_limits, prepare, recover_replica, verification_pool};
 use crate::telemetry::disk_space::disk_space;
 use pbft_crypto::{SecretKey, key_path};
+use pbft_files::process::holds_lock;
 use pbft_files::size;
 use pbft_message::{Chain, ReplicaId};
 use pbft_protocol::agreement::NonVotingReason;
@@ -123,7 +123,8 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
 
 fn process_of(home: &Home) -> Process {
     match FileDisk::holder(&home.data()) {
-        Ok(Some(pid)) => Process::Running(has_open(pid, &home.data()).then_some(pid)),
+        // An id from another container names an unrelated process here, or none.
+        Ok(Some(pid)) => Process::Running(holds_lock(pid, &home.data().join("LOCK")).then_some(pid)),
         Err(LockError::Locked { .. }) => Process::Running(None),
         _ => Process::Stopped,
     }

@@ -10,7 +10,7 @@ use crate::setup::membership::was_admitted;
 use crate::setup::signer::require_signer;
 use crate::startup::prepare;
 use pbft_crypto::SecretKey;
-use pbft_process::NonBlockingLog;
+use pbft_process::{NonBlockingLog, forbid_inspection};
 use pbft_protocol::Outbound;
 use pbft_protocol::service::Service;
 use pbft_storage::LockError;
@@ -82,6 +82,7 @@ async fn run_all_keys(
     mut outbound: Option<Outbound>,
     stop: CancellationToken,
 ) -> Result<(), RunError> {
+    forbid_inspection();
     let _log = NonBlockingLog::begin();
     for warning in prepare(&mut home)? {
         tracing::warn!(event = "doubtful_setting", "{warning}");

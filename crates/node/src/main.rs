@@ -68,7 +68,7 @@ fn print_warnings(warnings: &[String]) {
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
     let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
-    let service = pbft_built_in::service(&home.genesis.service, &config);
+    let service = pbft_built_in::service(&home.genesis.service, &config, std::slice::from_ref(&home.path));
     let service = service.map_err(|error| (error.to_string(), ExitCode::Configuration))?;
     if let Some(command) = &config.command {
         let (name, version) = (&home.genesis.service.name, service.max_version());
@@ -135,7 +135,8 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
         let home = prepare(arguments, as_learner)?;
         let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
         let parameters = home.genesis.service.clone();
-        let new_service = || pbft_built_in::service(&parameters, &config);
+        let homes = [home.path.clone()];
+        let new_service = || pbft_built_in::service(&parameters, &config, &homes);
         try_run_with(home, new_service, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
     });
     outcome.map_err(io_error)?.map(|()| ExitCode::Yes)

@@ -42,7 +42,7 @@ replica:
   resources:
     requests: { cpu: "1", memory: 1Gi }
   # For a service that is a program. Set images.pbftd to an image that holds both: see "A program" in deploy/README.md.
-  # The program runs in the replica's container as its user, and is trusted as the daemon is.
+  # The program runs in the replica's container as its user. Landlock keeps it from the keys and the data.
   program:
     # A string or a list, such as "python3 ledger.py". It replaces [service] in the home's config.toml.
     command: ""

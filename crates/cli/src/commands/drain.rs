@@ -101,7 +101,7 @@ fn terminate(pid: u32, lock: &Path, timeout: Duration) -> Result<bool, Failure> 
     #[cfg(target_os = "linux")]
     let pidfd = platform::open_pidfd(process).map_err(failed)?;
     // A replica in a container writes its pid in that container, which is an unrelated process here.
-    if !platform::has_open(process, lock)? {
+    if !platform::is_holder(process, lock)? {
         let message = format!(
             "data/LOCK names process {pid}, which is not this replica or belongs to another user: stop a replica in a container \
              with its engine (for example `docker stop`), or run this command as the replica's user"
@@ -132,14 +132,13 @@ fn terminate_by_pid(process: Pid, timeout: Duration) -> Result<bool, Errno> {
 #[cfg(target_os = "linux")]
 mod platform {
     use pbft_command::failure::Failure;
+    use pbft_files::process::holds_lock;
     use procfs_core::FromRead;
     use procfs_core::process::Stat;
     use rustix::event::{PollFd, PollFlags, poll};
     use rustix::io::Errno;
-    use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
-    use std::fs;
+    use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal, test_kill_process};
     use std::os::fd::OwnedFd;
-    use std::os::unix::fs::MetadataExt;
     use std::path::Path;
     use std::time::Duration;
 
@@ -158,11 +157,9 @@ mod platform {
         Ok(poll(&mut [PollFd::new(pidfd, PollFlags::IN)], timeout.as_ref())? > 0)
     }
 
-    /// Whether the process has `file` open. False if its descriptors cannot be read.
-    pub fn has_open(process: Pid, file: &Path) -> Result<bool, Failure> {
-        let inode = |path: &Path| fs::metadata(path).ok().map(|found| (found.dev(), found.ino()));
-        let Ok(open) = fs::read_dir(format!("/proc/{}/fd", process.as_raw_nonzero())) else { return Ok(false) };
-        Ok(inode(file).is_some_and(|file| open.flatten().any(|entry| inode(&entry.path()) == Some(file))))
+    /// Whether the process has locked `file`, and this user may stop it.
+    pub fn is_holder(process: Pid, file: &Path) -> Result<bool, Failure> {
+        Ok(holds_lock(process.as_raw_pid().cast_unsigned(), file) && test_kill_process(process).is_ok())
     }
 
     /// Whether all threads of the process have exited, but its parent has not reaped it yet.
@@ -181,7 +178,7 @@ mod platform {
     use std::process::Command;
 
     /// Whether the process has `file` open. False if its descriptors cannot be read.
-    pub fn has_open(process: Pid, file: &Path) -> Result<bool, Failure> {
+    pub fn is_holder(process: Pid, file: &Path) -> Result<bool, Failure> {
         let pid = process.as_raw_nonzero().to_string();
         let listed = Command::new("lsof").args(["-t", "-a", "-p", &pid, "--"]).arg(file).output();
         let listed = listed.map_err(|error| Failure::io(format!("cannot run lsof to identify process {pid}: {error}")))?;
@@ -208,7 +205,7 @@ mod tests {
         let _held = FileDisk::open(folder.path()).unwrap();
         let mut other = Command::new("sleep").arg("60").spawn().unwrap();
         let lock = folder.path().join("LOCK");
-        assert_eq!(platform::has_open(rustix::process::getpid(), &lock), Ok(true));
+        assert_eq!(platform::is_holder(rustix::process::getpid(), &lock), Ok(true));
         assert_eq!(terminate(other.id(), &lock, Duration::from_millis(100)).unwrap_err().code, "NotOurs");
         assert!(other.try_wait().unwrap().is_none(), "the process is still running");
         other.kill().unwrap();

@@ -145,7 +145,8 @@ impl Recover {
 
     fn start_service(&self, parameters: &ServiceParameters) -> Result<Box<dyn Service>, Failure> {
         let config = ServiceConfig { command: self.service.clone(), directory: None };
-        pbft_built_in::service(parameters, &config).map_err(|error| match error {
+        let homes = [self.sources.as_slice(), std::slice::from_ref(&self.home)].concat();
+        pbft_built_in::service(parameters, &config, &homes).map_err(|error| match error {
             ServiceError::Unknown(_) => Failure::configuration(format!(
                 "only {} are built in: recover {:?} with pbft_replica::Salvage",
                 listed_names(),

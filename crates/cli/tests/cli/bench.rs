@@ -42,9 +42,11 @@ fn a_short_run_yields_the_documented_figures() {
     for of in ["client", "replica", "total"] {
         assert!(found["cpu_us_per_op"][of].as_f64().unwrap() > 0.0, "{of}: {found}");
     }
-    for figure in ["floor_fraction", "rss_mb", "mean_ops_per_request", "requests_per_batch", "written_bytes_per_op"] {
+    for figure in ["floor_fraction", "rss_mb", "mean_ops_per_request", "requests_per_batch"] {
         assert!(found[figure].as_f64().unwrap() > 0.0, "{figure}: {found}");
     }
+    // Only root may read that figure of a replica.
+    assert!(found["written_bytes_per_op"].as_f64().is_none_or(|bytes| bytes > 0.0), "{found}");
     for figure in ["fsyncs_per_op", "journal_bytes_per_op", "sent_bytes_per_op", "least_client_share", "base_timeout_ms"] {
         assert!(found[figure].as_f64().unwrap() > 0.0, "{figure}: {found}");
     }

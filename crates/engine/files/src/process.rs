@@ -1,10 +1,11 @@
-//! This process's resource usage, from the operating system's files. A value that is unavailable is `None`.
+//! A process's resource usage and locks, from the operating system's files. A value that is unavailable is `None`.
 
 use procfs_core::process::StatM;
-use procfs_core::{FromRead, ProcessCGroups};
+use procfs_core::{FromRead, Locks, ProcessCGroups};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use rustix::time::{ClockId, clock_gettime};
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -76,6 +77,13 @@ pub fn max_open_files() -> Option<u64> {
 pub fn raise_max_open_files() {
     let limit = getrlimit(Resource::Nofile);
     let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+}
+
+/// Whether a process has locked a file, which is known only on Linux. It works for a replica too, whose open files only root can list.
+pub fn holds_lock(pid: u32, file: &Path) -> bool {
+    let (Ok(Locks(locks)), Ok(file)) = (Locks::from_file("/proc/locks"), file.metadata()) else { return false };
+    // The devices are not compared, because Btrfs and overlays give a file another one than its lock.
+    locks.iter().any(|lock| lock.pid == Some(pid.cast_signed()) && lock.inode == file.ino())
 }
 
 /// The CPU time of all threads, user and system.

@@ -14,6 +14,9 @@ pub const MIN_RESULT_BYTES: usize = REFUSAL.len() + RESULT_TOO_LARGE.len();
 /// The service query for the bytes of a program's state that count towards its quota. The answer is a `u64`.
 pub const USED_BYTES_QUESTION: &[u8] = b"\xffpbft used bytes 1";
 
+/// The service query for the version of Landlock that confines a replica's program. The answer is a `u32`, and 0 means none.
+pub const LANDLOCK_QUESTION: &[u8] = b"\xffpbft landlock 1";
+
 /// The result with which a service refuses a call.
 pub fn refusal(reason: &str) -> Vec<u8> {
     [REFUSAL, reason.as_bytes()].concat()

@@ -1,19 +1,22 @@
 //! A program in a child process, which gets none of the replica's secrets and never outlives it.
 
+use crate::command::ProgramCommand;
+use crate::confinement;
+use crate::environment::Environment;
 use crate::error::{ProgramError, excerpt};
 use crate::lines::{Hello, MAX_LINE_BYTES};
 use crate::program::{Program, receive_hello};
-use pbft_process::escape;
+use pbft_process::{escape, forbid_inspection};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::{Errno, ioctl_fionbio};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
 /// Long enough for a command that compiles the program first.
 const HELLO_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,64 +32,31 @@ const REPORTED_ERROR_LINES: usize = 20;
 /// The usual capacity of a pipe.
 const READ_BYTES: usize = 64 << 10;
 
-/// Kills its own process group once its input ends. Only the replica holds that pipe, so this works after `kill -9` too.
-const WATCHER: &str = "trap '' HUP INT TERM; read -r line; kill -s KILL 0";
-/// Finds the executable from the program's own directory and `PATH`, in the same way on every platform.
-const LAUNCHER: &str = r#"exec "$@""#;
-
-/// The only variables that a program inherits.
-const INHERITED_VARIABLES: [&str; 22] = [
-    "PATH",
-    "HOME",
-    "LANG",
-    "LC_ALL",
-    "TZ",
-    "TMPDIR",
-    "LD_LIBRARY_PATH",
-    "PYTHONPATH",
-    "PYTHONHOME",
-    "PYTHONDONTWRITEBYTECODE",
-    "VIRTUAL_ENV",
-    "GOROOT",
-    "GOPATH",
-    "GOCACHE",
-    "GOMODCACHE",
-    "NODE_PATH",
-    "JAVA_HOME",
-    "CLASSPATH",
-    "GEM_HOME",
-    "GEM_PATH",
-    "PERL5LIB",
-    "DOTNET_ROOT",
-];
-
-/// The command that starts a program.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProgramCommand {
-    /// The executable and its arguments. They are passed on unchanged.
-    pub arguments: Vec<String>,
-    /// The working directory.
-    pub directory: PathBuf,
-}
+/// Removes the temporary folder and kills its own process group once its input ends. Only the replica holds that pipe, so this
+/// works after `kill -9` too.
+const WATCHER: &str = r#"trap '' HUP INT TERM; read -r line; rm -rf -- "$@"; kill -s KILL 0"#;
+/// Waits for a line. It then finds the executable from the program's own directory and `PATH`, in the same way on every platform.
+const LAUNCHER: &str = r#"read -r line && exec "$@""#;
 
 impl ProgramCommand {
     /// Starts the program, reads its hello, and ends it.
     pub fn hello(&self) -> Result<Hello, ProgramError> {
-        receive_hello(&mut self.spawn()?)
+        receive_hello(&mut self.spawn(Environment::Fixed)?)
     }
 
     /// Starts the program. Its first line, the hello, is still to be received.
-    pub fn spawn(&self) -> Result<ChildProgram, ProgramError> {
+    pub(crate) fn spawn(&self, environment: Environment) -> Result<ChildProgram, ProgramError> {
         if self.arguments.is_empty() {
             return Err(ProgramError::EmptyCommand);
         }
-        ChildProgram::start(self).map_err(|source| ProgramError::Start { directory: self.directory.clone(), source })
+        ChildProgram::start(self, environment).map_err(|source| ProgramError::Start { directory: self.directory.clone(), source })
     }
 }
 
 /// A program in a child process. Dropping it kills the program, and all that it has started in its process group.
-#[derive(Debug)]
-pub struct ChildProgram {
+pub(crate) struct ChildProgram {
+    command: ProgramCommand,
+    environment: Environment,
     group: ProcessGroup,
     process: Child,
     input: PipeWriter,
@@ -98,29 +68,41 @@ pub struct ChildProgram {
 }
 
 impl ChildProgram {
-    fn start(command: &ProgramCommand) -> io::Result<Self> {
+    fn start(command: &ProgramCommand, environment: Environment) -> io::Result<Self> {
+        forbid_inspection();
         // The descriptors that this process has inherited would otherwise be passed on.
         close_fds::set_fds_cloexec_threadsafe(3, &[]);
-        let group = ProcessGroup::start()?;
-        let (program_input, input) = io::pipe()?;
+        let group = ProcessGroup::start(command.temporary_folder())?;
+        let (program_input, mut input) = io::pipe()?;
         let (output, program_output) = io::pipe()?;
         let (errors, program_errors) = io::pipe()?;
         ioctl_fionbio(&input, true)?;
         let (sender, last_error_lines) = channel();
         let log = move || drop(sender.send(log_errors(errors)));
         thread::Builder::new().name("program-log".to_owned()).spawn(log)?;
-        let inherited = INHERITED_VARIABLES.into_iter().filter_map(|name| Some((name, env::var_os(name)?)));
-        let process = shell(LAUNCHER)
+        let mut launcher = shell(LAUNCHER);
+        launcher
             .args(&command.arguments)
             .current_dir(&command.directory)
-            .envs(inherited)
+            .envs(environment.variables(command.temporary_folder()))
             .process_group(group.id().as_raw_nonzero().get())
             .stdin(program_input)
             .stdout(program_output)
-            .stderr(program_errors)
-            .spawn()?;
+            .stderr(program_errors);
+        let process = confinement::spawn(&mut launcher, command)?;
+        // The program could have sent a signal to the thread that started it, so it runs only now that the thread has ended.
+        input.write_all(b"\n")?;
         let output = BufReader::with_capacity(READ_BYTES, output);
-        Ok(Self { group, process, input, output, last_error_lines, timeout: Some(HELLO_TIMEOUT) })
+        Ok(Self {
+            command: command.clone(),
+            environment,
+            group,
+            process,
+            input,
+            output,
+            last_error_lines,
+            timeout: Some(HELLO_TIMEOUT),
+        })
     }
 
     /// Waits until the output can be read, or with `is_sending` until the input can be written.
@@ -226,6 +208,15 @@ impl Program for ChildProgram {
         String::from_utf8(line).map_err(|error| ProgramError::malformed(&String::from_utf8_lossy(error.as_bytes()), &"not UTF-8"))
     }
 
+    fn switch_to(&mut self, environment: Environment) -> Result<bool, ProgramError> {
+        if environment == self.environment {
+            return Ok(false);
+        }
+        self.kill();
+        *self = self.command.spawn(environment)?;
+        Ok(true)
+    }
+
     fn check_running(&mut self) -> Result<(), ProgramError> {
         match self.process.try_wait()? {
             Some(status) => Err(ProgramError::Ended(status.to_string())),
@@ -259,9 +250,11 @@ struct ProcessGroup {
 }
 
 impl ProcessGroup {
-    fn start() -> io::Result<Self> {
-        let watcher = shell(WATCHER).process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Self { watcher })
+    fn start(temporary_folder: Option<&Path>) -> io::Result<Self> {
+        let mut watcher = shell(WATCHER);
+        watcher.args(temporary_folder).process_group(0);
+        watcher.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Self { watcher: watcher.spawn()? })
     }
 
     fn id(&self) -> Pid {

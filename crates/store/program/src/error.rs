@@ -62,6 +62,9 @@ pub enum ProgramError {
     /// The program wrote while it was the replica's turn.
     #[error("the program wrote `{0}` when it should have read its input")]
     OutOfTurn(String),
+    /// A library has caught an exception or a panic. Only a trial takes that for an error.
+    #[error("the function failed with an exception, a panic or an error that is not a refusal")]
+    CallFailed,
     /// A pipe to the program failed.
     #[error("cannot talk to the program: {0}")]
     Pipe(#[from] io::Error),

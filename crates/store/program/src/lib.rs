@@ -4,11 +4,15 @@
 //! |---|---|
 //! | [`lines`] | the messages between a replica and its program |
 //! | [`Program`] | sends and receives those lines |
-//! | [`ProgramCommand`], [`ChildProgram`] | a program in a child process: the only part that uses the operating system |
+//! | [`ProgramCommand`] | starts a program in a confined child process, with an [`Environment`] |
 //! | [`ProgramService`] | the adapter, which makes a [`Service`](pbft_protocol::service::Service) of a program |
 //! | [`trial`] | tests a program without a cluster |
 
 mod child;
+mod command;
+#[cfg_attr(not(target_os = "linux"), path = "unconfined.rs")]
+mod confinement;
+mod environment;
 mod error;
 mod limits;
 pub mod lines;
@@ -22,7 +26,9 @@ mod state;
 mod tests;
 pub mod trial;
 
-pub use child::{ChildProgram, ProgramCommand};
+pub use command::ProgramCommand;
+pub use confinement::landlock_version;
+pub use environment::Environment;
 pub use error::ProgramError;
 pub use lines::Hello;
 pub use program::Program;

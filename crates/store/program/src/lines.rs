@@ -132,7 +132,7 @@ impl FromProgram {
 
     /// The message's line, without a line feed.
     pub fn line(&self) -> String {
-        serde_json::to_string(self).unwrap_or_default()
+        to_line(self)
     }
 }
 
@@ -144,7 +144,7 @@ impl ToProgram {
 
     /// The message's line, without a line feed.
     pub fn line(&self) -> String {
-        serde_json::to_string(self).unwrap_or_default()
+        to_line(self)
     }
 }
 
@@ -154,6 +154,15 @@ impl CallResult {
         let (Self::Ok(text) | Self::Refused(text)) = self;
         text
     }
+}
+
+/// Writes a message as JSON. It also escapes the characters at which Node's `readline` or Java's `Scanner` would end the line.
+pub(crate) fn to_line(message: &impl Serialize) -> String {
+    let json = serde_json::to_string(message).unwrap_or_default();
+    if json.is_ascii() {
+        return json;
+    }
+    json.replace('\u{85}', r"\u0085").replace('\u{2028}', r"\u2028").replace('\u{2029}', r"\u2029")
 }
 
 /// Some languages write an empty list or map as `null`.

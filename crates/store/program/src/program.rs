@@ -1,5 +1,6 @@
 //! The connection to a program, and the first line on it.
 
+use crate::environment::Environment;
 use crate::error::ProgramError;
 use crate::lines::{FromProgram, Hello, PROTOCOL};
 use pbft_process::escape;
@@ -13,6 +14,11 @@ pub trait Program: Send {
 
     /// Waits for the program's next line.
     fn receive(&mut self) -> Result<String, ProgramError>;
+
+    /// Starts the program anew if it runs in another environment, and returns whether it did. A hello is then to be received.
+    fn switch_to(&mut self, _environment: Environment) -> Result<bool, ProgramError> {
+        Ok(false)
+    }
 
     /// Fails if the program has ended. It does not wait.
     fn check_running(&mut self) -> Result<(), ProgramError> {

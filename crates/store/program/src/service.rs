@@ -1,6 +1,8 @@
 //! [`ProgramService`], which gives a program's calls to it, and applies the outcomes that are within the limits (R40).
 
-use crate::child::ProgramCommand;
+use crate::command::ProgramCommand;
+use crate::confinement::landlock_version;
+use crate::environment::Environment;
 use crate::error::{ProgramError, excerpt};
 use crate::limits::{NOT_A_READ, NOT_UTF8, OVER_QUOTA, passed_limit};
 use crate::lines::Done;
@@ -9,7 +11,7 @@ use crate::queue::{Kind, Queued, Results, encode, split_message};
 use crate::session::{Fault, Session};
 use crate::state::{State, Writes};
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error as StorageError, Sizes};
-use pbft_message::call::{RESULT_TOO_LARGE, USED_BYTES_QUESTION, as_read_only, refusal};
+use pbft_message::call::{LANDLOCK_QUESTION, RESULT_TOO_LARGE, USED_BYTES_QUESTION, as_read_only, refusal};
 use pbft_message::{Blobs, ClientId, DEFAULT_QUOTA_BYTES, ServiceParameters, codec};
 use pbft_protocol::capabilities;
 use pbft_protocol::service::{
@@ -28,7 +30,6 @@ pub struct ProgramService {
     session: RefCell<Session>,
     state: State,
     limits: ServiceParameters,
-    max_version: u32,
     quota: u64,
     written: WriteLog,
     failure: OnceCell<StorageError>,
@@ -49,7 +50,7 @@ enum Verdict {
 impl ProgramService {
     /// Starts a program in a child process, and waits for its hello. The state is empty.
     pub fn start(command: &ProgramCommand, parameters: &ServiceParameters) -> Result<Self, ProgramError> {
-        Self::new(Box::new(command.spawn()?), parameters, Sizes::STANDARD)
+        Self::new(Box::new(command.spawn(Environment::Fixed)?), parameters, Sizes::STANDARD)
     }
 
     /// Like [`start`](Self::start), for any program that is yet to say hello. All replicas must use the same `sizes`.
@@ -59,10 +60,9 @@ impl ProgramService {
             return Err(ProgramError::OtherService { found: hello.service, expected: excerpt(&parameters.name) });
         }
         Ok(Self {
-            session: RefCell::new(Session::new(program, parameters.max_range_entries)),
+            session: RefCell::new(Session::new(program, hello, parameters.max_range_entries)),
             state: State::new(sizes),
             limits: parameters.clone(),
-            max_version: hello.version,
             quota: DEFAULT_QUOTA_BYTES,
             written: WriteLog::default(),
             failure: OnceCell::new(),
@@ -76,6 +76,10 @@ impl ProgramService {
 
     pub(crate) fn value(&self, key: &str) -> Result<Option<String>, StorageError> {
         self.state.value(key)
+    }
+
+    pub(crate) fn explain(&mut self, cause: ProgramError) -> ProgramError {
+        self.session.get_mut().explain(cause)
     }
 
     fn run_queue(&mut self, context: &Context, mut queue: &[Queued<'_>], results: &mut Results) -> Result<(), Fault> {
@@ -172,7 +176,7 @@ impl Service for ProgramService {
     }
 
     fn max_version(&self) -> u32 {
-        self.max_version
+        self.session.borrow().hello.version
     }
 
     fn set_version(&mut self, version: u32) {
@@ -190,6 +194,10 @@ impl Groups for ProgramService {
             self.fail(fault, &format!("at sequence number {}", context.sequence));
         }
         results.finish()
+    }
+
+    fn set_protocol_version(&mut self, version: u16) {
+        self.session.get_mut().environment = Environment::of_protocol(version);
     }
 
     fn take_writes(&mut self) -> WriteLog {
@@ -233,11 +241,15 @@ impl Reads for ProgramService {
 
 impl Queries for ProgramService {
     fn query(&self, _client: ClientId, question: &[u8], _bookmark: &mut u64) -> Option<Vec<u8>> {
-        Some(if question == USED_BYTES_QUESTION { codec::encode(&self.state.used_bytes()) } else { Vec::new() })
+        Some(match question {
+            USED_BYTES_QUESTION => codec::encode(&self.state.used_bytes()),
+            LANDLOCK_QUESTION => codec::encode(&landlock_version()),
+            _ => Vec::new(),
+        })
     }
 
     fn is_open_to_operators(&self, question: &[u8]) -> bool {
-        question == USED_BYTES_QUESTION
+        matches!(question, USED_BYTES_QUESTION | LANDLOCK_QUESTION)
     }
 }
 

@@ -18,8 +18,9 @@ pub struct ResourceUsage {
     pub threads: BTreeMap<String, Duration>,
     /// Peak resident memory, in bytes.
     pub resident_bytes: u64,
-    /// Bytes passed to `write` (`wchar`). The kernel's `write_bytes` counts whole folios and is far too high.
-    pub written_bytes: u64,
+    /// Bytes passed to `write` (`wchar`). The kernel's `write_bytes` counts whole folios and is far too high. Only root may
+    /// read it for a replica.
+    pub written_bytes: Option<u64>,
 }
 
 impl ResourceUsage {
@@ -28,7 +29,7 @@ impl ResourceUsage {
         let folder = format!("/proc/{process}");
         let cpu = cpu_time(&Stat::from_file(format!("{folder}/stat")).ok()?);
         let peak_kibibytes = Status::from_file(format!("{folder}/status")).ok()?.vmhwm.unwrap_or(0);
-        let written_bytes = Io::from_file(format!("{folder}/io")).map_or(0, |io| io.wchar);
+        let written_bytes = Io::from_file(format!("{folder}/io")).ok().map(|io| io.wchar);
         let mut threads = BTreeMap::<String, Duration>::new();
         for entry in fs::read_dir(format!("{folder}/task")).ok()?.flatten() {
             // The thread may have exited since it was listed.
@@ -52,7 +53,7 @@ impl ResourceUsage {
             cpu: self.cpu.saturating_sub(earlier.cpu),
             threads: self.threads.iter().map(|(name, cpu)| (name.clone(), cpu.saturating_sub(before(name)))).collect(),
             resident_bytes: self.resident_bytes,
-            written_bytes: self.written_bytes.saturating_sub(earlier.written_bytes),
+            written_bytes: self.written_bytes.zip(earlier.written_bytes).map(|(now, before)| now.saturating_sub(before)),
         }
     }
 }

@@ -167,7 +167,7 @@ impl Report {
             let ops_per_s = signatures.floor(cores(), target.genesis.replica_count(), operations);
             Floor { cores: cores(), signatures: signatures.rounded(), ops_per_s: rounded(ops_per_s) }
         });
-        let written = per_op.honest_usage().map(|used| used.written_bytes as f64);
+        let written = per_op.honest_usage().filter_map(|used| Some(used.written_bytes? as f64));
         let by_replica = measured.replicas.iter().map(|(id, used)| per_op.replica_usage(*id, used, target));
         let traffic = |bytes| Traffic::new(bytes, readings.operations, workload.payload, target.genesis.replica_count());
         Self {

@@ -1,10 +1,10 @@
 //! The option `--service`, which takes the name of a built-in service or the command of a program.
 
 use crate::error::ServiceError;
-use crate::home::in_directory;
 use crate::table::{SERVICES, names};
 use pbft_files::{CommandLine, ServiceConfig};
 use pbft_message::ServiceParameters;
+use pbft_program::ProgramCommand;
 
 /// The service of a new cluster.
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ pub fn choose(text: &str) -> Result<Choice, ServiceError> {
     }
     let command: CommandLine = text.parse()?;
     let directory = std::env::current_dir().map_err(ServiceError::Directory)?;
-    let hello = in_directory(&command, Some(&directory)).hello();
+    let hello = ProgramCommand::new(command.words(), &directory, &[]).hello();
     let hello = hello.map_err(|source| match command.words() {
         [word] if !word.contains('/') => ServiceError::NoHello { command: command.clone(), source },
         _ => ServiceError::Program { command: command.clone(), source },

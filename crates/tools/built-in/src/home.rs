@@ -2,32 +2,31 @@
 
 use crate::error::ServiceError;
 use crate::table::constructor;
-use pbft_files::{CommandLine, ServiceConfig};
+use pbft_files::ServiceConfig;
 use pbft_message::ServiceParameters;
 use pbft_program::{ProgramCommand, ProgramService};
 use pbft_protocol::service::Service;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// Creates a service in its initial state. If it is a program, this starts it and checks its hello.
-pub fn service(parameters: &ServiceParameters, config: &ServiceConfig) -> Result<Box<dyn Service>, ServiceError> {
+/// Creates a service in its initial state. If it is a program, this starts it and checks its hello. The program cannot
+/// read the secrets of `homes`.
+pub fn service(
+    parameters: &ServiceParameters,
+    config: &ServiceConfig,
+    homes: &[PathBuf],
+) -> Result<Box<dyn Service>, ServiceError> {
     match (&config.command, parameters.program) {
         (None, false) => Ok(constructor(&parameters.name)?(parameters)),
         (None, true) => Err(ServiceError::NoCommand(parameters.name.clone())),
         (Some(_), false) => Err(ServiceError::NotAProgram(parameters.name.clone())),
-        (Some(command), true) => match ProgramService::start(&in_directory(command, config.directory.as_deref()), parameters) {
-            Ok(service) => Ok(Box::new(service)),
-            Err(source) => Err(ServiceError::Program { command: command.clone(), source }),
-        },
+        (Some(command), true) => {
+            let directory = config.directory.as_deref().unwrap_or(Path::new("."));
+            match ProgramService::start(&ProgramCommand::new(command.words(), directory, homes), parameters) {
+                Ok(service) => Ok(Box::new(service)),
+                Err(source) => Err(ServiceError::Program { command: command.clone(), source }),
+            }
+        }
     }
-}
-
-/// The command that a `[service]` table sets, if any.
-pub fn program_command(config: &ServiceConfig) -> Option<ProgramCommand> {
-    config.command.as_ref().map(|command| in_directory(command, config.directory.as_deref()))
-}
-
-pub(crate) fn in_directory(command: &CommandLine, directory: Option<&Path>) -> ProgramCommand {
-    ProgramCommand { arguments: command.words().to_vec(), directory: directory.unwrap_or(Path::new(".")).to_owned() }
 }
 
 #[cfg(test)]
@@ -39,7 +38,7 @@ mod tests {
         let refusal = |name: &str, program, command: Option<&str>| {
             let parameters = ServiceParameters { name: name.to_owned(), program, ..ServiceParameters::default() };
             let config = ServiceConfig { command: command.map(|text| text.parse().unwrap()), directory: None };
-            service(&parameters, &config).err().unwrap()
+            service(&parameters, &config, &[]).err().unwrap()
         };
         assert!(matches!(refusal("ledger", true, None), ServiceError::NoCommand(name) if name == "ledger"));
         assert!(matches!(refusal("kv", false, Some("true")), ServiceError::NotAProgram(name) if name == "kv"));

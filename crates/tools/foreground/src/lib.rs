@@ -50,7 +50,8 @@ impl Foreground {
         }
         let parameters = home.genesis.service.clone();
         let config = home.service()?;
-        try_run_with(home, || pbft_built_in::service(&parameters, &config), outbound, stop)
+        let homes = [home.path.clone()];
+        try_run_with(home, || pbft_built_in::service(&parameters, &config, &homes), outbound, stop)
             .await
             .map_err(|error| Failure::new(error.exit_code(), "Replica", error))
     }

@@ -22,6 +22,7 @@ const SHOWN_WRITES: usize = 10;
 ///
 /// It starts the program as a replica does, and needs no cluster. With --calls, it runs the calls in separate processes, at
 /// different real times, alone and in groups, with and without a cache. It names the first call whose result or writes differ.
+/// It also fails if the function throws on one of the calls, or refuses all of them.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\
     \n  pbft service test \"python3 ledger.py\"\
@@ -50,12 +51,17 @@ fn calls_help() -> String {
 
 impl Test {
     pub fn run(self) -> ExitCode {
-        self.output.format.end(self.test(), show)
+        self.output.format.end(self.test(), |report| {
+            show(report);
+            if report.ok && self.calls.is_none() {
+                print_text("Only the protocol was checked. Give --calls FILE to run your operations and check their determinism.");
+            }
+        })
     }
 
     fn test(&self) -> Result<(Report, ExitCode), Failure> {
         let script = self.calls.as_deref().map(read_script).transpose()?;
-        let command = ProgramCommand { arguments: self.command.words().to_vec(), directory: PathBuf::from(".") };
+        let command = ProgramCommand::new(self.command.words(), Path::new("."), &[]);
         let report = trial::run(&command, script.as_ref(), self.timeout);
         Ok(by_ok(report.ok, report))
     }

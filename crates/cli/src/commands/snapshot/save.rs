@@ -91,5 +91,5 @@ pub fn replica_in(home: &Path, http: Option<SocketAddr>) -> Result<Replica<'_>, 
 /// The built-in service, for a backup that needs a replay. A program is never started, because the home that names its command
 /// may belong to another user or organisation.
 pub fn service_of(genesis: &Genesis) -> Result<Box<dyn Service>, Error> {
-    pbft_built_in::service(&genesis.service, &ServiceConfig::default()).map_err(|_| BackupError::NeedsReplay.into())
+    pbft_built_in::service(&genesis.service, &ServiceConfig::default(), &[]).map_err(|_| BackupError::NeedsReplay.into())
 }

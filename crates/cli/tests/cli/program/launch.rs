@@ -175,20 +175,24 @@ fn a_program_sees_no_secret_variable_or_descriptor_and_ends_with_its_replica() {
 import json, os
 from pbft import serve
 open_files = [fd for fd in range(1024) if os.path.exists(f"/proc/self/fd/{fd}")]
-with open("seen.new", "w") as file:
+folder = os.environ["TMPDIR"]
+with open(f"{folder}/seen.new", "w") as file:
     json.dump({"pid": os.getpid(), "files": open_files, "variables": list(os.environ)}, file)
-os.rename("seen.new", "seen.json")
+os.rename(f"{folder}/seen.new", f"{folder}/seen.json")
 serve("ledger", lambda state, call: "")
 "#;
     let secrets = ["SSH_AUTH_SOCK", "CREDENTIALS_DIRECTORY", "PBFT_HOME"];
     let mut network = ledger_network(None);
-    let (script, seen) = (network.folder().join("report.py"), network.folder().join("seen.json"));
+    let script = network.folder().join("report.py");
+    let temporary = tempfile::tempdir().unwrap();
+    let program_folder = || fs::read_dir(temporary.path()).unwrap().next().map(|entry| entry.unwrap().path());
     fs::write(&script, SCRIPT).unwrap();
     let shell = network.shell().with("PBFT_CONFIG_SERVICE__COMMAND", python(&script));
-    let shell = shell.with("PBFT_CONFIG_SERVICE__DIRECTORY", network.folder());
+    let shell = shell.with("PBFT_CONFIG_SERVICE__DIRECTORY", network.folder()).with("TMPDIR", temporary.path());
     let shell = secrets.iter().fold(shell, |shell, name| shell.with(name, network.folder().join("unused")));
     network.restart_in(&shell, 3);
-    let seen: serde_json::Value = serde_json::from_slice(&eventually("the program to start", || fs::read(&seen).ok())).unwrap();
+    let seen = eventually("the program to start", || fs::read(program_folder()?.join("seen.json")).ok());
+    let seen: serde_json::Value = serde_json::from_slice(&seen).unwrap();
     assert_eq!(seen["files"], serde_json::json!([0, 1, 2]));
     let variables = seen["variables"].as_array().unwrap().iter().map(|name| name.as_str().unwrap());
     let leaked: Vec<&str> = variables.filter(|name| secrets.contains(name) || name.starts_with("PBFT_")).collect();
@@ -197,6 +201,7 @@ serve("ledger", lambda state, call: "")
     // A zombie has no command line, and may wait long for its new parent.
     let command_line = format!("/proc/{}/cmdline", seen["pid"]);
     eventually("the program to end", || fs::read(&command_line).unwrap_or_default().is_empty().then_some(()));
+    eventually("its temporary folder to be removed", || program_folder().is_none().then_some(()));
 }
 
 #[test]

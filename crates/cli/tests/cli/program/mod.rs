@@ -1,6 +1,7 @@
 //! Tests of clusters whose service is a program. They need `python3`.
 
 mod call;
+mod confinement;
 mod divergence;
 mod gateway;
 mod launch;

@@ -110,6 +110,31 @@ fn a_global_variable_is_found() {
 }
 
 #[test]
+fn a_program_that_throws_or_refuses_every_call_does_not_pass() {
+    let program = "from pbft import Refused, serve\ndef execute(state, call):\n    \
+        if call.operation == 'typo': return undefined\n    \
+        if call.operation != 'fine': raise Refused('unknown')\n    \
+        return 'done'\nserve('typo', execute)\n";
+    let report = failure(program, "fine\ntypo\n");
+    let (name, message) = last_check(&report);
+    assert!(message.starts_with("at line 2: the function failed with an exception"), "{message}");
+    assert_eq!((name, message.rsplit(" | ").next()), ("calls", Some("NameError: name 'undefined' is not defined")));
+
+    let refused = "every call was refused, so nothing was tested: add calls that succeed. The first refusal is `unknown`";
+    assert_eq!(last_check(&failure(program, "other\n")), ("calls", refused));
+}
+
+#[test]
+fn a_program_that_always_throws_does_not_pass_without_a_file_of_calls() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("program.py");
+    fs::write(&file, "from pbft import serve\nserve('typo', lambda state, call: undefined)\n").unwrap();
+    let (code, report) = pbft_json(&["service", "test", &python(&file)]);
+    let (name, message) = last_check(&report);
+    assert_eq!((code, name, message.rsplit(" | ").next()), (1, "calls", Some("NameError: name 'undefined' is not defined")));
+}
+
+#[test]
 fn a_cache_that_survives_forget_is_found() {
     let answer = "cache = []\ndef answer(message, calls):\n    \
         if 'read' in message: return {'results': [None] * len(calls)}\n    \

@@ -28,7 +28,7 @@ pub fn check_versions(configuration: &Configuration, service: &impl Service) -> 
     }
 }
 
-/// Passes a configuration's version and quota to a service that implements that version.
+/// Passes a configuration's versions and quota to a service that implements that version.
 pub(super) fn configure(service: &mut impl Service, configuration: &Configuration) {
     let version = service_version(configuration, service);
     if version > service.max_version() {
@@ -36,6 +36,9 @@ pub(super) fn configure(service: &mut impl Service, configuration: &Configuratio
     }
     if version > 1 {
         service.set_version(version);
+    }
+    if let Some(groups) = service.as_groups_mut() {
+        groups.set_protocol_version(configuration.protocol_version());
     }
     if let Some(quota) = service.as_quota_mut().filter(|quota| version >= quota.first_version_with_quota()) {
         quota.set_quota(configuration.service_settings().quota_bytes);

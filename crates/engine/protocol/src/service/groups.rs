@@ -14,6 +14,10 @@ pub trait Groups {
     /// `max_result_bytes` together.
     fn execute_group(&mut self, requests: &[GroupedRequest<'_>]) -> Vec<Vec<Vec<u8>>>;
 
+    /// Gives the cluster's protocol version, which decides a program's environment. All replicas call it between the same two
+    /// batches, and again after each restore.
+    fn set_protocol_version(&mut self, _version: u16) {}
+
     /// The writes since the last call, with which operators compare replicas. The default reports none.
     fn take_writes(&mut self) -> WriteLog {
         WriteLog::default()

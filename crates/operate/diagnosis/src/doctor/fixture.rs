@@ -34,6 +34,7 @@ pub fn healthy() -> Observation {
         timeouts: BTreeMap::new(),
         quota: None,
         used_bytes: BTreeMap::new(),
+        landlock_versions: BTreeMap::new(),
         unrestricted_accounts: BTreeMap::new(),
         accounts: BTreeMap::new(),
         uses_data: true,

@@ -4,6 +4,7 @@ mod access;
 mod availability;
 mod batches;
 mod clocks;
+mod confinement;
 mod epochs;
 mod evicted;
 mod evidence;
@@ -81,12 +82,13 @@ pub async fn examine(observer: &Observer, names: &Names) -> Examination {
 pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Finding> {
     // The replicas read their clocks after this, so a slow answer cannot make this one seem ahead.
     let own_clock = wall_clock();
-    let (reports, links, timeouts, pending_proposals, batches) = tokio::join!(
+    let (reports, links, timeouts, pending_proposals, batches, landlock_versions) = tokio::join!(
         observer.reports(),
         observer.link_reports(link_timeout),
         observer.timeout_reports(link_timeout),
         observer.pending_proposals(link_timeout),
-        observer.batch_digests(link_timeout)
+        observer.batch_digests(link_timeout),
+        observer.landlock_versions(link_timeout)
     );
     // Collecting the reports has brought the epoch up to date.
     let quota = enforced_quota(&observer.members(), observer.chain().head().service_settings());
@@ -134,6 +136,7 @@ pub async fn diagnose(observer: &Observer, link_timeout: Duration) -> Vec<Findin
         uses_data: observer.uses_data(),
         pending_proposals,
         batches,
+        landlock_versions,
         own_clock,
         epoch: observer.chain().epoch(),
         store_version: observer.chain().head().service_version(),
@@ -157,6 +160,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
         timeouts::find,
         clocks::find,
         hosts::find,
+        confinement::find,
         quota::find,
         operators::find,
         access::find,

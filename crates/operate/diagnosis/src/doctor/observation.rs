@@ -41,6 +41,8 @@ pub struct Observation {
     pub(crate) pending_proposals: Vec<Digest>,
     /// The digests of the latest batches, according to each replica that answered.
     pub(crate) batches: BTreeMap<ReplicaId, Vec<BatchDigests>>,
+    /// The version of Landlock that confines the program of each replica that answered, or 0 if there is none.
+    pub(crate) landlock_versions: BTreeMap<ReplicaId, u32>,
     /// This machine's clock, in microseconds since 1970.
     pub(crate) own_clock: u64,
     pub(crate) epoch: Epoch,

@@ -13,7 +13,7 @@ use crate::evidence::Proof;
 use crate::postings::Postings;
 use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_message::call::USED_BYTES_QUESTION;
+use pbft_message::call::{LANDLOCK_QUESTION, USED_BYTES_QUESTION};
 use pbft_message::{
     Address, BATCHES_QUESTION, BatchDigests, Chain, Epoch, Evidence, FastPathReport, Genesis, HandOff, Lie, LinkReport, ReplicaId,
     ReplicaReport, TimeoutReport, codec,
@@ -261,6 +261,15 @@ impl Observer {
         claims.into_iter().filter_map(|(replica, usage)| Some((replica, usage?.bytes))).collect()
     }
 
+    /// Collects the versions of Landlock that confine the replicas' programs. A replica's home is on that replica's machine.
+    pub(crate) async fn landlock_versions(&self, time: Duration) -> BTreeMap<ReplicaId, u32> {
+        match &self.source {
+            _ if !self.members().service.program => BTreeMap::new(),
+            Source::Client(client) => ask_all(client, LANDLOCK_QUESTION, time).await,
+            Source::Replica(_) => self.seen_by().into_iter().map(|replica| (replica, pbft_program::landlock_version())).collect(),
+        }
+    }
+
     /// Collects the replicas' claims of the agreed time (R3), which only a client can ask the key-value store for.
     pub(crate) async fn agreed_times(&self, time: Duration) -> BTreeMap<ReplicaId, u64> {
         match &self.source {
@@ -291,16 +300,10 @@ impl Observer {
 
     /// Collects the digests of the replicas' latest batches, which only a client or an operator can ask for. The store has none.
     pub(crate) async fn batch_digests(&self, time: Duration) -> BTreeMap<ReplicaId, Vec<BatchDigests>> {
-        let mut records = BTreeMap::new();
-        let Some(client) = self.client().filter(|_| !is_store(&self.members())) else { return records };
-        let collect = async {
-            let Ok(mut answers) = client.query_service(BATCHES_QUESTION.to_vec()).await else { return };
-            while let Some((replica, answer)) = answers.next_repeating().await {
-                records.insert(replica, codec::decode(&answer).unwrap_or_default());
-            }
-        };
-        let _ = timeout(time, collect).await;
-        records
+        match self.client() {
+            Some(client) if !is_store(&self.members()) => ask_all(client, BATCHES_QUESTION, time).await,
+            _ => BTreeMap::new(),
+        }
     }
 
     /// Whether the home is a client's, and not an operator's or a replica's.
@@ -412,4 +415,17 @@ pub struct EarlierLiar {
 /// The replicas that are proven to have lied.
 pub fn accused(lies: &BTreeSet<Lie>) -> BTreeSet<ReplicaId> {
     lies.iter().map(|(replica, _, _)| *replica).collect()
+}
+
+/// The answers to a query that each replica answers for itself. Builds that do not know the query give none.
+async fn ask_all<T: Serialize + DeserializeOwned>(client: &Client, question: &[u8], time: Duration) -> BTreeMap<ReplicaId, T> {
+    let mut claims = BTreeMap::new();
+    let collect = async {
+        let Ok(mut answers) = client.query_service(question.to_vec()).await else { return };
+        while let Some((replica, answer)) = answers.next_repeating().await {
+            claims.extend(codec::decode(&answer).map(|claim| (replica, claim)));
+        }
+    };
+    let _ = timeout(time, collect).await;
+    claims
 }

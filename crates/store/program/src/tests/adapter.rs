@@ -194,3 +194,11 @@ fn r40_unknown_fields_are_ignored() {
     let done = Done { results: vec![Some(CallResult::Ok("a".to_owned()))], ..Done::default() };
     assert_eq!(FromProgram::parse(line).unwrap(), FromProgram::Done(done));
 }
+
+#[test]
+fn r40_a_line_has_no_character_that_another_language_takes_for_its_end() {
+    let (mut service, lines) = service();
+    run(&mut service, &["é\u{85}\u{2028}\u{2029}"]);
+    let call = r#"{"client":"C","operation":"é\u0085\u2028\u2029"}"#;
+    assert_eq!(lines.recv().unwrap(), format!(r#"{{"execute":{{"version":1,"time":5,"calls":[{call}]}}}}"#));
+}

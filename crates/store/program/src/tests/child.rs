@@ -1,16 +1,17 @@
 //! Tests of the child process and its failures, with shell scripts (R40).
 
 use super::fixture::{HELLO, parameters, run};
-use crate::{Program, ProgramCommand, ProgramService};
-use pbft_protocol::service::OnDisk;
+use crate::{Environment, Program, ProgramCommand, ProgramService};
+use pbft_protocol::service::{Groups, OnDisk};
 use std::os::fd::AsRawFd;
+use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 const DONE: &str = r#"{"done":{"results":[{"ok":"fine"}]}}"#;
 
 fn command(arguments: &[&str]) -> ProgramCommand {
-    ProgramCommand { arguments: arguments.iter().map(|word| (*word).to_owned()).collect(), directory: "/".into() }
+    ProgramCommand::new(&Vec::from_iter(arguments.iter().map(|word| (*word).to_owned())), Path::new("/"), &[])
 }
 
 fn script(text: &str) -> ProgramCommand {
@@ -44,14 +45,14 @@ fn r40_a_program_that_cannot_start_is_explained() {
     assert!(missing.starts_with("the program ended (exit status: 127); its standard error ends with: "), "{missing}");
     assert!(missing.ends_with("no-such-program: not found"), "{missing}");
     assert_eq!(
-        error(ProgramCommand { directory: "/no/such".into(), ..script("") }),
+        error(ProgramCommand::new(&["sh".to_owned()], Path::new("/no/such"), &[])),
         "cannot start the program through /bin/sh in the directory /no/such: No such file or directory (os error 2)"
     );
 }
 
 #[test]
 fn r40_a_missing_hello_names_the_likely_cause() {
-    let mut program = script("sleep 60").spawn().unwrap();
+    let mut program = script("sleep 60").spawn(Environment::Fixed).unwrap();
     program.timeout = Some(Duration::ZERO);
     assert_eq!(
         program.receive().unwrap_err().to_string(),
@@ -118,21 +119,48 @@ fn r40_a_program_that_writes_without_reading_causes_no_deadlock() {
 #[test]
 fn r40_the_environment_is_cleared() {
     assert!(std::env::var_os("CARGO_MANIFEST_DIR").is_some());
-    let mut program = script(r#"echo "${CARGO_MANIFEST_DIR-unset} $PATH""#).spawn().unwrap();
+    let mut program = script(r#"echo "${CARGO_MANIFEST_DIR-unset} $PATH""#).spawn(Environment::Fixed).unwrap();
     assert_eq!(program.receive().unwrap(), format!("unset {}", std::env::var("PATH").unwrap()));
+}
+
+#[test]
+fn r40_a_program_starts_anew_only_for_a_call_in_another_environment() {
+    let answer = r#"{\"done\":{\"results\":[{\"ok\":\"$((calls += 1)) ${PYTHONHASHSEED-random}\"}]}}"#;
+    let program = script(&format!("echo '{HELLO}'; while read -r line; do echo \"{answer}\"; done"));
+    let mut service = ProgramService::start(&program, &parameters()).unwrap();
+    for (versions, expected) in [(&[4][..], "1 0"), (&[3, 4], "2 0"), (&[3], "1 random"), (&[2], "2 random"), (&[4], "1 0")] {
+        for version in versions {
+            service.set_protocol_version(*version);
+        }
+        assert_eq!(run(&mut service, &["call"]), [expected]);
+    }
+}
+
+#[test]
+fn r40_a_program_that_is_another_after_its_restart_fails() {
+    let other = HELLO.replace("test", "other");
+    let program = script(&format!("if test $PYTHONHASHSEED; then echo '{HELLO}'; else echo '{other}'; fi; read -r line"));
+    let mut service = ProgramService::start(&program, &parameters()).unwrap();
+    service.set_protocol_version(3);
+    run(&mut service, &["call"]);
+    let expected =
+        "at sequence number 7, the program broke the protocol: it was started again, and named another service or a lower version";
+    assert_eq!(service.storage_failure().unwrap().to_string(), expected);
 }
 
 #[test]
 fn r40_no_descriptor_is_inherited() {
     let inheritable = rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), 63).unwrap();
     rustix::io::fcntl_setfd(&inheritable, rustix::io::FdFlags::empty()).unwrap();
-    let mut program = script(&format!("test -e /dev/fd/{} && echo open || echo closed", inheritable.as_raw_fd())).spawn().unwrap();
+    let mut program = script(&format!("test -e /dev/fd/{} && echo open || echo closed", inheritable.as_raw_fd()))
+        .spawn(Environment::Fixed)
+        .unwrap();
     assert_eq!(program.receive().unwrap(), "closed");
 }
 
 #[test]
 fn r40_dropping_a_program_ends_the_processes_that_it_started() {
-    let mut program = script("trap '' TERM; sleep 60 & echo $!; wait").spawn().unwrap();
+    let mut program = script("trap '' TERM; sleep 60 & echo $!; wait").spawn(Environment::Fixed).unwrap();
     let id = program.receive().unwrap();
     let is_running = || {
         let state = Command::new("ps").args(["-o", "stat=", "-p", &id]).output().unwrap().stdout;

@@ -2,8 +2,9 @@
 
 use super::report::{Difference, Fault, Outcome};
 use super::script::ScriptCall;
-use super::session::{Effects, Session};
+use super::session::{Effects, Session, has_failed};
 use super::supervised::Subject;
+use crate::environment::Environment;
 use crate::lines::CallResult;
 use crate::state::Writes;
 use std::time::Duration;
@@ -42,6 +43,9 @@ impl<'a> Baseline<'a> {
             for (call, position) in calls.iter().zip(&mut positions) {
                 session.controls().restarts = position > 0 && position.is_multiple_of(calls_per_process);
                 let outcome = session.execute_alone(batch, call)?;
+                if has_failed(&outcome.result) {
+                    return Err(session.explain_failure().at_line(call.line));
+                }
                 kept_bytes = kept_bytes.saturating_add(size(&outcome));
                 if kept_bytes > MAX_KEPT_MEBIBYTES << 20 {
                     return Err(Fault::TooMuch(MAX_KEPT_MEBIBYTES));
@@ -53,20 +57,23 @@ impl<'a> Baseline<'a> {
         Ok(Self { subject, groups })
     }
 
-    pub fn refusals(&self) -> usize {
-        let outcomes = self.groups.iter().flat_map(|group| &group.outcomes);
-        outcomes.filter(|outcome| matches!(outcome.result, CallResult::Refused(_))).count()
+    /// The reasons of the calls that were refused.
+    pub fn refusals(&self) -> Vec<&str> {
+        let results = self.groups.iter().flat_map(|group| &group.outcomes).map(|outcome| &outcome.result);
+        results.filter(|result| matches!(result, CallResult::Refused(_))).map(CallResult::text).collect()
     }
 
     /// Sends the calls later and in groups, to one process that keeps its cache and also answers reads.
     pub fn check_determinism(&self) -> Result<(), Fault> {
         std::thread::sleep(PAUSE);
-        let Some((index, difference)) = self.repeat(&mut Session::start(self.subject)?, None)? else { return Ok(()) };
+        // The order of a set differs between versions of a language even with equal seeds, so no outcome may depend on it.
+        let subject = Subject { environment: Environment::RandomSeeds, ..self.subject.clone() };
+        let Some((index, difference)) = self.repeat(&mut Session::start(&subject)?, None)? else { return Ok(()) };
         if self.groups.get(index).is_some_and(|group| group.calls.len() == 1) {
             return Err(Fault::Differs(difference));
         }
         // A group's writes arrive merged. Only its calls alone show which of them is the first to differ.
-        match self.repeat(&mut Session::start(self.subject)?, Some(index))? {
+        match self.repeat(&mut Session::start(&subject)?, Some(index))? {
             Some((_, alone)) => Err(Fault::Differs(alone)),
             None => Err(Fault::DiffersInGroup(difference)),
         }

@@ -63,6 +63,10 @@ pub(super) enum Fault {
     NoDone(Duration),
     #[error("at line {line}: {fault}")]
     AtLine { line: usize, fault: Box<Self> },
+    #[error("every call was refused, so nothing was tested: add calls that succeed. The first refusal is `{0}`")]
+    AllRefused(String),
+    #[error("no test operation succeeded or was refused, so give real ones with --calls: {0}")]
+    AllFailed(Box<Self>),
     #[error("the results and writes exceed {0} MiB, which is too much to compare: use fewer calls")]
     TooMuch(usize),
     #[error(

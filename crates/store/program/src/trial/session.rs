@@ -3,6 +3,7 @@
 use super::report::{Fault, Outcome};
 use super::script::ScriptCall;
 use super::supervised::{Controls, SharedControls, Subject, Supervised};
+use crate::error::ProgramError;
 use crate::lines::{CallResult, Hello};
 use crate::service::ProgramService;
 use crate::state::Writes;
@@ -16,6 +17,9 @@ use std::time::Duration;
 /// The agreed time before the first batch, in microseconds since 1970. Each batch adds a second.
 const START_TIME: u64 = 1_800_000_000_000_000;
 const MICROS_PER_BATCH: u64 = 1_000_000;
+
+/// The refusal with which a library answers a call whose function has failed.
+const FAILED: &str = "the program failed on this call";
 
 pub(super) struct Session {
     pub hello: Hello,
@@ -52,6 +56,11 @@ impl Session {
 
     pub fn controls(&self) -> MutexGuard<'_, Controls> {
         self.controls.lock()
+    }
+
+    /// Ends the program after a call that [has failed](has_failed), and quotes its standard error.
+    pub fn explain_failure(&mut self) -> Fault {
+        Fault::stopped(self.service.explain(ProgramError::CallFailed))
     }
 
     pub fn empty_state(&mut self) -> Result<(), Fault> {
@@ -106,6 +115,10 @@ impl Session {
         }
         self.service.storage_failure().map_or(Ok(()), |failure| Err(Fault::stopped(failure)))
     }
+}
+
+pub(super) fn has_failed(result: &CallResult) -> bool {
+    matches!(result, CallResult::Refused(reason) if reason == FAILED)
 }
 
 fn call_result(result: &[u8]) -> CallResult {

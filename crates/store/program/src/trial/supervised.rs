@@ -1,8 +1,10 @@
 //! A program's process with a time limit. The trial can restart it, alter the lines that it gets, and see the keys that it writes.
 
-use crate::child::{ChildProgram, ProgramCommand};
+use crate::child::ChildProgram;
+use crate::command::ProgramCommand;
+use crate::environment::Environment;
 use crate::error::ProgramError;
-use crate::lines::{FromProgram, Hello};
+use crate::lines::{FromProgram, Hello, to_line};
 use crate::program::{Program, receive_hello};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -13,6 +15,7 @@ use std::time::{Duration, Instant};
 #[derive(Clone)]
 pub(super) struct Subject {
     pub command: ProgramCommand,
+    pub environment: Environment,
     /// The time for its hello, and from each `execute` or `read` to the `done`.
     pub timeout: Duration,
 }
@@ -54,7 +57,7 @@ pub(super) struct Supervised {
 impl Supervised {
     /// Starts the program, and waits for its hello.
     pub fn start(subject: &Subject, controls: &SharedControls) -> Result<(Self, Hello), ProgramError> {
-        let child = subject.command.spawn()?;
+        let child = subject.command.spawn(subject.environment)?;
         let mut program = Self { subject: subject.clone(), controls: controls.clone(), child, began: Instant::now(), unread: None };
         let hello = receive_hello(&mut program)?;
         program.unread = Some(FromProgram::Hello(hello.clone()).line());
@@ -98,7 +101,7 @@ impl Program for Supervised {
             add_unknown_fields(&mut message);
         }
         drop(controls);
-        self.in_time(|child| child.send(&message.to_string()))
+        self.in_time(|child| child.send(&to_line(&message)))
     }
 
     fn receive(&mut self) -> Result<String, ProgramError> {
