@@ -2,6 +2,7 @@
 
 mod call;
 mod callers;
+mod confinement;
 mod divergence;
 mod gateway;
 mod launch;
