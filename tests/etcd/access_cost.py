@@ -30,7 +30,7 @@ def _with_accounts(space: Workspace) -> Cluster:
     for number in range(ACCOUNTS):
         # The other ranges share a prefix with the benchmark's keys, so that comparisons do not end at the first byte.
         prefixes = ["key-0", *(f"key-1/{number}/{index}/" for index in range(1, RANGES_PER_ACCOUNT))]
-        options = ["--leases=100", *(f"--read-write={prefix}" for prefix in prefixes)]
+        options = ["--leases=100", "--prefix", *(f"--read-write={prefix}" for prefix in prefixes)]
         if number < MAX_GATEWAYS:
             cluster.create_account(f"account-{number}", number, *options)
         else:

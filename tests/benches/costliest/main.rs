@@ -65,8 +65,8 @@ impl Stage {
         let home = self.network.client_home(1);
         let keys = home.join("public.toml");
         write(&keys, pbft().args(["key", "show", "--home"]).arg(&home).output().unwrap().stdout).unwrap();
-        self.change_policy(&["create", "bystander", "--read-write", "bystander", "--key", keys.to_str().unwrap()]);
-        self.change_policy(&["revoke", "default", "--compact", "--write", "bystander"]);
+        self.change_policy(&["create", "bystander", "--read-write", "bystander", "--prefix", "--key", keys.to_str().unwrap()]);
+        self.change_policy(&["revoke", "default", "--compact", "--write", "bystander", "--prefix"]);
     }
 
     fn change_policy(&self, words: &[&str]) {

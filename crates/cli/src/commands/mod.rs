@@ -24,6 +24,7 @@ pub mod member;
 pub mod operator;
 pub mod organisation;
 pub mod proposal;
+mod range_argument;
 pub mod receipt;
 pub mod recover;
 pub mod replica;

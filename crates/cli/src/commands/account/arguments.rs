@@ -1,8 +1,9 @@
 //! The options that name an account's clients and rights.
 
 use crate::commands::client::read_entry;
+use crate::commands::range_argument::parse_range;
 use pbft_command::failure::Failure;
-use pbft_services::kv::{AccountEdit, Interval, KeyRange, RangeEnd, Right};
+use pbft_services::kv::{AccountEdit, Interval, Right};
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -18,15 +19,18 @@ pub struct Keys {
 
 #[derive(clap::Args)]
 pub struct Rights {
-    /// The right to read and watch a range: a prefix, =KEY for one key, START..END without END, or .. for all keys. May be repeated.
-    #[arg(long, value_name = "RANGE", value_parser = parse_range)]
-    read: Vec<Interval>,
+    /// The right to read and watch a range: PREFIX/, =KEY for one key, START..END without END, or .. for all keys. May be repeated.
+    #[arg(long, value_name = "RANGE")]
+    read: Vec<String>,
     /// The right to put and delete in a range. It does not include reading.
-    #[arg(long, value_name = "RANGE", value_parser = parse_range)]
-    write: Vec<Interval>,
+    #[arg(long, value_name = "RANGE")]
+    write: Vec<String>,
     /// Both rights.
-    #[arg(long, value_name = "RANGE", value_parser = parse_range)]
-    read_write: Vec<Interval>,
+    #[arg(long, value_name = "RANGE")]
+    read_write: Vec<String>,
+    /// Take each RANGE as a prefix, even without a final slash.
+    #[arg(long)]
+    prefix: bool,
     /// The right to discard the history, which all accounts share.
     #[arg(long)]
     compact: bool,
@@ -39,53 +43,25 @@ impl Keys {
 }
 
 impl Rights {
-    pub fn grants(&self) -> impl Iterator<Item = AccountEdit> {
-        self.ranges(AccountEdit::Grant).chain(self.compact.then_some(AccountEdit::Compaction(true)))
+    pub fn grants(&self) -> Result<Vec<AccountEdit>, Failure> {
+        let mut edits = self.ranges(AccountEdit::Grant)?;
+        edits.extend(self.compact.then_some(AccountEdit::Compaction(true)));
+        Ok(edits)
     }
 
-    pub fn revocations(&self) -> impl Iterator<Item = AccountEdit> {
-        self.ranges(AccountEdit::Revoke).chain(self.compact.then_some(AccountEdit::Compaction(false)))
+    pub fn revocations(&self) -> Result<Vec<AccountEdit>, Failure> {
+        let mut edits = self.ranges(AccountEdit::Revoke)?;
+        edits.extend(self.compact.then_some(AccountEdit::Compaction(false)));
+        Ok(edits)
     }
 
-    fn ranges(&self, edit: fn(Right, Interval) -> AccountEdit) -> impl Iterator<Item = AccountEdit> {
-        let rights = [(Right::Read, &self.read), (Right::Write, &self.write)].into_iter();
-        rights.flat_map(move |(right, ranges)| self.read_write.iter().chain(ranges).map(move |keys| edit(right, keys.clone())))
-    }
-}
-
-pub fn parse_range(text: &str) -> Result<Interval, &'static str> {
-    let keys = match (text.strip_prefix('='), text.split_once("..")) {
-        // An unset variable in a script must not grant everything.
-        _ if text.is_empty() => return Err("it is empty: write a prefix, or .. for all keys"),
-        (Some(key), _) => KeyRange::key(key),
-        (None, Some((start, ""))) => KeyRange { end: RangeEnd::Last, ..KeyRange::key(start) },
-        (None, Some((start, end))) => KeyRange { end: RangeEnd::before(end), ..KeyRange::key(start) },
-        (None, None) if text.ends_with('*') => return Err("a range is a prefix, not a pattern: leave out the *"),
-        // A guard or seal on "a/,b/" would protect neither range.
-        (None, None) if text.contains(',') => {
-            return Err("give each range separately. If the comma is part of the keys, write the range as START..END");
+    fn ranges(&self, edit: fn(Right, Interval) -> AccountEdit) -> Result<Vec<AccountEdit>, Failure> {
+        let mut edits = Vec::new();
+        for (right, ranges) in [(Right::Read, &self.read), (Right::Write, &self.write)] {
+            for range in self.read_write.iter().chain(ranges) {
+                edits.push(edit(right, parse_range(range, self.prefix)?));
+            }
         }
-        (None, None) => KeyRange::prefix(text),
-    };
-    Some(Interval::from(&keys)).filter(|keys| !keys.is_empty()).ok_or("it holds no key: its end must be above its start")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_range_is_a_prefix_a_key_or_two_ends_and_is_never_empty() {
-        for (text, meaning) in [
-            ("a/", r#"the keys that begin with "a/""#),
-            ("=a..b", r#"the key "a..b""#),
-            ("a..d", r#"the keys from "a" to before "d""#),
-            ("a..", r#"the keys from "a" on"#),
-            ("..", "all keys"),
-            ("a,b..a,c", r#"the keys that begin with "a,b""#),
-        ] {
-            assert_eq!(parse_range(text).unwrap().to_string(), meaning);
-        }
-        assert_eq!(["", "=", "a..a", "b..a", "a/*", "a/,b/"].map(|text| parse_range(text).is_ok()), [false; 6]);
+        Ok(edits)
     }
 }

@@ -6,8 +6,7 @@ mod password;
 mod propose;
 mod suspend;
 
-pub use arguments::parse_range;
-
+use super::range_argument::RangeArgument;
 use arguments::{Keys, Rights};
 use pbft_command::client_home::ClientOptions;
 use pbft_command::failure::Failure;
@@ -115,12 +114,13 @@ struct Quota {
 }
 
 /// Let a range change only with the approval of several accounts; see `pbft joint`.
+///
+/// A guard on exactly this range is replaced.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft account guard registry/ --threshold 2 --of alpha,beta,gamma --post --home net/operator")]
 struct AddGuard {
-    /// A prefix, =KEY for one key, or START..END. A guard on exactly this range is replaced.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    #[command(flatten)]
+    range: RangeArgument,
     /// The number of accounts that must approve.
     #[arg(long = "threshold", value_name = "K")]
     approvals: u32,
@@ -134,13 +134,12 @@ struct AddGuard {
     options: PolicyOptions,
 }
 
-/// Remove a guard.
+/// Remove a guard. Give exactly its range.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft account unguard registry/ --post --home net/operator")]
 struct Unguard {
-    /// The guard's range, exactly.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    #[command(flatten)]
+    range: RangeArgument,
     #[command(flatten)]
     options: PolicyOptions,
 }
@@ -151,9 +150,8 @@ struct Unguard {
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft account seal deals/ --secret ID --contact alpha --post --home net/operator")]
 struct Seal {
-    /// A prefix, =KEY for one key, or START..END.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    #[command(flatten)]
+    range: RangeArgument,
     /// The ID that `pbft secret create` printed.
     #[arg(long, value_name = "ID")]
     secret: SecretId,
@@ -168,12 +166,13 @@ struct Seal {
 }
 
 /// Stop encrypting the new values of a range. Holders of the secret can still read the old ones.
+///
+/// Give exactly the sealed range.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft account unseal deals/ --post --home net/operator")]
 struct Unseal {
-    /// The sealed range, exactly.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    #[command(flatten)]
+    range: RangeArgument,
     #[command(flatten)]
     options: PolicyOptions,
 }
@@ -185,23 +184,21 @@ impl AccountCommand {
                 grant.run(vec![AccountEdit::Create, AccountEdit::Quota(quota), AccountEdit::Leases(leases)])
             }
             AccountSubcommand::Grant(grant) => grant.run(Vec::new()),
-            AccountSubcommand::Revoke(Revoke { name, keys, all, rights, options }) => {
-                let keys = keys.into_iter().map(|key| AccountEdit::RevokeKey(ClientId(key)));
-                edit_account(&name, keys.chain(rights.revocations()).chain(all.then_some(AccountEdit::RevokeAll)), &options)
-            }
+            AccountSubcommand::Revoke(revoke) => edit_account(&revoke.name, revoke.edits(), &revoke.options),
             AccountSubcommand::Quota(Quota { name, size, leases, options }) => {
-                edit_account(&name, size.map(AccountEdit::Quota).into_iter().chain(leases.map(AccountEdit::Leases)), &options)
+                let edits = size.map(AccountEdit::Quota).into_iter().chain(leases.map(AccountEdit::Leases));
+                edit_account(&name, Ok(edits.collect()), &options)
             }
-            AccountSubcommand::Guard(AddGuard { range, approvals, of, append, options }) => {
-                let guard = Guard { keys: range, accounts: of, threshold: approvals };
-                options.run(vec![if append { PolicyEdit::AppendOnly(guard) } else { PolicyEdit::Guard(guard) }])
-            }
-            AccountSubcommand::Unguard(Unguard { range, options }) => options.run(vec![PolicyEdit::Unguard(range)]),
+            AccountSubcommand::Guard(AddGuard { range, approvals, of, append, options }) => edit_range(&range, &options, |keys| {
+                let guard = Guard { keys, accounts: of, threshold: approvals };
+                if append { PolicyEdit::AppendOnly(guard) } else { PolicyEdit::Guard(guard) }
+            }),
+            AccountSubcommand::Unguard(Unguard { range, options }) => edit_range(&range, &options, PolicyEdit::Unguard),
             AccountSubcommand::Seal(Seal { range, secret, contact, reuse_secret, mut options }) => {
                 options.may_reuse_secret = reuse_secret;
-                options.run(vec![PolicyEdit::Seal(SealedRange { keys: range, secret, contact })])
+                edit_range(&range, &options, |keys| PolicyEdit::Seal(SealedRange { keys, secret, contact }))
             }
-            AccountSubcommand::Unseal(Unseal { range, options }) => options.run(vec![PolicyEdit::Unseal(range)]),
+            AccountSubcommand::Unseal(Unseal { range, options }) => edit_range(&range, &options, PolicyEdit::Unseal),
             AccountSubcommand::List(options) => list::list(&options),
             AccountSubcommand::Suspend(suspend) => suspend.run(),
             AccountSubcommand::Show(show) => show.run(),
@@ -213,18 +210,39 @@ impl AccountCommand {
 impl Grant {
     /// Proposes the grants, after the `first` edits.
     fn run(self, first: Vec<AccountEdit>) -> ExitCode {
-        match self.keys.edits() {
-            Ok(keys) => edit_account(&self.name, first.into_iter().chain(keys).chain(self.rights.grants()), &self.options),
-            Err(failure) => self.options.client.format.fail(&failure),
-        }
+        edit_account(&self.name, self.edits(first), &self.options)
+    }
+
+    fn edits(&self, mut edits: Vec<AccountEdit>) -> Result<Vec<AccountEdit>, Failure> {
+        edits.extend(self.keys.edits()?);
+        edits.extend(self.rights.grants()?);
+        Ok(edits)
     }
 }
 
-fn edit_account(name: &str, edits: impl Iterator<Item = AccountEdit>, options: &PolicyOptions) -> ExitCode {
-    let edits: Vec<PolicyEdit> = edits.map(|edit| PolicyEdit::Account(name.to_owned(), edit)).collect();
-    if edits.is_empty() {
-        let message = "there is nothing to change: give --key, --read, --write, --read-write or --compact";
-        return options.client.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
+impl Revoke {
+    fn edits(&self) -> Result<Vec<AccountEdit>, Failure> {
+        let mut edits: Vec<AccountEdit> = self.keys.iter().map(|key| AccountEdit::RevokeKey(ClientId(*key))).collect();
+        edits.extend(self.rights.revocations()?);
+        edits.extend(self.all.then_some(AccountEdit::RevokeAll));
+        Ok(edits)
     }
-    options.run(edits)
+}
+
+fn edit_account(name: &str, edits: Result<Vec<AccountEdit>, Failure>, options: &PolicyOptions) -> ExitCode {
+    match edits {
+        Ok(edits) if edits.is_empty() => {
+            let message = "there is nothing to change: give --key, --read, --write, --read-write or --compact";
+            options.client.format.fail(&Failure::new(ExitCode::Usage, "Usage", message))
+        }
+        Ok(edits) => options.run(edits.into_iter().map(|edit| PolicyEdit::Account(name.to_owned(), edit)).collect()),
+        Err(failure) => options.client.format.fail(&failure),
+    }
+}
+
+fn edit_range(range: &RangeArgument, options: &PolicyOptions, edit: impl FnOnce(Interval) -> PolicyEdit) -> ExitCode {
+    match range.keys() {
+        Ok(keys) => options.run(vec![edit(keys)]),
+        Err(failure) => options.client.format.fail(&failure),
+    }
 }

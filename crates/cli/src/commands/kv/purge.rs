@@ -1,35 +1,37 @@
 //! `pbft purge`: erases the deleted and replaced values of some keys, and says which copies are left (R39).
 
-use super::{require_data_access, store_failure};
-use crate::commands::account::parse_range;
+use super::{quote, require_data_access, store_failure};
+use crate::commands::range_argument::{is_plain_name, parse_range};
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
-use pbft_command::output::print_text;
-use pbft_kv::{Purged, Store};
+use pbft_command::output::{print_text, print_warning};
+use pbft_kv::{Error, Purged, Store};
 use pbft_message::{ReplicaId, SequenceNumber};
 use pbft_process::ExitCode;
-use pbft_services::kv::Interval;
+use pbft_services::kv::{Interval, KeyRange, StoreError};
 use serde::Serialize;
 
 /// The copies that no command of a client can reach.
 const NOT_COVERED: [&str; 4] = [
     "earlier backups, etcd snapshots and receipts",
-    "each replica's journal and older files, until it replaces them",
+    "a successor's file initial-state, data directories that were set aside, and free disk blocks",
     "whatever a faulty replica or a reader has kept",
     "the names of the keys, and the digests in the register",
 ];
 
-/// Erase the deleted and replaced values of some keys from the replicas' state.
+/// Erase the deleted and replaced values of a key or a range of keys from the replicas.
 ///
 /// Current values stay, so delete or overwrite a value first. These keys can then no longer be read or watched at earlier revisions,
 /// but `pbft history` still shows who changed them. The exit code is 0 only once a checkpoint without the values is stable, so that no
-/// new backup holds them. If the command is interrupted, repeat it.
+/// new backup holds them. Each replica then removes them from its files. If the command is interrupted, repeat it.
 #[derive(clap::Args)]
-#[command(after_help = "Examples:\n  pbft purge customers/42/ --home net/client-0\n  pbft purge =password")]
+#[command(after_help = "Examples:\n  pbft purge password --home net/client-0\n  pbft purge customers/42/ --prefix")]
 pub struct Purge {
-    /// A prefix, =KEY for one key, or START..END.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    /// The key. PREFIX/ with its final slash and START..END select a range, unless that text is itself a key. =KEY is always one key.
+    key: String,
+    /// Select all keys that begin with KEY.
+    #[arg(long)]
+    prefix: bool,
     /// Allow a range without a start or an end, such as .. for all keys.
     #[arg(long)]
     allow_empty_key: bool,
@@ -55,23 +57,70 @@ pub struct PurgeReport {
 
 impl Purge {
     pub fn run(self) -> ExitCode {
-        // An unset shell variable in "$START..$END" must not erase the whole history.
-        let is_unbounded = self.range.end.is_none() || self.range.start <= Interval::prefix("").start;
-        if is_unbounded && !self.allow_empty_key {
-            let message = format!("the range lacks a start or an end: to purge {}, give --allow-empty-key", self.range);
-            return self.client.format.fail(&Failure::new(ExitCode::Usage, "Usage", message));
-        }
-        let output = self.client.run(|cluster| self.purge(cluster));
+        let keys = match self.selected() {
+            Ok(keys) => keys,
+            Err(failure) => return self.client.format.fail(&failure),
+        };
+        let output = self.client.run(|cluster| self.purge(cluster, &keys));
         self.client.format.end(output.map(|report| (Output { ok: true, report }, ExitCode::Yes)), |output| {
-            output.report.show(&format!("deleted or replaced value of {}", self.range));
+            output.report.show(&format!("deleted or replaced value of {keys}"));
+            if output.report.erased_versions == 0 {
+                print_warning("the history had no value to erase. A current value stays: delete or overwrite it, then purge again");
+            }
         })
     }
 
-    async fn purge(&self, cluster: Cluster) -> Result<PurgeReport, Failure> {
+    /// Whether KEY is taken as it is, like that of `pbft delete`.
+    fn names_one_key(&self) -> bool {
+        !self.prefix && is_plain_name(&self.key)
+    }
+
+    fn selected(&self) -> Result<Interval, Failure> {
+        if self.names_one_key() {
+            return Ok(Interval::from(&KeyRange::key(self.key.as_str())));
+        }
+        let keys = parse_range(&self.key, self.prefix)?;
+        // An unset shell variable in "$START..$END" must not erase the whole history.
+        let is_unbounded = keys.end.is_none() || keys.start <= Interval::prefix("").start;
+        if is_unbounded && !self.allow_empty_key {
+            let message = format!("the range lacks a start or an end: to purge {keys}, give --allow-empty-key");
+            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        }
+        Ok(keys)
+    }
+
+    async fn purge(&self, cluster: Cluster, keys: &Interval) -> Result<PurgeReport, Failure> {
         require_data_access(&cluster.client)?;
         let store = Store::new(cluster.client);
-        let purged = store.purge(self.range.clone().into_range()).await;
-        purged.map(PurgeReport::from).map_err(|error| store_failure(&store, error))
+        let name = quote(self.key.as_bytes());
+        let is_explicit = self.prefix || self.key.starts_with('=');
+        let is_key = !is_explicit && is_known_key(&store, &self.key).await?;
+        if is_key && !self.names_one_key() {
+            let message = format!(
+                "{name} is a key, but also stands for {keys}, so nothing was erased: put = before it for that key alone, \
+                 or add --prefix for all keys that begin with it"
+            );
+            return Err(Failure::new(ExitCode::Usage, "Ambiguous", message));
+        }
+        let purged = store.purge(keys.clone().into_range()).await.map_err(|error| store_failure(&store, error))?;
+        // The name may be misspelt, or be meant as a prefix. The purge has run anyway, because a compaction hides a key but leaves its values.
+        if self.names_one_key() && !is_key && purged.versions == 0 {
+            let message = format!(
+                "the history shows no key {name}, and no other key was purged. For all keys that begin with it, add --prefix. \
+                 If a compaction has hidden this key, its values are now erased; put = before it to skip this check"
+            );
+            return Err(Failure::new(ExitCode::No, "NotPurged", message));
+        }
+        Ok(purged.into())
+    }
+}
+
+/// Whether the store or its history has this key, as far as the client may read them.
+async fn is_known_key(store: &Store, key: &str) -> Result<bool, Failure> {
+    match store.purged_history(key, u64::MAX).await {
+        Ok(history) => Ok(!history.page.versions.is_empty()),
+        Err(Error::Store(StoreError::Denied(_) | StoreError::Unsupported | StoreError::TooLarge { .. })) => Ok(false),
+        Err(error) => Err(store_failure(store, error)),
     }
 }
 
@@ -87,7 +136,7 @@ impl PurgeReport {
         print_text(&format!("erased {} value(s) from the history", self.erased_versions));
         print_text(&format!("the stable checkpoint {} holds no {subject}", self.checkpoint));
         if self.unconfirmed_replicas.is_empty() {
-            print_text("every replica has reached it, so no current state and no new backup holds one");
+            print_text("every replica has reached it and is removing its older files, so no new backup holds one");
         }
         for replica in &self.unconfirmed_replicas {
             print_text(&format!("replica {replica} has not confirmed it, and holds the old values until it has caught up"));

@@ -1,7 +1,7 @@
 //! `pbft secret lift`: lets a home's owner accept that the operators have removed or changed a seal.
 
-use crate::commands::account::parse_range;
 use crate::commands::kv::{interval_json, require_store, store_failure};
+use crate::commands::range_argument::RangeArgument;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::print_text;
@@ -17,16 +17,15 @@ use serde_json::{Value, json};
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft secret lift deals/ --home alpha/client")]
 pub struct Lift {
-    /// The keys: a prefix, =KEY for one key, or START..END.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    #[command(flatten)]
+    range: RangeArgument,
     #[command(flatten)]
     client: ClientOptions,
 }
 
 impl Lift {
     pub fn run(self) -> ExitCode {
-        let lifted = match self.client.run(|cluster| self.lift(cluster)) {
+        let lifted = match self.range.keys().and_then(|keys| self.client.run(|cluster| Self::lift(cluster, &keys))) {
             Ok(lifted) => lifted,
             Err(failure) => return self.client.format.fail(&failure),
         };
@@ -38,14 +37,13 @@ impl Lift {
         })
     }
 
-    async fn lift(&self, cluster: Cluster) -> Result<KeySet, Failure> {
+    async fn lift(cluster: Cluster, keys: &Interval) -> Result<KeySet, Failure> {
         require_store(&cluster.genesis)?;
         let store = Store::new(cluster.client);
-        let lifted = store.lift_seal(&self.range).await.map_err(|error| store_failure(&store, error))?;
+        let lifted = store.lift_seal(keys).await.map_err(|error| store_failure(&store, error))?;
         if lifted.intervals().is_empty() {
             let message = format!(
-                "this home already follows the policy for {}. Only the operators remove a seal, with pbft account unseal",
-                self.range
+                "this home already follows the policy for {keys}. Only the operators remove a seal, with pbft account unseal"
             );
             return Err(Failure::new(ExitCode::No, "NothingToLift", message));
         }

@@ -1,7 +1,7 @@
 //! `pbft secret reseal`: seals the existing values of a range with its current secret.
 
-use crate::commands::account::parse_range;
 use crate::commands::kv::{PurgeReport, quote, require_data_access, store_failure};
+use crate::commands::range_argument::RangeArgument;
 use pbft_command::client_home::{ClientOptions, Cluster};
 use pbft_command::failure::Failure;
 use pbft_command::output::{by_ok, print_text, print_warning};
@@ -12,15 +12,15 @@ use serde::Serialize;
 
 /// Seal the values of a range that are still plain, or that an earlier secret has sealed, and erase their old forms.
 ///
+/// Give a sealed range or a part of one.
 /// Others may keep writing, and none of their writes is lost. Each rewritten key gets a new revision, and the old values are then erased
 /// as by `pbft purge`. If the command is interrupted, repeat it. The exit code is 1 if it had to skip a key, such as a guarded one, or
 /// could not erase the old values.
 #[derive(clap::Args)]
 #[command(after_help = "Example:\n  pbft secret reseal deals/ --home alpha/client")]
 pub struct Reseal {
-    /// A sealed range or a part of one: a prefix, =KEY for one key, or START..END.
-    #[arg(value_parser = parse_range)]
-    range: Interval,
+    #[command(flatten)]
+    range: RangeArgument,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -41,20 +41,20 @@ struct Output {
 
 impl Reseal {
     pub fn run(self) -> ExitCode {
-        let output = self.client.run(|cluster| self.reseal(cluster));
+        let output = self.range.keys().and_then(|keys| self.client.run(|cluster| Self::reseal(cluster, keys)));
         self.client.format.end(output.map(|output| by_ok(output.ok, output)), show)
     }
 
-    async fn reseal(&self, cluster: Cluster) -> Result<Output, Failure> {
+    async fn reseal(cluster: Cluster, keys: Interval) -> Result<Output, Failure> {
         require_data_access(&cluster.client)?;
         let store = Store::new(cluster.client);
         let ranges = store.sealed_ranges().await.map_err(|error| store_failure(&store, error))?;
-        let covers = |range: &&SealedRange| KeySet::from_iter([range.keys.clone()]).covers(&self.range);
+        let covers = |range: &&SealedRange| KeySet::from_iter([range.keys.clone()]).covers(&keys);
         let Some(sealed) = ranges.all().iter().find(covers) else {
-            let message = format!("no sealed range holds all of {}: see pbft secret list", self.range);
+            let message = format!("no sealed range holds all of {keys}: see pbft secret list");
             return Err(Failure::new(ExitCode::Refused, "NotSealed", message));
         };
-        let part = SealedRange { keys: self.range.clone(), ..sealed.clone() };
+        let part = SealedRange { keys, ..sealed.clone() };
         let report = store.reseal(&part).await.map_err(|error| {
             let has_begun = !matches!(error, Error::NoRoom(_));
             let mut failure = store_failure(&store, error);

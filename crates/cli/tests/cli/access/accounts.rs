@@ -57,7 +57,7 @@ fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
     fs::write(network.folder().join("stolen.json"), stolen.to_string()).unwrap();
     network.succeed(&format!("client add stolen.json {AS_OPERATOR}"));
 
-    assert_eq!(network.succeed(&format!("account create alpha --key victim.toml --read-write a {AS_OPERATOR}"))["applied"], false);
+    assert_eq!(network.succeed(&format!("account create alpha --key victim.toml --read-write a/ {AS_OPERATOR}"))["applied"], false);
     assert_eq!(network.succeed("account revoke default --all")["proposal"], "policy-1.toml");
     let signed = network.succeed(&format!("proposal sign policy-1.toml {AS_OPERATOR}"));
     assert_eq!(signed["effects"][6], r#"- Let "alpha" write the keys that begin with "a"."#);
@@ -120,7 +120,7 @@ fn r28_a_ceremony_with_accounts_gives_no_rights_before_the_first_policy() {
         fs::copy(folder.join(format!("net/{like}/config.toml")), folder.join(home).join("config.toml")).unwrap();
     };
     ["client", "operator"].into_iter().for_each(|home| furnish(home, "client-0"));
-    network.succeed("account create alpha --key client.toml --read-write a --offline --home . --proposal first.toml");
+    network.succeed("account create alpha --key client.toml --read-write =a --offline --home . --proposal first.toml");
     network.succeed("proposal sign first.toml --home operator");
     for id in 0..4 {
         furnish(&format!("new-{id}"), &format!("replica-{id}"));
@@ -134,7 +134,7 @@ fn r28_a_ceremony_with_accounts_gives_no_rights_before_the_first_policy() {
     assert!(!is_noted());
     network.succeed("account grant default --write .. --home operator");
     eventually("the note", || is_noted().then_some(()));
-    network.succeed("account revoke default --write a --home operator");
+    network.succeed("account revoke default --write a/ --home operator");
     eventually("the next note", || network.line("doctor --home operator").text().find("outside some ranges"));
 }
 
@@ -162,7 +162,7 @@ fn r28_the_operators_together_readmit_a_client_that_one_has_revoked_and_no_reque
     assert_eq!(network.line("get a").text().trim(), "second");
 
     // The signers get the warnings that need the present policy from the file.
-    let drafted = network.succeed(&format!("account revoke default --write x --key {}", signing_key(&network, "net/client-1")));
+    let drafted = network.succeed(&format!("account revoke default --write x/ --key {}", signing_key(&network, "net/client-1")));
     let shown = network.succeed("proposal show policy-2.toml");
     assert_contains(shown["warnings"][0].to_string(), "without the current policy, it is unknown whose keys this affects");
     assert_eq!((json!([shown["warnings"][1]]), &shown["unverified_warnings"]), (drafted["warnings"].clone(), &json!(1)));

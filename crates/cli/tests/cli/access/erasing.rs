@@ -204,3 +204,38 @@ fn r39_one_writer_purges_no_guarded_value_and_a_purge_follows_changed_parameters
     network.succeed(&format!("account revoke alpha --compact {AS_OPERATOR}"));
     assert_eq!(network.succeed("secret reseal shared/s/ --timeout 60s")["purged"]["erased_versions"], 0);
 }
+
+#[test]
+fn r39_a_name_selects_one_key_and_a_prefix_needs_its_slash_or_the_option() {
+    let network = Network::start(None);
+    let shell = network.shell();
+    let keys = ["user/4", "user/42", "dir/", "dir/file", "a..z", "team/1"];
+    for value in ["old", "new"] {
+        put_all(&network, AS_ALPHA, keys.into_iter().map(|key| (key.to_owned(), value.to_owned())));
+    }
+    let erased = |words: &str| network.succeed(&format!("purge {words} --timeout 60s"))["erased_versions"].clone();
+    let readable = || keys.into_iter().filter(|key| network.line(&format!("get {key} --rev 2")).code == 0).collect::<Vec<_>>();
+
+    assert_contains(shell.fail("purge user --timeout 60s", 1, "NotPurged"), "add --prefix");
+    shell.fail("purge dir/", 2, "Ambiguous");
+    shell.fail("purge a..z", 2, "Ambiguous");
+    assert_eq!(readable(), keys);
+    assert_eq!(["user/4", "=dir/", "team/"].map(erased), [1, 1, 1]);
+    assert_eq!(readable(), ["user/42", "dir/file", "a..z"]);
+    assert_eq!(["user/4", "user/4 --prefix"].map(erased), [0, 1]);
+
+    let secret = network.succeed("secret create")["secret"].as_str().unwrap().to_owned();
+    for command in [
+        "account create shop --read",
+        "account grant default --write",
+        "account revoke default --read-write",
+        "account guard --threshold 1 --of default",
+        "account unguard",
+        &format!("account seal --secret {secret} --contact shop"),
+        "account unseal",
+        "secret reseal",
+        "secret lift",
+    ] {
+        assert_contains(shell.fail(&format!("{command} user/4 {AS_OPERATOR}"), 2, "Usage"), "could be a key or a prefix");
+    }
+}

@@ -242,7 +242,7 @@ fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
 
     network.succeed(&format!("account guard =shared/s/000 --threshold 2 --of alpha,beta {AS_OPERATOR}"));
     seal(&network, &create(&network));
-    let partial = network.line("secret reseal shared/s/00 -o json");
+    let partial = network.line("secret reseal shared/s/00 --prefix -o json");
     assert_eq!((partial.code, &partial.json()["rewritten"], &partial.json()["skipped"]), (1, &json!(9), &json!(1)));
     let unsealed = network.line(&format!("account unseal shared/s/ {AS_OPERATOR}"));
     assert_contains(unsealed.stderr, "whoever runs a replica can then read the new values");

@@ -98,7 +98,7 @@ fn r30_an_interrupted_import_resumes_and_catches_up_with_its_source() {
 fn seal_prefix_a(network: &Network) {
     let created = network.succeed("secret create");
     let secret = created["secret"].as_str().unwrap();
-    network.succeed(&format!("account seal a --secret {secret} --contact alpha --home net/operator"));
+    network.succeed(&format!("account seal a --prefix --secret {secret} --contact alpha --home net/operator"));
 }
 
 #[test]

@@ -35,7 +35,8 @@ fn operate(arguments: &str) -> String {
 /// A range as `pbft account` takes it.
 fn range(keys: &Interval) -> String {
     let start = &*keys.start;
-    let looks_like_prefix = !start.starts_with(b"=") && !start.ends_with(b"*") && !start.windows(2).any(|pair| pair == b"..");
+    let looks_like_prefix =
+        start.ends_with(b"/") && !start.starts_with(b"=") && !start.contains(&b',') && !start.windows(2).any(|pair| pair == b"..");
     quote(&match &keys.end {
         None if *keys == Interval::prefix("") => b"..".to_vec(),
         _ if *keys == Interval::from(&KeyRange::key(start)) => [b"=", start].concat(),
@@ -64,8 +65,9 @@ mod tests {
             (Interval::from(&KeyRange::key("fee")), "=fee"),
             (between(b"a", Some(b"d")), "a..d"),
             (between(b"a", None), "a.."),
+            (Interval::prefix("user/4"), "user/4..user/5"),
             (Interval::prefix("a*"), "$'a*..a+'"),
-            (Interval::prefix("it's `$(x)`\n"), r"$'it\'s \x60$(x)\x60\n'"),
+            (Interval::prefix("it's `$(x)`\n/"), r"$'it\'s \x60$(x)\x60\n/'"),
         ] {
             assert_eq!(range(&keys), word);
         }
