@@ -32,7 +32,7 @@ impl Store {
     /// Erases the deleted and replaced values of some keys from the replicated state. It returns once a checkpoint without them is stable,
     /// so that no later backup holds them. Current values stay, but these keys can no longer be read or watched at earlier revisions.
     ///
-    /// It does not reach earlier backups and receipts, or the journals and files that replicas have yet to replace.
+    /// Each replica then removes the values from its files, usually within seconds. Earlier backups and receipts keep them.
     pub async fn purge(&self, keys: KeyRange) -> Result<Purged, Error> {
         let versions = self.erase(keys, None).await?;
         self.confirm_purge(versions).await

@@ -50,6 +50,7 @@ pub use lifecycle::{run, run_with, try_run_with};
 pub use pbft_network::NetworkConfig;
 pub use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
 #[doc(hidden)]
+pub use pipeline::snapshot::STAGING_DIRECTORY;
 pub use pipeline::transcripts::read_transcripts;
 pub use setup::arguments;
 pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig};

@@ -26,7 +26,7 @@ use crate::pipeline::queues::Queues;
 use crate::pipeline::reads::ReadServer;
 use crate::pipeline::ready::ReadySigner;
 use crate::pipeline::service_queries::QueryServer;
-use crate::pipeline::snapshot::{SnapshotParts, SnapshotWriter};
+use crate::pipeline::snapshot::{Eraser, SnapshotParts, SnapshotWriter};
 use crate::pipeline::transcripts::TranscriptWriter;
 use crate::pipeline::turns::Turns;
 use crate::setup::home::Home;
@@ -95,7 +95,8 @@ impl Wiring<'_> {
         let (core_runner, woken) = CoreRunner::new();
         let durable = DurablePosition::default();
 
-        let parts = self.snapshot_parts(snapshots, damaged.is_some(), &executor, publishers.snapshots, &queues, &core_runner)?;
+        let files = (snapshots, journal.disk_mut().share());
+        let parts = self.snapshot_parts(files, damaged.is_some(), &executor, publishers.snapshots, &queues, &core_runner)?;
         let failure = fail.clone();
         let on_failure = move |error| drop(failure.try_send(error));
         let (snapshots, snapshot_thread) = SnapshotWriter::start(parts, on_failure).map_err(RunError::Thread)?;
@@ -221,7 +222,7 @@ impl Wiring<'_> {
 
     fn snapshot_parts(
         &self,
-        mut snapshots: Snapshots<FileDisk>,
+        (mut snapshots, data): (Snapshots<FileDisk>, FileDisk),
         is_damaged: bool,
         executor: &BatchExecutor<MeteredService>,
         state: Publisher<SnapshotState>,
@@ -243,7 +244,13 @@ impl Wiring<'_> {
             saves_when_idle: self.home.genesis.service.program,
             reports: queues.core_executor.sender.clone(),
             core: core.clone(),
-            executor: queues.executor_queries.sender.clone(),
+            eraser: Eraser::new(
+                &self.home.path,
+                data,
+                executor.can_purge(),
+                self.readers.executor.clone(),
+                self.readers.journal.clone(),
+            ),
             state,
             epoch: self.readers.epoch.clone(),
             journal_state: self.readers.journal.clone(),

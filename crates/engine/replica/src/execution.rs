@@ -236,7 +236,7 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
         self.executor.usage()
     }
 
-    /// Frees the older stable states that no peer is fetching. Call it when idle: under load, newer checkpoints displace them.
+    /// Frees the older stable states that no peer is fetching. Call it while no checkpoint becomes stable, which would displace them.
     pub fn release_older_states(&mut self, now: Duration) {
         self.state_server.prune(now, &mut self.executor);
         self.executor.release_older_states();

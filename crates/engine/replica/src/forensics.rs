@@ -1,7 +1,7 @@
 //! Saves a diverged state for later investigation (R9).
 
 use crate::snapshots::lazy_chunks;
-use pbft_message::StableCertificate;
+use pbft_message::{SequenceNumber, StableCertificate};
 use pbft_protocol::execution::FrozenState;
 use pbft_storage::{Disk, DiskError, Identity, SnapshotError, write_snapshot};
 use std::io;
@@ -27,4 +27,16 @@ pub fn keep_for_forensics<D: Disk>(
     let chunks = lazy_chunks(state).map(|(_, supply)| Ok(supply().read_all().map_err(unreadable)?.into()));
     write_snapshot(disk, &file, (owner, sequence), &state.header(certificate, &[]), chunks)?;
     Ok(Some(file))
+}
+
+/// Removes the diverged states from before a purge, because they hold its data (R39). Returns the names of their files.
+pub fn discard_forensics<D: Disk>(disk: &mut D, purge: SequenceNumber) -> Result<Vec<String>, DiskError> {
+    // The numbers have a fixed width, so the names sort as they do.
+    let limit = format!("{PREFIX}{:020}", purge.0);
+    let mut files = disk.list()?;
+    files.retain(|file| file.starts_with(PREFIX) && *file < limit);
+    for file in &files {
+        disk.remove(file)?;
+    }
+    Ok(files)
 }

@@ -3,8 +3,10 @@
 #[cfg(test)]
 mod tests;
 
+use crate::epoch_log::hand_off_in;
+use crate::needed_snapshot::NeededSnapshot;
 use pbft_invariant::deduct;
-use pbft_message::codec;
+use pbft_message::{HandOff, SequenceNumber, codec};
 use pbft_protocol::agreement::{Durable, Persist, Record, Unpersisted};
 use pbft_storage::{Disk, Journal, JournalError};
 use std::collections::VecDeque;
@@ -20,12 +22,21 @@ pub struct JournalWriter<D> {
     waiting: VecDeque<Unpersisted>,
     /// The total size of `waiting`.
     bytes: usize,
+    compactions: Compactions,
+}
+
+/// The sequence numbers up to which the compaction points of this run omit the batches.
+#[derive(Debug)]
+struct Compactions {
+    begun: SequenceNumber,
+    adopted: SequenceNumber,
 }
 
 impl<D: Disk> JournalWriter<D> {
     /// Creates a writer that appends to `journal`.
     pub const fn new(journal: Journal<D>) -> Self {
-        Self { journal, waiting: VecDeque::new(), bytes: 0 }
+        let compactions = Compactions { begun: SequenceNumber::GENESIS, adopted: SequenceNumber::GENESIS };
+        Self { journal, waiting: VecDeque::new(), bytes: 0, compactions }
     }
 
     /// Queues the core's next effects.
@@ -71,7 +82,7 @@ impl<D: Disk> JournalWriter<D> {
     /// After [`JournalError::Full`], the unwritten part returns to the front of the queue for a retry. Any other error is fatal:
     /// the process must exit.
     pub fn write(&mut self, group: Unpersisted) -> Result<Durable, JournalError> {
-        group.persist(&mut Writer(&mut self.journal)).map_err(|(group, error)| {
+        group.persist(&mut Writer { journal: &mut self.journal, compactions: &mut self.compactions }).map_err(|(group, error)| {
             if matches!(error, JournalError::Full(_)) {
                 self.bytes = self.bytes.saturating_add(group.size());
                 self.waiting.push_front(*group);
@@ -100,10 +111,18 @@ impl<D: Disk> JournalWriter<D> {
     pub fn bytes(&self) -> u64 {
         self.journal.bytes()
     }
+
+    /// The sequence number up to which this writer has dropped the batches from the journal.
+    pub const fn compacted_through(&self) -> SequenceNumber {
+        self.compactions.adopted
+    }
 }
 
 /// Adapts the storage journal to the core's [`Persist`] trait.
-struct Writer<'a, D>(&'a mut Journal<D>);
+struct Writer<'a, D> {
+    journal: &'a mut Journal<D>,
+    compactions: &'a mut Compactions,
+}
 
 impl<D: Disk> Persist for Writer<'_, D> {
     type Error = JournalError;
@@ -118,20 +137,28 @@ impl<D: Disk> Persist for Writer<'_, D> {
             }
             frame.push(codec::encode(record));
         }
-        self.0.commit(&frame)?;
+        self.journal.commit(&frame)?;
         if records.iter().take(frame.len()).any(|record| matches!(record, Record::FastPath)) {
-            self.0.chain_large_frames_by_checksum();
+            self.journal.chain_large_frames_by_checksum();
         }
         Ok(frame.len())
     }
 
     fn begin_base(&mut self, records: &[Record]) -> Result<(), JournalError> {
         let encoded: Vec<Vec<u8>> = records.iter().map(codec::encode).collect();
-        ignore_full(self.0.begin_compaction(&encoded))
+        let begun = self.journal.begin_compaction(&encoded);
+        if begun.is_ok() {
+            // At the start of an epoch, only the hand-off says where the records continue.
+            let epoch_start = records.iter().rev().find_map(hand_off_in).map(HandOff::end);
+            self.compactions.begun = NeededSnapshot::of(records).sequence().or(epoch_start).unwrap_or_default();
+        }
+        ignore_full(begun)
     }
 
     fn adopt_base(&mut self) -> Result<(), JournalError> {
-        self.0.finish_compaction()
+        self.journal.finish_compaction()?;
+        self.compactions.adopted = self.compactions.begun;
+        Ok(())
     }
 }
 

@@ -19,6 +19,7 @@ mod backup;
 mod commit_log;
 mod committed_batch;
 mod epoch_log;
+mod erasure;
 mod execution;
 mod fetches;
 mod forensics;
@@ -47,12 +48,13 @@ pub use backup::{
     newest_stable_state, replay_backup, restore_backup, restore_snapshot, verify_backup, verify_snapshot,
 };
 pub use epoch_log::{EpochCursor, read_hand_offs};
+pub use erasure::ErasurePolicy;
 pub use execution::{
     EpochNotice, ExecutionEffect, ExecutionError, ExecutionStage, ExecutorCommand, FromExecutor, executor_command,
 };
 #[doc(hidden)]
 pub use fetches::{Fetches, MAX_WAITING_FETCHES};
-pub use forensics::keep_for_forensics;
+pub use forensics::{discard_forensics, keep_for_forensics};
 pub use journal::{GROUP_BYTES, JournalWriter};
 pub use needed_snapshot::NeededSnapshot;
 pub use operator::{RejoinError, RepairError, create_learner, repair, withdraw_checkpoints};

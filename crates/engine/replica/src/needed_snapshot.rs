@@ -1,6 +1,7 @@
 //! Finds the snapshot from which a compacted journal continues, so that its loss is noticed (R9).
 
 use crate::snapshots::{checked, choose_snapshot};
+use pbft_message::SequenceNumber;
 use pbft_protocol::agreement::Record;
 use pbft_storage::{Disk, DiskError, Inspection, SnapshotError, Snapshots, StoredSnapshot};
 use std::io;
@@ -23,6 +24,11 @@ impl NeededSnapshot {
         let mut needed = Self::default();
         records.iter().for_each(|record| needed.read(record));
         needed
+    }
+
+    /// The sequence number up to which the records hold no batch, unless they have neither a batch nor a stable checkpoint.
+    pub(crate) fn sequence(self) -> Option<SequenceNumber> {
+        self.lowest.map(SequenceNumber)
     }
 
     /// Takes one of the journal's records into account.
@@ -84,7 +90,7 @@ mod tests {
     use super::*;
     use crate::backup::read_records;
     use pbft_crypto::{Digest, SecretKey};
-    use pbft_message::{CommitCertificate, SequenceNumber, StableCertificate, View};
+    use pbft_message::{CommitCertificate, StableCertificate, View};
     use pbft_storage::{FetchedChunks, Identity, Journal, MemoryDisk};
 
     #[test]

@@ -31,7 +31,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-/// The time without an executed batch after which memory and disk space are reclaimed, and the interval between attempts.
+/// The time without an executed batch after which disk space is reclaimed, and without a stable checkpoint after which the older
+/// states are released. It is also the interval between attempts.
 const RECLAIM_AFTER: Duration = Duration::from_secs(2);
 
 /// The interval at which the accounts' usage is measured.
@@ -75,6 +76,8 @@ impl ExecutionThread {
         self.publish_accounts();
         let mut accounts_due = Duration::ZERO;
         let (mut executed, mut idle_since) = (self.execution.executed(), self.clock.now().monotonic);
+        let (mut stable, mut stable_since) = (self.snapshots.stable(), idle_since);
+        self.publish_progress();
         loop {
             let timeout = || if turns.has_backlog() { Duration::ZERO } else { next_timeout(&self.execution, self.clock) };
             let message = self.inbox.next(timeout);
@@ -110,6 +113,9 @@ impl ExecutionThread {
                     effects.into_iter().for_each(|effect| self.apply(effect));
                 }
             }
+            if let Some(saved) = self.snapshots.poll_saved() {
+                self.handle_command(ExecutorCommand::Saved(saved), &mut cpu)?;
+            }
             while let Some(notice) = self.execution.poll_epoch() {
                 self.report(ExecutorReport::Epoch(notice));
             }
@@ -144,9 +150,16 @@ impl ExecutionThread {
                 (executed, idle_since) = (self.execution.executed(), now.monotonic);
             } else if now.monotonic.saturating_sub(idle_since) >= RECLAIM_AFTER {
                 idle_since = now.monotonic;
-                self.execution.release_older_states(now.monotonic);
                 self.snapshots.consider_when_idle(executed);
             }
+            // An older state keeps its files, and under a light load no checkpoint displaces it for a long time.
+            if stable != self.snapshots.stable() {
+                (stable, stable_since) = (self.snapshots.stable(), now.monotonic);
+            } else if now.monotonic.saturating_sub(stable_since) >= RECLAIM_AFTER {
+                stable_since = now.monotonic;
+                self.execution.release_older_states(now.monotonic);
+            }
+            self.snapshots.consider_after_purge(&self.execution);
         }
     }
 
@@ -170,6 +183,11 @@ impl ExecutionThread {
         if self.meters.unmigrated_entries.swap(unmigrated, Ordering::Relaxed) > 0 && unmigrated == 0 {
             tracing::info!(event = "migrated", "all entries have moved to the format of the new store version");
         }
+    }
+
+    fn publish_progress(&self) {
+        self.state.set_executed(self.execution.executed());
+        self.state.set_last_purge(self.execution.last_purge().unwrap_or_default());
     }
 
     fn publish_accounts(&self) {
@@ -249,7 +267,7 @@ impl ExecutionThread {
     }
 
     fn apply(&mut self, effect: ExecutionEffect) {
-        self.state.set_executed(self.execution.executed());
+        self.publish_progress();
         match effect {
             ExecutionEffect::Reply(replies) => {
                 self.attestations.attest(self.clock.now().monotonic, &replies, &self.execution, &self.sender);

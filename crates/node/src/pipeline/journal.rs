@@ -92,6 +92,7 @@ impl JournalThread {
                 tracing::info!(event = "disk_has_room", "the disk has free space again: this replica resumes");
             }
             self.state.set_bytes(writer.bytes());
+            self.state.set_compacted_through(writer.compacted_through());
             self.meters.journal_groups.observe(started.elapsed().as_secs_f64());
             self.meters.journal_records.inc_by(records as u64);
             reported = report_disk_work(&mut writer, reported, &self.meters);

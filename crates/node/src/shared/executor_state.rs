@@ -13,6 +13,7 @@ pub struct ExecutorState {
     chunk_counts: Mutex<ChunkCounts>,
     accounts: Mutex<Vec<AccountMetrics>>,
     executed: AtomicU64,
+    last_purge: AtomicU64,
     policy_revision: AtomicU64,
     transfer_waits: AtomicBool,
 }
@@ -30,6 +31,11 @@ impl ExecutorState {
     /// The last executed sequence number. It is published before that batch's replies leave.
     pub fn executed(&self) -> SequenceNumber {
         SequenceNumber(self.executed.load(Ordering::Acquire))
+    }
+
+    /// The last batch of this run that has erased data, or 0. It is published before any later state is passed on to be saved.
+    pub fn last_purge(&self) -> SequenceNumber {
+        SequenceNumber(self.last_purge.load(Ordering::Acquire))
     }
 
     pub fn policy_revision(&self) -> u64 {
@@ -53,6 +59,10 @@ impl Publisher<ExecutorState> {
 
     pub fn set_executed(&self, sequence: SequenceNumber) {
         self.executed.store(sequence.0, Ordering::Release);
+    }
+
+    pub fn set_last_purge(&self, sequence: SequenceNumber) {
+        self.last_purge.store(sequence.0, Ordering::Release);
     }
 
     /// Returns the previous value.

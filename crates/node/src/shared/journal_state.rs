@@ -1,7 +1,7 @@
 //! The state of the journal, as the journal thread publishes it.
 
 use crate::shared::publisher::Publisher;
-use pbft_message::Epoch;
+use pbft_message::{Epoch, SequenceNumber};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 /// Maximum total size of the records that are not yet durable.
@@ -12,6 +12,7 @@ pub const MAX_JOURNAL_BACKLOG_BYTES: usize = 64 << 20;
 pub struct JournalState {
     durable_epoch: AtomicU64,
     bytes: AtomicU64,
+    compacted_through: AtomicU64,
     is_full: AtomicBool,
 }
 
@@ -24,6 +25,11 @@ impl JournalState {
     /// Bytes in the journal since the last compaction.
     pub fn bytes(&self) -> u64 {
         self.bytes.load(Ordering::Relaxed)
+    }
+
+    /// The sequence number up to which this run has dropped the batches from the journal.
+    pub fn compacted_through(&self) -> SequenceNumber {
+        SequenceNumber(self.compacted_through.load(Ordering::Relaxed))
     }
 
     /// Whether the journal, and so every vote, waits for free space.
@@ -39,6 +45,10 @@ impl Publisher<JournalState> {
 
     pub fn set_bytes(&self, bytes: u64) {
         self.bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub fn set_compacted_through(&self, sequence: SequenceNumber) {
+        self.compacted_through.store(sequence.0, Ordering::Relaxed);
     }
 
     /// Returns the previous value.

@@ -1,14 +1,18 @@
-//! The health of the saved state, as recovery and then the snapshot thread publish it.
+//! The health and the progress of the saved state, as recovery and then the snapshot thread publish it.
 
 use crate::shared::publisher::Publisher;
+use pbft_message::SequenceNumber;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// The failures that concern snapshots and their chunk files.
+/// The failures that concern snapshots and their chunk files, and the snapshot thread's news for the executor.
 #[derive(Debug, Default)]
 pub struct SnapshotState {
     is_full: AtomicBool,
     is_damaged: AtomicBool,
     damaged_chunks: AtomicU64,
+    saved: AtomicU64,
+    /// 0 while no state is wanted.
+    wanted: AtomicU64,
 }
 
 impl SnapshotState {
@@ -25,6 +29,16 @@ impl SnapshotState {
     /// The number of times that the process has found a chunk file damaged or missing.
     pub fn damaged_chunks(&self) -> u64 {
         self.damaged_chunks.load(Ordering::Relaxed)
+    }
+
+    /// The sequence number of the last snapshot that this run has saved, or 0.
+    pub fn saved(&self) -> SequenceNumber {
+        SequenceNumber(self.saved.load(Ordering::Relaxed))
+    }
+
+    /// The sequence number from which a stable state must be saved, because the files hold purged data (R39).
+    pub fn wanted(&self) -> Option<SequenceNumber> {
+        Some(self.wanted.load(Ordering::Relaxed)).filter(|wanted| *wanted > 0).map(SequenceNumber)
     }
 }
 
@@ -44,7 +58,13 @@ impl Publisher<SnapshotState> {
         self.is_damaged.store(true, Ordering::Relaxed);
     }
 
-    pub fn mark_intact(&self) {
+    pub fn set_wanted(&self, wanted: Option<SequenceNumber>) {
+        self.wanted.store(wanted.unwrap_or_default().0, Ordering::Relaxed);
+    }
+
+    /// Records a new snapshot, which also repairs the saved state.
+    pub fn mark_saved(&self, sequence: SequenceNumber) {
+        self.saved.store(sequence.0, Ordering::Relaxed);
         self.is_damaged.store(false, Ordering::Relaxed);
     }
 }

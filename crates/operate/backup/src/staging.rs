@@ -8,7 +8,7 @@ use pbft_protocol::service::Service;
 use pbft_recovery::data::data_directory;
 use pbft_recovery::snapshot::{Replica, save, verify};
 use pbft_storage::{CHUNK_DIRECTORY, is_segment, is_snapshot};
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -39,7 +39,7 @@ impl Staging {
     pub fn lock(path: &Path, cluster: Digest) -> Result<Self, Error> {
         make_folder(path)?;
         let parent = File::open(path).map_err(|error| PathError::new("open", path, error))?;
-        parent.try_lock().map_err(|error| Error::Locked { path: path.to_owned(), error })?;
+        lock_against_other_runs(&parent).map_err(|error| Error::Locked { path: path.to_owned(), error })?;
         Ok(Self { directory: path.join(cluster.to_string()), parent })
     }
 
@@ -101,8 +101,37 @@ impl Staging {
     }
 }
 
+/// Fails if another run holds the lock. Waits if the replica holds it, which it does in shared mode while it removes the copy after a
+/// purge.
+fn lock_against_other_runs(directory: &File) -> Result<(), TryLockError> {
+    if directory.try_lock().is_ok() {
+        return Ok(());
+    }
+    directory.try_lock_shared()?;
+    directory.unlock().and_then(|()| directory.lock()).map_err(TryLockError::Error)
+}
+
 /// The sizes of the files in `directory` whose names match. The replica may remove any file meanwhile, so errors are skipped.
 fn file_sizes(directory: &Path, matches: impl Fn(&str) -> bool) -> Vec<u64> {
     let files = directory.read_dir().into_iter().flatten().flatten().filter(|file| file.file_name().to_str().is_some_and(&matches));
     files.filter_map(|file| Some(file.metadata().ok()?.len())).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::assert_matches;
+
+    #[test]
+    fn a_run_waits_for_the_replica_but_not_for_another_run() {
+        let folder = tempfile::tempdir().unwrap();
+        let replica = File::open(folder.path()).unwrap();
+        replica.lock_shared().unwrap();
+        let path = folder.path().to_owned();
+        let waiting = std::thread::spawn(move || Staging::lock(&path, Digest::ZERO).unwrap());
+        replica.unlock().unwrap();
+        let _run = waiting.join().unwrap();
+        assert_matches!(Staging::lock(folder.path(), Digest::ZERO), Err(Error::Locked { .. }));
+        assert_matches!(replica.try_lock_shared(), Err(TryLockError::WouldBlock));
+    }
 }

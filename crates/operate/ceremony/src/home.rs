@@ -8,8 +8,8 @@ use serde::Serialize;
 use std::io;
 use std::path::Path;
 
-/// The default directory, in a replica's home, in which scheduled backups are staged.
-pub const STAGING_DIRECTORY: &str = "backup-staging";
+pub use pbft_node::STAGING_DIRECTORY;
+
 /// Settings in a home that this module created, which callers may rewrite.
 const SETTINGS: Kind = Kind { name: "a TOML file", private: false, replaces: Some(|_| true) };
 

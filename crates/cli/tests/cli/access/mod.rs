@@ -4,6 +4,7 @@ mod accounts;
 mod erasing;
 mod history;
 mod joint;
+mod purged_files;
 mod register;
 mod sealed;
 mod users;

@@ -78,6 +78,7 @@ pub struct BatchExecutor<S> {
     server: Server,
     recent: RecentBatches,
     transcript: Option<Transcript>,
+    last_purge: Option<SequenceNumber>,
 }
 
 /// A committed batch, ready for execution.
@@ -186,6 +187,7 @@ impl<S: Service> BatchExecutor<S> {
             server,
             recent: RecentBatches::default(),
             transcript: None,
+            last_purge: None,
         }
     }
 
@@ -261,6 +263,7 @@ impl<S: Service> BatchExecutor<S> {
                 self.clients.remember(request.client, request.timestamp, executed);
                 if let Some(is_purged) = self.service.as_access_control_mut().and_then(AccessControl::take_purged_results) {
                     self.clients.evict_matching(&is_purged);
+                    self.last_purge = Some(ordered.sequence);
                 }
                 if is_report {
                     self.handle_clock_report(request);
@@ -393,6 +396,16 @@ impl<S: Service> BatchExecutor<S> {
     /// The last executed sequence number.
     pub const fn executed(&self) -> SequenceNumber {
         self.executed
+    }
+
+    /// The last batch that this executor has run in which the service erased data. Older files still hold that data (R39).
+    pub const fn last_purge(&self) -> Option<SequenceNumber> {
+        self.last_purge
+    }
+
+    /// Whether the service is able to [erase data](AccessControl::take_purged_results).
+    pub fn can_purge(&self) -> bool {
+        self.service.as_access_control().is_some()
     }
 
     /// The executed timestamps of every authorised client, from which agreement detects duplicates (R8).

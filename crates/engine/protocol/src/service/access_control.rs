@@ -46,7 +46,8 @@ pub trait AccessControl {
     }
 
     /// Selects the earlier results that hold data which the last request has erased. The replica keeps results for retries as part of
-    /// its state, and so must drop those too. It calls this after each request.
+    /// its state, and so must drop those too. It calls this after each request. After a filter, it also replaces the files
+    /// that hold earlier states and requests.
     fn take_purged_results(&mut self) -> Option<ResultFilter> {
         None
     }

@@ -3,6 +3,8 @@
 use super::messages::ExecutionError;
 use super::{ExecutionStage, FULL_DISK_RETRY};
 use crate::service_storage::check_service;
+use pbft_message::{SequenceNumber, StableCertificate};
+use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Service;
 use pbft_storage::{ChunkCounts, ChunkFiles, Disk};
 use std::time::Duration;
@@ -16,6 +18,16 @@ impl<S: Service, D: Disk> ExecutionStage<S, D> {
     /// The number of entries that the service has [yet to migrate](pbft_protocol::service::OnDisk::unmigrated_entries).
     pub fn unmigrated_entries(&self) -> u64 {
         self.executor.unmigrated_entries()
+    }
+
+    /// The last batch that has [erased data](pbft_protocol::execution::BatchExecutor::last_purge).
+    pub const fn last_purge(&self) -> Option<SequenceNumber> {
+        self.executor.last_purge()
+    }
+
+    /// The newest stable state with its certificate, whether or not it has been saved.
+    pub fn newest_stable(&self) -> Option<(FrozenState, StableCertificate)> {
+        self.executor.frozen(self.executor.servable().pop()?)
     }
 
     /// Fails if a chunk could not be read. No result that was computed since may leave the replica.

@@ -126,6 +126,7 @@ fn r09_a_state_that_differs_from_the_certified_one_is_kept_once() {
     let chunks: Vec<_> = std::iter::from_fn(|| kept.next_chunk().unwrap()).collect();
     assert!(chunks.into_iter().eq(state.chunks()), "all chunks are saved");
     assert_eq!(keep_for_forensics(&mut disk, &owner, &state, &certificate).unwrap(), None);
+    assert_eq!([4, 5].map(|purge| discard_forensics(&mut disk, SequenceNumber(purge)).unwrap()), [vec![], vec![file]]);
 }
 
 /// A state whose only chunk cannot be read.

@@ -38,12 +38,13 @@ impl State {
         Self {
             cache: cache::with_capacity(0),
             last_pages: LastPages::default(),
+            // An earlier run may have stopped before it had removed its unused files.
+            may_have_unused: !written.is_empty(),
             written,
             fresh: FreshChunks::default(),
             handles: BTreeMap::new(),
             failure: None,
             write_failure: None,
-            may_have_unused: false,
             wanted: None,
             cache_misses: 0,
             stored_bytes: 0,

@@ -1,13 +1,16 @@
 //! [`SnapshotWriter`], which decides on the executor's thread when to save a stable state, and passes it to the snapshot thread.
 
+mod eraser;
 mod on_disk;
 mod thread;
 
+pub use eraser::{Eraser, STAGING_DIRECTORY};
 pub use thread::StableState;
 
 use crate::error::RunError;
-use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use crate::pipeline::channels::ExecutorReport;
 use crate::pipeline::core_runner::CoreRunner;
+use crate::pipeline::execution::Execution;
 use crate::setup::home::random_secret;
 use crate::shared::epoch_state::EpochState;
 use crate::shared::executor_state::ExecutorState;
@@ -45,6 +48,10 @@ pub struct SnapshotWriter {
     last_saved: LastSaved,
     /// The sequence number of the last snapshot.
     saved: Option<SequenceNumber>,
+    /// The sequence number of the newest stable state.
+    stable: SequenceNumber,
+    /// The last snapshot that [`poll_saved`](Self::poll_saved) has returned.
+    reported: SequenceNumber,
     epoch: Arc<EpochState>,
     /// The service's total of costly work, in bytes of journal.
     work: u64,
@@ -67,7 +74,7 @@ pub struct SnapshotParts {
     pub saves_when_idle: bool,
     pub reports: Sender<ExecutorReport>,
     pub core: CoreRunner,
-    pub executor: Sender<ExecutorMessage>,
+    pub eraser: Eraser,
     pub state: Publisher<SnapshotState>,
     pub epoch: Arc<EpochState>,
     pub journal_state: Arc<JournalState>,
@@ -96,7 +103,7 @@ impl SnapshotWriter {
             last_size: last_size.clone(),
             reports: parts.reports,
             core: parts.core,
-            executor: parts.executor,
+            eraser: parts.eraser,
             state: parts.state,
             epoch: parts.epoch.clone(),
             executor_state: parts.executor_state.clone(),
@@ -119,6 +126,8 @@ impl SnapshotWriter {
             unsaved: None,
             last_saved: LastSaved { leaves: parts.leaves, ..LastSaved::default() },
             saved: parts.newest.map(SequenceNumber),
+            stable: parts.newest.map(SequenceNumber).unwrap_or_default(),
+            reported: SequenceNumber::GENESIS,
             epoch: parts.epoch,
             work: 0,
             journal: parts.journal_state,
@@ -145,6 +154,7 @@ impl SnapshotWriter {
     /// Saves the state if a snapshot is due. A fetched (`installed`) state is always saved, because journal replay cannot reach
     /// it.
     pub fn consider(&mut self, stable: StableState, installed: bool) {
+        self.stable = self.stable.max(stable.certificate.sequence);
         self.reclaim.record_stable(stable.certificate.sequence);
         if installed {
             self.unsaved = None;
@@ -171,6 +181,26 @@ impl SnapshotWriter {
         if self.is_due() || has_changed || self.reclaim.is_excessive(self.journal.bytes()) {
             self.offer();
         }
+    }
+
+    /// Saves the newest stable state if the thread asks for it after a purge. It may do so again for the same state, if the journal
+    /// could not be compacted.
+    pub fn consider_after_purge(&mut self, execution: &Execution) {
+        if self.state.wanted().is_some_and(|wanted| wanted <= self.stable) {
+            self.unsaved = execution.newest_stable().map(|(state, certificate)| StableState { state, certificate });
+            self.offer();
+        }
+    }
+
+    /// The sequence number of the newest stable state.
+    pub const fn stable(&self) -> SequenceNumber {
+        self.stable
+    }
+
+    /// The newest snapshot, if it has become durable since the last call.
+    pub fn poll_saved(&mut self) -> Option<SequenceNumber> {
+        let saved = self.state.saved();
+        (std::mem::replace(&mut self.reported, saved) != saved).then_some(saved)
     }
 
     fn is_due(&self) -> bool {

@@ -1,7 +1,8 @@
 //! The snapshot thread: writes stable states to disk so that the journal can be compacted. While it has none to write, it
-//! checks the state's files for damage and removes unused ones.
+//! checks the state's files for damage, and removes those that are unused or hold purged data.
 
-use crate::pipeline::channels::{ExecutorMessage, ExecutorReport};
+use super::eraser::Eraser;
+use crate::pipeline::channels::ExecutorReport;
 use crate::pipeline::core_runner::CoreRunner;
 use crate::shared::epoch_state::EpochState;
 use crate::shared::executor_state::ExecutorState;
@@ -16,7 +17,7 @@ use pbft_crypto::Digest;
 use pbft_message::StableCertificate;
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Snapshot;
-use pbft_replica::{ExecutorCommand, FromExecutor, save_snapshot};
+use pbft_replica::{FromExecutor, save_snapshot};
 use pbft_storage::{FileDisk, SnapshotError, Snapshots};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,6 +34,8 @@ const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
 const SNAPSHOT_SCRUB_INTERVAL: Duration = Duration::from_secs(15);
 /// The pause between two removals of unused chunk files while no snapshot is being saved.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(5);
+/// The pause between two checks for a purge, and for the progress of the work after one.
+const ERASURE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A state with the certificate that makes it stable.
 pub struct StableState {
@@ -55,7 +58,7 @@ pub struct SnapshotThread {
     pub last_size: Arc<AtomicU64>,
     pub reports: Sender<ExecutorReport>,
     pub core: CoreRunner,
-    pub executor: Sender<ExecutorMessage>,
+    pub eraser: Eraser,
     pub state: Publisher<SnapshotState>,
     pub epoch: Arc<EpochState>,
     pub executor_state: Arc<ExecutorState>,
@@ -68,11 +71,17 @@ pub struct Ticks {
     scrub: Receiver<Instant>,
     snapshot_scrub: Receiver<Instant>,
     removal: Receiver<Instant>,
+    erasure: Receiver<Instant>,
 }
 
 impl Ticks {
     pub fn start() -> Self {
-        Self { scrub: tick(SCRUB_INTERVAL), snapshot_scrub: tick(SNAPSHOT_SCRUB_INTERVAL), removal: tick(REMOVAL_INTERVAL) }
+        Self {
+            scrub: tick(SCRUB_INTERVAL),
+            snapshot_scrub: tick(SNAPSHOT_SCRUB_INTERVAL),
+            removal: tick(REMOVAL_INTERVAL),
+            erasure: tick(ERASURE_INTERVAL),
+        }
     }
 }
 
@@ -86,6 +95,7 @@ impl SnapshotThread {
         if let Some(saved) = self.saved {
             self.snapshots.remove_larger(saved, self.margin)?;
         }
+        self.eraser.resume(&mut self.snapshots)?;
         let mut unsaved = None;
         let mut delay = BASE_RETRY_DELAY;
         while let Some(stable) = self.next(unsaved.take(), delay)? {
@@ -108,12 +118,12 @@ impl SnapshotThread {
     }
 
     /// Returns the `unsaved` state after `delay`, unless a newer one replaces it meanwhile, so only one state is held.
-    fn wait_to_retry(&self, mut unsaved: StableState, delay: Duration) -> Option<StableState> {
+    fn wait_to_retry(&mut self, mut unsaved: StableState, delay: Duration) -> Option<StableState> {
         let retry = Instant::now().checked_add(delay).map_or_else(crossbeam_channel::never, crossbeam_channel::at);
         loop {
             let newer = crossbeam_channel::select! {
                 recv(retry) -> _ => return Some(unsaved),
-                recv(self.installed) -> stable => stable.ok()?,
+                recv(self.installed) -> stable => self.note_installed(stable.ok()?),
                 recv(self.due) -> stable => stable.ok()?,
             };
             if newer.certificate.sequence > unsaved.certificate.sequence {
@@ -126,15 +136,26 @@ impl SnapshotThread {
     fn tend_until_next(&mut self) -> Result<Option<StableState>, SnapshotError> {
         loop {
             crossbeam_channel::select! {
-                recv(self.installed) -> stable => return Ok(stable.ok()),
+                recv(self.installed) -> stable => return Ok(stable.ok().map(|stable| self.note_installed(stable))),
                 recv(self.due) -> stable => return Ok(stable.ok()),
                 recv(self.ticks.scrub) -> _ => {
                     self.scrubbed = self.snapshots.chunk_files().map_or(self.scrubbed, |files| files.scrub(self.scrubbed));
                 }
                 recv(self.ticks.snapshot_scrub) -> _ => self.scrub_snapshot()?,
                 recv(self.ticks.removal) -> _ => self.remove_unused_chunks(),
+                recv(self.ticks.erasure) -> _ => self.advance_erasure(),
             }
         }
+    }
+
+    fn note_installed(&mut self, stable: StableState) -> StableState {
+        self.eraser.record_installed(stable.certificate.sequence);
+        stable
+    }
+
+    fn advance_erasure(&mut self) {
+        self.eraser.advance();
+        self.state.set_wanted(self.eraser.wanted_snapshot());
     }
 
     /// Fails if the newest snapshot of a state on disk is damaged or missing. Other errors may pass, and the next check tries again.
@@ -159,6 +180,7 @@ impl SnapshotThread {
     /// Writes a snapshot. Returns `false` if the disk is full.
     fn save(&mut self, StableState { state, certificate }: &StableState) -> Result<bool, SnapshotError> {
         let sequence = certificate.sequence;
+        self.advance_erasure();
         self.report(FromExecutor::SnapshotStarted(sequence));
         let (mut cpu, started) = (CpuClock::start(), Instant::now());
         let service = Arc::new(WatchedChunks { chunks: state.service.clone(), watchdog: self.watchdog.clone() });
@@ -167,13 +189,16 @@ impl SnapshotThread {
         let chain = self.epoch.roster().chain.after(sequence);
         let result = save_snapshot(&mut self.snapshots, &state, certificate, chain.hand_offs());
         let result = result.and_then(|bytes| self.snapshots.remove_larger(sequence.0, self.margin).map(|()| bytes));
+        let took = started.elapsed();
+        let result = result.and_then(|bytes| self.eraser.replace_older(&mut self.snapshots, sequence, took).map(|()| bytes));
+        self.state.set_wanted(self.eraser.wanted_snapshot());
         drop(watch);
         self.meters.add_cpu_time(Stage::Snapshot, cpu.lap());
         match result {
             Ok(bytes) => {
                 tracing::info!(event = "snapshot", sequence = sequence.0, bytes, "saved a snapshot");
                 self.saved = Some(sequence.0);
-                self.state.mark_intact();
+                self.state.mark_saved(sequence);
                 self.last_size.store(bytes, Ordering::Relaxed);
                 self.meters.snapshots.observe(started.elapsed().as_secs_f64());
                 self.meters.snapshot_bytes.store(bytes, Ordering::Relaxed);
@@ -189,8 +214,6 @@ impl SnapshotThread {
             tracing::info!(event = "disk_has_room", "the disk has free space again: snapshots resume");
         }
         self.report(FromExecutor::Snapshot(sequence));
-        // Dropped if the executor's queue is full. That is harmless: the next transfer skips the leftover chunks.
-        let _ = self.executor.try_send(ExecutorMessage::Command(ExecutorCommand::Saved(sequence)));
         Ok(true)
     }
 
