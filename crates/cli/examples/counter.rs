@@ -6,7 +6,7 @@ use pbft_client::Client;
 use pbft_localnet::{Keys, free_ports, write_home, write_replica_home};
 use pbft_message::{Genesis, Parameters, ServiceParameters};
 use pbft_node::{Home, LimitsConfig, ReplicaConfig, TimingConfig};
-use pbft_protocol::service::{Context, RestoreError, Service, Snapshot};
+use pbft_protocol::service::{Context, Reads, RestoreError, Service, Snapshot};
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
@@ -31,7 +31,15 @@ impl Counter {
     }
 }
 
+impl Reads for Counter {
+    fn is_read(&self, operation: &[u8]) -> bool {
+        operation == b"read"
+    }
+}
+
 impl Service for Counter {
+    pbft_protocol::capabilities!(Reads);
+
     fn execute(&mut self, _context: &Context, operation: &[u8]) -> Vec<u8> {
         match self.run(operation) {
             Ok(total) => total.to_string().into_bytes(),

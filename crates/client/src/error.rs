@@ -1,6 +1,6 @@
 //! The client's error type.
 
-use pbft_message::{GenesisError, RequestRefusal, SequenceNumber, Timestamp};
+use pbft_message::{GenesisError, MARKED_READS_PROTOCOL, RequestRefusal, SequenceNumber, Timestamp};
 use pbft_network::BindError;
 use pbft_protocol::session::{RequestError, SubmitError};
 
@@ -65,6 +65,12 @@ pub enum ClientError {
     /// No f + 1 replicas gave the same answer to a query in time.
     #[error("the replicas did not agree on an answer in time")]
     NoAgreement,
+    /// A read had to be ordered, but the cluster's protocol version could not keep it from writing. It was not sent.
+    #[error(
+        "this read must be ordered, and under this cluster's protocol version it could then write: have the operators run \
+         pbft change version --protocol-version {MARKED_READS_PROTOCOL}, or send it as an ordinary call if you know that it only reads"
+    )]
+    ReadCouldWrite,
     /// The client was closed.
     #[error("the client is closed")]
     Closed,
@@ -92,7 +98,9 @@ impl ClientError {
             Self::Genesis(_) | Self::AddressCount { .. } => ClientErrorKind::Configuration,
             Self::Network(_) | Self::Closed => ClientErrorKind::Io,
             Self::NoQuorum { timestamp: None, .. } if is_locked_out => ClientErrorKind::LockedOut,
-            Self::Refused(_) | Self::ResultGone(_) | Self::AlreadyInFlight(_) | Self::NoTimestampLeft => ClientErrorKind::Refused,
+            Self::Refused(_) | Self::ResultGone(_) | Self::AlreadyInFlight(_) | Self::NoTimestampLeft | Self::ReadCouldWrite => {
+                ClientErrorKind::Refused
+            }
             Self::NotSent | Self::OutcomeUnknown { .. } | Self::NoQuorum { .. } | Self::NoAgreement => ClientErrorKind::Unconfirmed,
         }
     }
@@ -120,6 +128,7 @@ impl ClientError {
             Self::OutcomeUnknown { .. } => "OutcomeUnknown",
             Self::NoQuorum { .. } => "NoQuorum",
             Self::NoAgreement => "NoAgreement",
+            Self::ReadCouldWrite => "ReadCouldWrite",
             Self::Closed => "Closed",
         }
     }

@@ -31,7 +31,7 @@ pub struct Call {
     /// The further words of an operation that was not quoted. They are parsed only to give a hint.
     #[arg(hide = true)]
     unquoted: Vec<String>,
-    /// Only read, in one round trip if the replicas agree. A program cannot write in such a call.
+    /// Only read, in one round trip if the replicas agree. An operation that could write is refused.
     #[arg(long)]
     read: bool,
     /// Decode OPERATION from base64.
@@ -86,7 +86,8 @@ impl Call {
                 require_no_operator(client)?;
                 return Ok(Output::new(answer.map_err(|error| cluster.failure(&error))?, None));
             }
-            let operation = if self.read { client.as_read(&operation) } else { operation };
+            let operation =
+                if self.read { client.as_read(&operation).await.map_err(|error| cluster.failure(&error))? } else { operation };
             let (result, position) = RequestOptions::send(cluster, receipts, operation, timestamp, self.read).await?;
             Ok(Output::new(result.into(), Some(position)))
         })

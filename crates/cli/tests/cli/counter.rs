@@ -7,7 +7,7 @@ mod example;
 use crate::harness::{Shell, consecutive_ports, edit_genesis, eventually};
 use example::Counter;
 use pbft_crypto::SecretKey;
-use pbft_message::{Authenticator, ClientId, SequenceNumber};
+use pbft_message::{Authenticator, ClientId, MARKED_READS_PROTOCOL, SequenceNumber};
 use pbft_node::Home;
 use pbft_protocol::service::{Context, Service};
 use pbft_recovery::snapshot::open;
@@ -81,4 +81,35 @@ fn the_counter_is_backed_up_without_its_code_also_after_a_change() {
     eventually("a snapshot of the new epoch", || (shell.line("snapshot save net/replica-0 second/").code == 0).then_some(()));
     assert_eq!(shell.succeed("snapshot verify second --genesis net/genesis.toml")["epoch"], 1);
     assert_eq!(saved_total("second"), b"13");
+}
+
+#[test]
+fn r21_a_read_never_changes_the_counter_before_or_after_the_switch_of_the_protocol() {
+    let folder = tempfile::tempdir().unwrap();
+    let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/client-0");
+    shell.succeed(&format!("testnet --replicas 4 --service null --output net --base-port {}", consecutive_ports(4)[0].port()));
+    edit_genesis(&shell.path("net"), |genesis| {
+        genesis.service.name = "counter".to_owned();
+        genesis.set_protocol_version(MARKED_READS_PROTOCOL - 1);
+    });
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let stop = CancellationToken::new();
+    let _stops_replicas = stop.clone().drop_guard();
+    for id in 0..4 {
+        let home = Home::load(&shell.path(&format!("net/replica-{id}"))).unwrap();
+        runtime.spawn(pbft_node::run(home, Counter::default(), None, stop.child_token()));
+    }
+    shell.write("add", "add 5");
+    let exit_code = |options: &str| {
+        shell.script(&format!("'{}' call {options} --timeout 60s < add > /dev/null 2>&1 || echo $?", env!("CARGO_BIN_EXE_pbft")))
+    };
+    assert_eq!(exit_code(""), "");
+    assert_eq!(["--read", "--read --receipt early"].map(exit_code), ["4", "4"]);
+    shell.fail("call --read read --timeout 60s", 4, "ReadCouldWrite");
+
+    shell.succeed(&format!("change version --protocol-version {MARKED_READS_PROTOCOL} --timeout 60s --home net/operator"));
+    assert_eq!(["--read", "--read --receipt late"].map(exit_code), ["7", "7"]);
+    for command in ["call --read read", "call --read read --receipt total", "call read"] {
+        assert_eq!(shell.succeed(&format!("{command} --timeout 60s"))["result"], "5");
+    }
 }

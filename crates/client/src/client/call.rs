@@ -3,7 +3,7 @@
 use super::Client;
 use crate::driver::Command;
 use crate::{ClientError, Reservation};
-use pbft_message::call::{RESULT_TOO_LARGE, read_only, refusal_text};
+use pbft_message::call::{RESULT_TOO_LARGE, refusal_text};
 use pbft_message::{Blob, Timestamp};
 use std::pin::pin;
 use tokio::sync::oneshot;
@@ -41,17 +41,14 @@ impl Client {
 
     /// Like [`call`](Self::call), for an operation that only reads. It is not ordered if a quorum answers alike.
     ///
-    /// A program cannot write in such a call. A service in Rust can, if the call is ordered: see [`read`](Self::read).
+    /// The call never changes the service's state: an operation that could write is refused. See [`read`](Self::read).
     pub async fn call_read(&self, operation: impl AsRef<[u8]>) -> Result<Answer, ClientError> {
-        let operation = self.as_read(operation.as_ref());
-        let result = self.read(operation.clone()).await?;
-        self.answer_alone_if_too_large(&operation, result).await
-    }
-
-    /// The bytes that [`call_read`](Self::call_read) sends for an operation. Use them to get a receipt for a read.
-    pub fn as_read(&self, operation: &[u8]) -> Vec<u8> {
-        let is_program = self.chain().head().genesis().service.program;
-        if is_program { read_only(operation) } else { operation.to_vec() }
+        let operation = operation.as_ref();
+        let result = self.read(operation.to_vec()).await?;
+        if refusal_text(&result) != Some(RESULT_TOO_LARGE) {
+            return Ok(result.into());
+        }
+        self.answer_alone_if_too_large(&self.as_read(operation).await?, result).await
     }
 
     /// Reserves a timestamp for [`call_at`](Self::call_at), so that the caller can record it before anything is sent.

@@ -4,23 +4,43 @@ use super::Client;
 use crate::ClientError;
 use crate::driver::Command;
 use crate::reads::{HoldsInBetween, PendingRead};
-use pbft_message::Blob;
+use pbft_message::call::read_only;
+use pbft_message::{Blob, MARKED_READS_PROTOCOL};
 use tokio::sync::oneshot;
 
 impl Client {
     /// Runs a read-only operation and returns its result, which reflects every write that completed before the call.
     ///
     /// It takes one round trip if a quorum of replicas answer alike. Otherwise, as when the data is being written or the service
-    /// has no [`read`](pbft_protocol::service::Reads::read), it is ordered like any [`operation`](Self::operation); so a write
-    /// would take effect. Concurrent reads share messages.
+    /// has no [`read`](pbft_protocol::service::Reads::read), it is ordered in the form [`as_read`](Self::as_read). The result
+    /// of an operation that could write is then a [refusal](pbft_message::call::refusal). Concurrent reads share messages.
     ///
     /// In an unordered result of the key-value store, the store's revision is 0. Entries keep their own revisions.
     pub async fn read(&self, operation: impl Into<Blob>) -> Result<Blob, ClientError> {
         let operation = operation.into();
-        match self.read_unordered(operation.clone(), None).await {
+        // A program recognises a read only by its mark, whereas other services are asked for the operation itself.
+        let unordered = if self.serves_program() { read_only(&operation).into() } else { operation.clone() };
+        match self.read_unordered(unordered, None).await {
             Some((result, _)) => Ok(result),
-            None => Ok(self.operation(operation).await?.result),
+            None => Ok(self.operation(self.as_read(&operation).await?).await?.result),
         }
+    }
+
+    /// Marks an operation as a read, so that it cannot write when it is ordered. Use this to get a receipt for a read.
+    ///
+    /// Fails with [`ClientError::ReadCouldWrite`] if the service is not a program and the cluster's protocol version is below 4.
+    pub async fn as_read(&self, operation: &[u8]) -> Result<Vec<u8>, ClientError> {
+        let is_enforced = || self.serves_program() || self.chain().head().protocol_version() >= MARKED_READS_PROTOCOL;
+        if !is_enforced() {
+            // This client may not know yet that the operators have switched the version.
+            self.wait_for_quorum(self.timeout).await?;
+            Box::pin(self.refresh_chain(self.timeout)).await;
+        }
+        if is_enforced() { Ok(read_only(operation)) } else { Err(ClientError::ReadCouldWrite) }
+    }
+
+    fn serves_program(&self) -> bool {
+        self.chain().head().genesis().service.program
     }
 
     /// Like [`read`](Self::read), but returns `None` if the operation must be ordered.

@@ -24,7 +24,7 @@ pub fn refusal_text(result: &[u8]) -> Option<&str> {
     str::from_utf8(result.strip_prefix(REFUSAL)?).ok()
 }
 
-/// The form of an operation in which a program may only answer it, and cannot write.
+/// The form of an operation in which the service may only answer it, and cannot write.
 pub fn read_only(operation: &[u8]) -> Vec<u8> {
     [READ_ONLY, operation].concat()
 }

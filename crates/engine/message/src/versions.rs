@@ -17,6 +17,8 @@ pub const SAFEGUARDS_PROTOCOL: u16 = 3;
 pub const ROTATION_PROTOCOL: u16 = 3;
 /// The protocol version in which one change can expel or admit a whole organisation (R22).
 pub const ORGANISATIONS_PROTOCOL: u16 = 3;
+/// The protocol version from which an ordered operation that is marked as a read cannot write, whatever the service (R21).
+pub const MARKED_READS_PROTOCOL: u16 = 4;
 /// The protocol version from which no operator alone adds, re-keys or finally revokes a client, whatever the service (R8).
 pub const CLIENT_CHANGES_PROTOCOL: u16 = 4;
 /// The protocol version from which every service program runs with the same time zone, locale and hash seed (R40).

@@ -2,8 +2,9 @@
 
 use super::operations::{Access, Entry, Operations};
 use super::workload::Grouping;
-use pbft_client::Client;
+use pbft_client::{Client, ClientError};
 use pbft_gateway::EtcdClient;
+use pbft_message::Blob;
 use pbft_services::kv::{KvResult, Operation, RangeEnd, StepResult};
 
 const PAGE_KEYS: u16 = 1000;
@@ -41,7 +42,7 @@ impl Submitter {
                 return source.calls.as_ref().map_or(Ok(()), |calls| calls.check(&answer));
             }
             (Self::Requests { client, .. } | Self::Operations(client), get @ Access::Get(_)) => {
-                client.read(source.encode(get)).await.map(|result| source.is_valid_result(&result))
+                read(client, source.encode(get)).await.map(|result| source.is_valid_result(&result))
             }
             (Self::Operations(client), put) => {
                 client.operation(source.encode(put)).await.map(|executed| source.is_valid_result(&executed.result))
@@ -66,7 +67,7 @@ impl Submitter {
             Self::Requests { client, .. } | Self::Operations(client) => {
                 // Every version of the store reads this format.
                 let range = Operation::range(start, RangeEnd::before(end), PAGE_KEYS.into());
-                let result = client.read(range.encode()).await.map_err(|error| error.to_string())?;
+                let result = read(client, range.encode()).await.map_err(|error| error.to_string())?;
                 match KvResult::decode(&result) {
                     Ok(KvResult::Step(StepResult::Range { entries, .. })) => {
                         Ok(entries.iter().map(|entry| Entry { key: entry.key.to_vec(), value: entry.value.to_vec() }).collect())
@@ -80,5 +81,13 @@ impl Submitter {
     /// The same client, with requests of any number of operations.
     pub fn grouping_freely(&self) -> Self {
         if let Self::Requests { client, .. } = self { Self::Operations(client.clone()) } else { self.clone() }
+    }
+}
+
+/// Unlike [`Client::read`], this works under every protocol version. It needs no mark, because the benchmark's reads never write.
+async fn read(client: &Client, operation: Vec<u8>) -> Result<Blob, ClientError> {
+    match client.try_read(operation.clone()).await {
+        Some(result) => Ok(result),
+        None => Ok(client.operation(operation).await?.result),
     }
 }

@@ -301,7 +301,7 @@ impl<S: Service> BatchExecutor<S> {
                 self.manage_clients(request.client, operation, budget).encode()
             } else {
                 let context = Context { client: request.client, time: self.time, sequence, max_result_bytes: budget };
-                self.service.execute(&context, operation)
+                self.run_operation(&context, operation)
             };
             // A service that exceeds the limit does so at every replica, so truncating is deterministic.
             result.truncate(budget);

@@ -4,7 +4,8 @@ use pbft_message::{Blobs, ClientId};
 
 /// Tells reads from writes, and answers reads without ordering.
 pub trait Reads {
-    /// Whether an operation leaves every possible state unchanged. Read-only clients may run only these operations.
+    /// Whether an operation leaves every possible state unchanged. Only these operations run for a read-only client, or in a call
+    /// that is marked as a read.
     fn is_read(&self, operation: &[u8]) -> bool;
 
     /// Evaluates read-only operations against the current state, so that they need not be ordered (R21).

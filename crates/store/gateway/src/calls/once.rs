@@ -59,7 +59,8 @@ impl Calls {
             None if is_read => self.client.call_read(operation).await,
             None => self.client.call(operation).await,
             Some(IdempotencyKey(key)) => {
-                let operation = if is_read { self.client.as_read(&operation) } else { operation };
+                let operation =
+                    if is_read { self.client.as_read(&operation).await.map_err(|error| call_status(&error))? } else { operation };
                 let late = "no answer in time, so the outcome is unknown; repeat the call with the same Idempotency-Key";
                 let answered = timeout(self.client.timeout(), self.run_once(key, operation)).await;
                 return answered.map_err(|_| gateway_error(Code::DeadlineExceeded, late))?;
@@ -178,6 +179,7 @@ fn call_status(error: &ClientError) -> Status {
             return gateway_error(Code::DataLoss, message);
         }
         ClientError::ResultGone(_) => return result_gone(),
+        ClientError::ReadCouldWrite => Code::FailedPrecondition,
         ClientError::NotSent | ClientError::NoQuorum { timestamp: None, .. } => Code::Unavailable,
         _ => Code::DeadlineExceeded,
     };

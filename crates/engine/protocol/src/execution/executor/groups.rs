@@ -30,12 +30,13 @@ impl<S: Service> BatchExecutor<S> {
         results.into_iter().map(|results| truncated(results, max_result_bytes)).collect()
     }
 
-    /// Whether a request is new, may run, and concerns only the service.
+    /// Whether a request is new, may run, and concerns only the service. A group could not keep a marked read from writing.
     fn is_ordinary(&self, request: &Request) -> bool {
         matches!(self.clients.status(request.client), Some(ClientStatus::Client { .. }))
             && !self.clients.is_replica(request.client)
             && matches!(self.clients.request_state(request.client, request.timestamp), RequestState::NotExecuted)
             && self.may_run(request)
+            && request.operations.each().all(|operation| self.marked_read(operation).is_none())
             && request.operations.each().next().and_then(ClusterOperation::decode).is_none()
     }
 }

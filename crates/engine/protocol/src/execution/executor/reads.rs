@@ -1,17 +1,41 @@
-//! Answers unordered reads from the executed state (R21).
+//! Answers unordered reads from the executed state, and keeps ordered ones from writing (R21).
 
 use super::BatchExecutor;
 use crate::agreement::ReadBarrier;
-use crate::service::{Capabilities, Readout, Service};
+use crate::service::{Capabilities, Context, Readout, Service};
 use pbft_crypto::PublicKey;
-use pbft_message::{Blobs, ClientStatus, Read, ReadAnswer};
+use pbft_message::call::{as_read_only, refusal};
+use pbft_message::{Blobs, ClientStatus, MARKED_READS_PROTOCOL, Read, ReadAnswer};
 
 /// Larger results are ordered. On a slow link their answers would miss the client's deadline, and delay its replies.
 const MAX_ANSWER_BYTES: usize = 256 << 10;
 
+/// The refusal of a marked operation that could write. Results are part of the state, so this text must never change.
+const NOT_A_READ: &str = "the service does not declare this operation as a read";
+
 impl<S: Service> BatchExecutor<S> {
+    /// Whether an operation cannot change the service's state.
     pub(super) fn is_read(&self, operation: &[u8]) -> bool {
+        self.marked_read(operation).is_some() || self.is_declared_read(operation)
+    }
+
+    fn is_declared_read(&self, operation: &[u8]) -> bool {
         self.service.as_reads().is_some_and(|reads| reads.is_read(operation))
+    }
+
+    /// The operation that a client has marked as a read, if the executor must enforce the mark. A program's adapter does that itself.
+    pub(super) fn marked_read<'a>(&self, operation: &'a [u8]) -> Option<&'a [u8]> {
+        let is_enforced = !self.genesis.service.program && self.configuration().protocol_version() >= MARKED_READS_PROTOCOL;
+        as_read_only(operation).filter(|_| is_enforced)
+    }
+
+    /// Runs an ordered operation on the service, unless it is marked as a read and could write.
+    pub(super) fn run_operation(&mut self, context: &Context, operation: &[u8]) -> Vec<u8> {
+        match self.marked_read(operation) {
+            None => self.service.execute(context, operation),
+            Some(read) if self.is_declared_read(read) => self.service.execute(context, read),
+            Some(_) => refusal(NOT_A_READ),
+        }
     }
 
     /// Whether the state is fresh enough for a read with this barrier. At the end of its epoch it never is, because the next

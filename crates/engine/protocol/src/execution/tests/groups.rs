@@ -4,7 +4,8 @@ use super::fixture::{Fixture, Map, client, entry, genesis, request, request_of};
 use crate::capabilities;
 use crate::execution::BatchExecutor;
 use crate::service::{Context, GroupedRequest, Groups, RestoreError, Service, Snapshot};
-use pbft_message::{Blobs, ClientRole, MembershipOperation, Request, Signed};
+use pbft_message::call::read_only;
+use pbft_message::{Blobs, ClientRole, MARKED_READS_PROTOCOL, MembershipOperation, Request, Signed};
 use std::sync::Arc;
 
 /// Records the size of each group.
@@ -91,4 +92,12 @@ fn r40_a_group_follows_the_clients_as_an_operator_changes_them() {
         fixture.request(2, 2, &["append k c"]),
     ];
     assert_eq!(group_sizes_in(&fixture, requests), [1, 2, 1]);
+}
+
+#[test]
+fn r21_a_request_with_a_marked_read_is_in_no_group() {
+    let fixture = Fixture::with(|genesis| genesis.set_protocol_version(MARKED_READS_PROTOCOL));
+    let marked = request_of(&fixture.genesis, 2, 1, Blobs::new(&[read_only(b"time"), read_only(b"append k marked")]));
+    let requests = vec![fixture.request(1, 1, &["append k a"]), marked, fixture.request(1, 2, &["append k b"])];
+    assert_eq!(group_sizes_in(&fixture, requests), [1, 1]);
 }

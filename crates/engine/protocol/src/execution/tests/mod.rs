@@ -9,6 +9,7 @@ mod clock;
 mod executor;
 mod fixture;
 mod groups;
+mod marked_reads;
 mod membership;
 mod merkle;
 mod organisation;
