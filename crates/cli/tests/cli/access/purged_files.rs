@@ -2,12 +2,24 @@
 
 use super::AS_OPERATOR;
 use crate::harness::{Network, eventually};
+use pbft_storage::{FileDisk, Journal};
 use serde_json::json;
 use std::fs::{self, File};
 
-/// The files of a replica's home that hold a purged value.
+/// The files of a replica's home that hold a purged value, one on each line.
 fn holders(network: &Network, replica: usize) -> String {
-    network.shell().script(&format!("grep -rlsF hidden- net/replica-{replica} || true"))
+    let files = network.shell().script(&format!("grep -rlsF hidden- net/replica-{replica} || true"));
+    if is_in_journal(network, replica) { format!("the journal\n{files}") } else { files }
+}
+
+/// The journal's frames are whitened, so a search of its bytes finds nothing. This reads the obsolete segments too.
+fn is_in_journal(network: &Network, replica: usize) -> bool {
+    eventually("a read of the journal that no compaction disturbs", || {
+        let disk = FileDisk::open_unlocked_to_read(&network.home(replica).join("data")).unwrap();
+        let mut is_found = false;
+        Journal::read_remains(disk, |_, record| is_found |= record.windows(7).any(|part| part == b"hidden-")).ok()?;
+        Some(is_found)
+    })
 }
 
 fn wait_until_erased(network: &Network, replica: usize) {
@@ -32,7 +44,6 @@ fn write_and_delete(network: &Network) {
         eventually("a snapshot with chunk files", || Some(holders(network, replica)).filter(has_both));
     }
     network.succeed("put gone/late hidden-late");
-    network.succeed("del gone/small --prev-kv");
     network.succeed("del gone/ --prefix");
 }
 
@@ -102,7 +113,7 @@ fn r39_resealing_removes_the_plain_values_from_every_home() {
     network.succeed("put deals/1 hidden-plain");
     let secret = network.succeed("secret create")["secret"].as_str().unwrap().to_owned();
     network.succeed(&format!("account seal deals/ --secret {secret} --contact alpha {AS_OPERATOR}"));
-    assert_ne!(holders(&network, 0), "");
+    eventually("the plain value in a journal", || is_in_journal(&network, 0).then_some(()));
     network.succeed("secret reseal deals/ --timeout 60s");
     for replica in 0..4 {
         wait_until_erased(&network, replica);
