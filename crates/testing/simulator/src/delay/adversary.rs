@@ -14,7 +14,7 @@ use pbft_message::{
 };
 use pbft_protocol::agreement::{Replica, Timer};
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::replace;
+use std::mem::{replace, take};
 use std::time::Duration;
 
 const HEARTBEAT_TICKS: u32 = TICKS_PER_TIMEOUT / 5;
@@ -35,7 +35,7 @@ pub struct Adversary<'a> {
     /// The replicas that the liars claim to avoid, by the replica that they tell.
     pub avoided: BTreeMap<u32, Vec<ReplicaId>>,
     /// The replicas that each correct one avoids.
-    avoided_by: BTreeMap<u32, Vec<ReplicaId>>,
+    pub avoided_by: BTreeMap<u32, Vec<ReplicaId>>,
     pub votes_to: Vec<u32>,
     pub votes: Votes,
     /// The highest view for which a liar has signed a VIEW-CHANGE. They vote in no lower one.
@@ -137,8 +137,18 @@ impl<'a> Adversary<'a> {
         }
     }
 
-    /// Handles a message that has arrived for a liar.
-    pub fn receive(&mut self, world: &mut World, event: Event) {
+    /// Runs the world until the next tick, and handles the messages that arrive for the liars meanwhile.
+    pub fn listen_for_a_tick(&mut self, world: &mut World) {
+        let next_tick = world.now + world.adversary_tick();
+        while world.step(next_tick) {
+            for event in world.adversary_inbox.as_mut().map(take).unwrap_or_default() {
+                self.receive(world, event);
+            }
+        }
+        world.now = next_tick;
+    }
+
+    fn receive(&mut self, world: &mut World, event: Event) {
         match event {
             Event::Request { bytes, .. } => {
                 if let Ok(ClientMessage::Request(request)) = codec::decode(&bytes) {

@@ -1,7 +1,11 @@
 //! The most harmful schedules that searches have found.
 
+use super::adversary::Adversary;
+use super::arena::VICTIM;
 use super::schedule::{Audience, Content, Move, Rule, Trigger};
 use super::*;
+use crate::world::World;
+use pbft_message::Message;
 
 const fn propose(content: Content, skip: u32) -> Move {
     Move::Propose { content, count: 1, skip, to: Audience::All }
@@ -46,6 +50,39 @@ fn r10_liars_that_always_ask_for_the_next_view_replace_no_idle_primary() {
     let delays = delays_under(Goal::Views, Trigger::Every(10), &[Move::AskForNextView { to: Audience::All }, wish]);
     // The term of the primary that has answered the two requests ends.
     assert_eq!(delays.map(|delays| delays.deposed), [1, 1]);
+}
+
+#[test]
+fn r10_liars_that_resign_at_once_do_not_keep_the_timeout_from_doubling() {
+    // No three correct primaries follow each other once the liars' successors are skipped.
+    let liars = [0, 1, 5, 9];
+    let mut plan = lan(13, Goal::Turn).plan();
+    let needed = plan.timing.base_timeout * 8;
+    plan.network.bandwidth = None;
+    let ids: Vec<u32> = (0..13).collect();
+    let mut world = World::new(0, plan, &ids, |id| liars.contains(&id), false);
+    ids.iter().filter(|id| !liars.contains(id)).for_each(|id| world.start(*id));
+    world.adversary_inbox = Some(Vec::new());
+    let rules = vec![Rule { trigger: Trigger::Every(1), moves: vec![Move::Resign] }];
+    let schedule = Schedule { rules, abstains_at: Some(0), ..Schedule::default() };
+    let mut adversary = Adversary::new(&schedule, &world);
+
+    // The lost votes stand for any delay that no replica can measure.
+    world.drop_filter = Some(Box::new(|_, message| matches!(message, Message::Prepare { .. })));
+    world.submit_one(VICTIM);
+    while !world.are_clients_done() {
+        let lowest = world.cores().map(|(_, core)| core.progress().timeout).min().unwrap();
+        if lowest >= needed {
+            world.drop_filter = None;
+        }
+        assert!(adversary.view.0 < 6 * 13, "the timeout is {lowest:?} after six rounds");
+        // The liars agree with each replica about whom to avoid.
+        adversary.avoided = adversary.avoided_by.clone();
+        adversary.tick(&mut world);
+        adversary.listen_for_a_tick(&mut world);
+        assert_eq!(world.verdict.violation(), None);
+    }
+    assert!(world.drop_filter.is_none());
 }
 
 #[test]

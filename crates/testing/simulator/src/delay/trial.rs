@@ -9,7 +9,6 @@ use crate::plan::Plan;
 use crate::run::{Outcome, run_catching_panics};
 use crate::world::World;
 use pbft_protocol::Bandwidth;
-use std::mem::take;
 use std::time::Duration;
 
 /// A trial without closed-loop clients ends early at this many events for each replica, so that floods do not use up the search.
@@ -104,13 +103,7 @@ impl Arena {
             if is_lying {
                 adversary.tick(world);
             }
-            let next_tick = world.now + world.adversary_tick();
-            while world.step(next_tick) {
-                for event in world.adversary_inbox.as_mut().map(take).unwrap_or_default() {
-                    adversary.receive(world, event);
-                }
-            }
-            world.now = next_tick;
+            adversary.listen_for_a_tick(world);
             stopwatch.observe(world);
         }
     }

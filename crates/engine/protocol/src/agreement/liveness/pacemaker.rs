@@ -4,6 +4,7 @@
 //! view when the *term* is over, or when it has waited for its *patience*, which is two timeouts. It keeps voting, and leaves only
 //! once a quorum has that wish, so that no correct replica is left alone.
 
+use super::outcomes::{Outcome, Outcomes, Sizes, Step};
 use crate::agreement::context::Context;
 use crate::agreement::reason::Reason;
 use crate::agreement::timers::{fraction, multiple};
@@ -32,6 +33,8 @@ pub(crate) struct Work {
     pub small_since: Option<Duration>,
     /// The same among all clients.
     pub any_since: Option<Duration>,
+    /// The start of the wait of the client that is next in line for a proposal.
+    pub unproposed_since: Option<Duration>,
     pub has_requests: bool,
     /// The highest proposal, or the end of the epoch, if it has yet to commit.
     pub unfinished: Option<SequenceNumber>,
@@ -63,20 +66,11 @@ pub(crate) struct Pacemaker {
     turn: Turn,
     /// The current term before its limits are applied, or `None` for the longest.
     term: Option<Duration>,
-    /// The last n views since the patience changed, oldest first, each with its primary.
-    outcomes: VecDeque<(ReplicaId, Outcome)>,
+    outcomes: Outcomes,
     was_slow: bool,
     calm_since: Duration,
     /// The primaries of slow views, oldest first, each with the time at which its strike expires.
     strikes: VecDeque<(ReplicaId, Duration)>,
-}
-
-/// A view's verdict on the patience.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Outcome {
-    Failed,
-    Strained,
-    Calm,
 }
 
 /// The latest that a peer has said.
@@ -109,6 +103,8 @@ struct Turn {
     /// The start of the longest wait that the patience limits, and of the longest of any kind.
     urgent_since: Option<Duration>,
     waiting_since: Option<Duration>,
+    /// In this replica's own view, the start of the longest wait for a proposal or its commit.
+    own_work_since: Option<Duration>,
     is_slow: bool,
     is_strained: bool,
     frontier: SequenceNumber,
@@ -351,7 +347,8 @@ impl Pacemaker {
         let is_silent = self.primary_silent_at(context).is_some_and(|at| at <= now);
         let turn = &mut self.turn;
         turn.is_slow |= is_silent || age(turn.urgent_since) >= context.timeout();
-        if age(turn.urgent_since) > fraction(context.patience(), STRAIN_DIVISOR) || age(turn.waiting_since) > context.patience() {
+        let longest_wait = age(turn.urgent_since).max(age(turn.own_work_since));
+        if longest_wait > fraction(context.patience(), STRAIN_DIVISOR) || age(turn.waiting_since) > context.patience() {
             turn.is_strained = true;
             self.calm_since = now;
         }
@@ -369,6 +366,9 @@ impl Pacemaker {
         let stuck_since = turn.awaited.map(|(_, since)| since);
         turn.waiting_since = [urgent_since, work.any_since.map(in_view), stuck_since].into_iter().flatten().min();
         turn.urgent_since = urgent_since;
+        // A primary does not watch new requests, so it would otherwise find each of its views calm.
+        let own_work_since = [work.unproposed_since, stuck_since].into_iter().flatten().min();
+        turn.own_work_since = own_work_since.filter(|_| context.is_primary()).map(|since| since.max(turn.began));
     }
 
     /// Notices that the replica has entered its view, or has jumped to another with a NEW-VIEW.
@@ -404,11 +404,13 @@ impl Pacemaker {
         self.was_slow = ended.is_slow;
 
         let has_starved = ended.waiting_since == Some(ended.began) && now >= ended.began.saturating_add(context.patience());
-        // A primary times no new requests, so its own view cannot show that the patience suffices.
+        // A primary also times large requests, which may wait at any timeout. Strain in its own view thus proves nothing.
         if ended.is_slow || has_starved {
             self.count_view(context, primary, Outcome::Failed);
+        } else if !ended.is_strained {
+            self.count_view(context, primary, Outcome::Calm);
         } else if primary != context.id() {
-            self.count_view(context, primary, if ended.is_strained { Outcome::Strained } else { Outcome::Calm });
+            self.count_view(context, primary, Outcome::Strained);
         }
     }
 
@@ -422,30 +424,25 @@ impl Pacemaker {
         self.term = if is_telling { Some(grown) } else { self.term.map(|term| term.max(grown)) };
     }
 
-    /// Doubles the patience once a quorum of the last n views have failed, and halves it once at most f primaries had trouble in
-    /// them. Liars can thus neither raise it nor keep it high with their own views.
     fn count_view(&mut self, context: &mut Context, primary: ReplicaId, outcome: Outcome) {
         let members = context.members();
-        self.outcomes.push_back((primary, outcome));
-        if self.outcomes.len() > members.replica_count() {
-            self.outcomes.pop_front();
+        let sizes = Sizes { replicas: members.replica_count(), quorum: members.quorum(), max_faulty: members.max_faulty() };
+        match self.outcomes.record(sizes, primary, outcome) {
+            Some(Step::Double) => self.double(context),
+            Some(Step::Halve) => self.halve(context),
+            None => {}
         }
-        let failures = self.outcomes.iter().filter(|(_, outcome)| *outcome == Outcome::Failed).count();
-        let troubled = self.outcomes.iter().filter(|(_, outcome)| *outcome != Outcome::Calm);
-        let troubled: BTreeSet<ReplicaId> = troubled.map(|(primary, _)| *primary).collect();
-        let is_full = self.outcomes.len() == members.replica_count();
-        if failures >= members.quorum() {
-            self.outcomes.clear();
-            self.term = self.term.map(|term| term.saturating_mul(2));
-            context.doublings = context.doublings.saturating_add(1);
-        } else if is_full && outcome == Outcome::Calm && troubled.len() <= members.max_faulty() {
-            self.halve(context);
-        }
+    }
+
+    fn double(&mut self, context: &mut Context) {
+        self.outcomes = Outcomes::default();
+        self.term = self.term.map(|term| term.saturating_mul(2));
+        context.doublings = context.doublings.saturating_add(1);
     }
 
     fn halve(&mut self, context: &mut Context) {
         self.calm_since = context.now.monotonic;
-        self.outcomes.clear();
+        self.outcomes = Outcomes::default();
         context.doublings = context.doublings.saturating_sub(1);
     }
 

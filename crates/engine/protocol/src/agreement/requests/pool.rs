@@ -336,6 +336,11 @@ impl RequestPool {
         !self.round_robin.is_empty()
     }
 
+    /// The time since which the client that is next in the round-robin order has had no request ordered.
+    pub fn next_unserved_since(&self) -> Option<Duration> {
+        Some(self.waiting.get(self.round_robin.front()?)?.unserved_since)
+    }
+
     /// The number of unproposed requests, and their estimated size in bytes.
     pub fn size_unproposed(&self) -> (usize, usize) {
         let each = self.bytes.checked_div(self.count).unwrap_or(0);

@@ -70,6 +70,7 @@ impl Replica {
         Work {
             small_since: waits.longest_small().filter(|_| !is_behind).map(|wait| wait.since),
             any_since: any_since.filter(|_| !is_behind),
+            unproposed_since: self.requests.next_unserved_since(),
             has_requests: !self.requests.is_empty(),
             unfinished: last_open.map(|(sequence, _)| sequence).max(self.epochs.end.filter(|end| *end > frontier)),
             frontier,
