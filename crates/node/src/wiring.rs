@@ -31,6 +31,7 @@ use crate::pipeline::transcripts::TranscriptWriter;
 use crate::pipeline::turns::Turns;
 use crate::setup::home::Home;
 use crate::shared::handles::{Publishers, Readers};
+use crate::shared::lag::LagTracker;
 use crate::shared::postings::Postings;
 use crate::shared::publisher::Publisher;
 use crate::shared::snapshot_state::SnapshotState;
@@ -124,6 +125,7 @@ impl Wiring<'_> {
             refusals: readers.refusals.clone(),
             turns: Turns::default(),
             last_execution: LastExecution::default(),
+            lag: LagTracker::default(),
             stop_deadline: None,
             wakes_at: Duration::ZERO,
         };

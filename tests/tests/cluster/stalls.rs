@@ -4,7 +4,7 @@ use crate::doctor::{DOCTOR, wait_for_finding};
 use crate::http::wait_until_ready;
 use crate::replica;
 use pbft_node::Home;
-use pbft_tests::{HookedStore, Network, Plan, put_command};
+use pbft_tests::{HookedStore, Network, Plan, eventually, pbft, put_command};
 use std::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
@@ -85,6 +85,39 @@ async fn a_hung_service_is_named() {
 
     drop(gate);
     network.wait_for_readiness(id, 200, "ready").await;
+    stop.cancel();
+    running.await.unwrap().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_replica_is_not_ready_and_prevents_a_drain_until_it_has_caught_up() {
+    let (mut network, id) = (Network::started(&Plan::of(4)).await, replica(2));
+    let client = network.client(0);
+    client.request(vec![put_command("key", "replayed")]).await.unwrap();
+    network.kill(id);
+    let missed = client.request(vec![put_command("key", "missed")]).await.unwrap().sequence;
+    let ((gate, closed), stop) = (mpsc::channel::<()>(), CancellationToken::new());
+    let service = HookedStore::new(&network.genesis.service, move |_, _, _| _ = closed.recv());
+    let running = tokio::spawn(pbft_node::run(Home::load(&network.home(id)).unwrap(), service, None, stop.clone()));
+
+    // On a slow machine, the stall of the executor may be the first reason that is seen.
+    let knows_its_lag = async || {
+        let page = network.page(id, "/readyz").await?;
+        assert_eq!(page.status, 503, "{}", page.body);
+        (page.body.contains("and must reach") || page.body.contains("the executor has been stalled")).then_some(())
+    };
+    eventually("the replica knows that it is behind", knows_its_lag).await;
+    network
+        .wait_for_metrics(replica(1), "has executed all", |metrics| metrics.of("pbft_executed_sequence") >= missed.0 as f64)
+        .await;
+    network.wait_for_readiness(replica(1), 200, "ready").await;
+    let drained = pbft().args(["drain", "--home"]).arg(network.home(replica(1))).output().unwrap();
+    let refusal = String::from_utf8_lossy(&drained.stderr);
+    assert!(drained.status.code() == Some(4) && refusal.contains("or let it catch up"), "{refusal}");
+
+    drop(gate);
+    network.wait_for_readiness(id, 200, "ready").await;
+    assert!(network.status(id).await.executed >= missed.0);
     stop.cancel();
     running.await.unwrap().unwrap();
 }

@@ -9,6 +9,7 @@ use crate::shared::core_status::{CoreStatus, ReplicaStatus, StatusDetails};
 use crate::shared::epoch_state::EpochState;
 use crate::shared::held_evidence::HeldEvidence;
 use crate::shared::journal_state::JournalState;
+use crate::shared::lag::{LagTracker, Positions};
 use crate::shared::last_heard::LastHeard;
 use crate::shared::meters::{Meters, Stage};
 use crate::shared::publisher::Publisher;
@@ -75,6 +76,7 @@ pub struct Core {
     pub refusals: Arc<Refusals>,
     pub turns: Turns,
     pub last_execution: LastExecution,
+    pub lag: LagTracker,
     /// Monotonic deadline for the handover, set once a stop is requested.
     pub stop_deadline: Option<Duration>,
     /// Monotonic time until which the core's thread sleeps unless it is woken.
@@ -414,15 +416,19 @@ impl Core {
         }
         let timeout = self.replica.timeout_report();
         log_timeout(details.as_ref().map(|before| &before.timeout), &timeout);
+        let progress = self.replica.progress();
+        let peers: Vec<_> = self.replica.peers().collect();
+        let members = self.sender.roster().members();
+        let positions = Positions::new(now, &progress, &peers, members.quorum());
         *details = Some(StatusDetails {
             at: now,
-            executed_at: self.last_execution.at,
+            lag: self.lag.update(now, positions, members.parameters.checkpoint_interval),
             status: self.replica.status(),
-            progress: self.replica.progress(),
+            progress,
             held: self.replica.held(),
             bounds: self.replica.bounds(),
             timers: self.replica.timers().collect(),
-            peers: self.replica.peers().collect(),
+            peers,
             journal_waiting: self.backlog.bytes(),
             delays: *self.replica.delays(),
             recent_fast_path: self.replica.recent_fast_path(),

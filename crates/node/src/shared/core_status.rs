@@ -1,5 +1,6 @@
 //! The progress of agreement, as the core publishes it.
 
+use crate::shared::lag::Lag;
 use crate::shared::publisher::{Publisher, lock};
 use pbft_crypto::Digest;
 use pbft_message::{FastPathReport, SequenceNumber, Status, TimeoutReport, View};
@@ -90,8 +91,7 @@ impl ReplicaStatus {
 pub struct StatusDetails {
     /// Monotonic time of this refresh.
     pub at: Duration,
-    /// Monotonic time at which execution last advanced.
-    pub executed_at: Duration,
+    pub lag: Lag,
     /// The STATUS sent in the hello of a new connection.
     pub status: Status,
     pub progress: Progress,

@@ -24,6 +24,7 @@ pub mod executor_state;
 pub mod handles;
 pub mod held_evidence;
 pub mod journal_state;
+pub mod lag;
 pub mod last_heard;
 pub mod meters;
 pub mod peer_poll;

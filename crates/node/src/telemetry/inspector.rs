@@ -5,9 +5,10 @@ use crate::pipeline::sender::MessageSender;
 use crate::setup::home::Home;
 use crate::setup::signer_times::signer_times;
 use crate::shared::handles::Readers;
+use crate::shared::lag::PEER_TIMEOUT;
 use crate::telemetry::disk_monitor::DiskMonitor;
 use crate::telemetry::queue_gauge::QueueGauge;
-use crate::telemetry::readiness::{PEER_TIMEOUT, ReadinessInputs, Unready};
+use crate::telemetry::readiness::{ReadinessInputs, Unready};
 use crate::telemetry::slow_signer::{SignerSpeed, SlowSigner};
 use pbft_crypto::PublicKey;
 use pbft_message::{Chain, Genesis, Lie, PeerAddresses, ReplicaId, SequenceNumber};
@@ -185,7 +186,6 @@ impl Inspector {
             is_damaged: self.readers.snapshots.is_damaged(),
             stall: self.readers.watchdog.stall(Instant::now()),
             slow_signer: self.slow_signer(),
-            checkpoint_interval: self.members().parameters.checkpoint_interval,
         };
         inputs.unready()
     }

@@ -1,15 +1,11 @@
 //! Decides whether a replica is ready, as reported by `/readyz`.
 
 use crate::shared::core_status::{ReplicaStatus, StatusDetails};
+use crate::shared::lag::Lag;
 use crate::shared::watchdog::{STALL_TIMEOUT, Stall, Worker};
 use crate::telemetry::slow_signer::SlowSigner;
 use pbft_protocol::agreement::{Alarm, NonVotingReason};
 use std::time::Duration;
-
-/// A peer that sends nothing for this long counts as unreachable. By default, replicas send their status twice a second.
-pub const PEER_TIMEOUT: Duration = Duration::from_secs(3);
-/// A lagging replica that executes nothing for this long counts as behind, however small the lag.
-const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The inputs of the readiness decision.
 pub struct ReadinessInputs<'a> {
@@ -28,8 +24,6 @@ pub struct ReadinessInputs<'a> {
     /// A stall that the watchdog has found.
     pub stall: Option<Stall>,
     pub slow_signer: Option<SlowSigner>,
-    /// The largest lag, in sequence numbers, that is tolerated while execution progresses.
-    pub checkpoint_interval: u64,
 }
 
 /// The reason why a replica is not ready.
@@ -55,8 +49,10 @@ pub enum Unready {
     Transferring(u64),
     #[error("behind: a file of its state was damaged, and is being fetched with the state of checkpoint {0}")]
     Damaged(u64),
-    #[error("behind: executed up to sequence number {executed}, while other replicas are at {elsewhere}")]
-    Behind { executed: u64, elsewhere: u64 },
+    #[error("behind: executed up to sequence number {executed}, and must reach {goal}")]
+    Behind { executed: u64, goal: u64 },
+    #[error("possibly behind: waiting for a quorum to report how far it has executed")]
+    PossiblyBehind,
     #[error("{0}")]
     SlowSigner(SlowSigner),
 }
@@ -77,7 +73,7 @@ impl Unready {
             Self::ViewChange { .. } => "view_change",
             Self::Transferring(_) => "transferring",
             Self::Damaged(_) => "damaged",
-            Self::Behind { .. } => "behind",
+            Self::Behind { .. } | Self::PossiblyBehind => "behind",
             Self::SlowSigner(_) => "slow_signer",
         }
     }
@@ -106,13 +102,17 @@ impl ReadinessInputs<'_> {
     pub fn unready(&self) -> Option<Unready> {
         let symptom = self.symptom()?;
         // These two threads run the core, which signs. A stalled executor more likely waits for its service.
-        let may_be_signing =
-            matches!(symptom, Unready::Behind { .. } | Unready::Stalled(Stall { worker: Worker::Core | Worker::Ingress, .. }));
+        let may_be_signing = matches!(
+            symptom,
+            Unready::Behind { .. }
+                | Unready::PossiblyBehind
+                | Unready::Stalled(Stall { worker: Worker::Core | Worker::Ingress, .. })
+        );
         Some(self.slow_signer.filter(|_| may_be_signing).map_or(symptom, Unready::SlowSigner))
     }
 
     fn symptom(&self) -> Option<Unready> {
-        let Some(StatusDetails { at, executed_at, progress, .. }) = self.details else { return Some(Unready::Starting) };
+        let Some(StatusDetails { at, lag, progress, .. }) = self.details else { return Some(Unready::Starting) };
         // The core's loop runs at least once a second, unless another thread or a full disk blocks it.
         let core = Stall { worker: Worker::Core, duration: self.now.saturating_sub(*at) };
         let stall = self.stall.into_iter().chain((core.duration > STALL_TIMEOUT && !self.disk_full).then_some(core)).min();
@@ -127,16 +127,16 @@ impl ReadinessInputs<'_> {
             Some(NonVotingReason::Recovering) => return Some(Unready::Recovering),
             Some(NonVotingReason::Learner) | None => {}
         }
-        if !self.status.appears_active() {
-            return Some(Unready::ViewChange { view: progress.view.0, primary: progress.primary.0 });
-        }
+        // A lag comes before a view change, because the tools count a replica in a view change as one that can vote.
         if let Some(target) = progress.transferring {
             return Some(if self.is_damaged { Unready::Damaged(target.0) } else { Unready::Transferring(target.0) });
         }
-        let (executed, elsewhere) = (progress.executed.0, progress.executed_elsewhere.0);
-        let lag = elsewhere.saturating_sub(executed);
-        let stuck = lag > 0 && self.now.saturating_sub(*executed_at) > LAG_TIMEOUT;
-        (stuck || lag > self.checkpoint_interval).then_some(Unready::Behind { executed, elsewhere })
+        match lag {
+            Lag::Unknown => Some(Unready::PossiblyBehind),
+            Lag::Behind(goal) => Some(Unready::Behind { executed: progress.executed.0, goal: goal.0 }),
+            Lag::KeepsUp if self.status.appears_active() => None,
+            Lag::KeepsUp => Some(Unready::ViewChange { view: progress.view.0, primary: progress.primary.0 }),
+        }
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
             total_fast_path,
             timeout: Default::default(),
             at: NOW,
-            executed_at: Duration::ZERO,
+            lag: Lag::KeepsUp,
             status: Status {
                 view: View(3),
                 active: true,
@@ -214,7 +214,6 @@ mod tests {
             is_damaged: false,
             stall: None,
             slow_signer: None,
-            checkpoint_interval: 128,
         };
         change(&mut status, &mut details, &mut inputs);
         ReadinessInputs { status: &status, details: Some(&details), ..inputs }.unready()
@@ -256,18 +255,18 @@ mod tests {
     #[test]
     fn a_slow_signer_is_named_instead_of_the_stall_or_lag_that_it_causes() {
         let slow = SlowSigner(Duration::from_millis(400));
-        let reported = |worker: Option<Worker>, elsewhere| {
+        let reported = |worker: Option<Worker>, lag| {
             with(move |_, details, inputs| {
-                details.progress.executed_elsewhere = SequenceNumber(elsewhere);
+                details.lag = lag;
                 inputs.stall = worker.map(|worker| Stall { worker, duration: STALLED });
                 inputs.slow_signer = Some(slow);
             })
         };
-        assert_eq!(reported(None, 40), None, "a replica that keeps up is ready");
-        assert_eq!(reported(None, 200), Some(Unready::SlowSigner(slow)));
-        assert_eq!(reported(Some(Worker::Core), 40), Some(Unready::SlowSigner(slow)));
+        assert_eq!(reported(None, Lag::KeepsUp), None, "a replica that keeps up is ready");
+        assert_eq!(reported(None, Lag::Behind(SequenceNumber(200))), Some(Unready::SlowSigner(slow)));
+        assert_eq!(reported(Some(Worker::Core), Lag::KeepsUp), Some(Unready::SlowSigner(slow)));
         for worker in [Worker::Journal, Worker::Executor] {
-            assert_eq!(reported(Some(worker), 40), Some(stalled(worker)));
+            assert_eq!(reported(Some(worker), Lag::KeepsUp), Some(stalled(worker)));
         }
     }
 
@@ -289,16 +288,11 @@ mod tests {
     }
 
     #[test]
-    fn lag_counts_if_large_or_without_progress() {
-        let lags = |elsewhere, executed_ago| {
-            with(move |_, details, _| {
-                details.progress.executed_elsewhere = SequenceNumber(elsewhere);
-                details.executed_at = NOW - Duration::from_millis(executed_ago);
-            })
-        };
-        assert_eq!(lags(100, 10), None);
-        assert_eq!(lags(41, 2_001), Some(Unready::Behind { executed: 40, elsewhere: 41 }));
-        assert_eq!(lags(200, 10), Some(Unready::Behind { executed: 40, elsewhere: 200 }));
+    fn a_lag_is_reported_even_during_a_view_change() {
+        let lags = |lag| with(move |status, details, _| (status.active, details.lag) = (false, lag));
+        assert_eq!(lags(Lag::Unknown), Some(Unready::PossiblyBehind));
+        assert_eq!(lags(Lag::Behind(SequenceNumber(200))), Some(Unready::Behind { executed: 40, goal: 200 }));
+        assert_eq!(Unready::PossiblyBehind.name(), "behind");
         let fetching = |_: &mut ReplicaStatus, details: &mut StatusDetails, _: &mut ReadinessInputs<'_>| {
             details.progress.transferring = Some(SequenceNumber(64));
         };
@@ -320,7 +314,7 @@ mod tests {
             Unready::ViewChange { view: 1, primary: 1 },
             Unready::Transferring(4),
             Unready::Damaged(0),
-            Unready::Behind { executed: 1, elsewhere: 2 },
+            Unready::Behind { executed: 1, goal: 2 },
             Unready::SlowSigner(SlowSigner(STALLED)),
         ];
         assert_eq!(all.map(Unready::name), REASONS);

@@ -3,14 +3,14 @@
 use crate::doctor::observation::{is_voting, name_replicas};
 use crate::observer::{LocalReplica, Reports};
 use crate::voters::able_voters;
-use pbft_message::{Chain, ReplicaId, ReplicaReport};
+use pbft_message::{Chain, ReplicaId, ReplicaReport, SequenceNumber};
 use pbft_process::{CodedError, ExitCode};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// The time that the replica gets to answer, and its peers to show that they vote. One may just have restarted.
+/// The time that the replica gets to answer, and its peers to show that they vote and keep up. One may just have restarted.
 const PATIENCE: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -67,11 +67,13 @@ impl CodedError for DrainError {
 /// Fails if the cluster has a quorum only with `replica`, or if that replica does not say whether it has.
 pub async fn check(replica: &LocalReplica) -> Result<Dispensable, DrainError> {
     let began = Instant::now();
+    let mut goal = None;
     loop {
         let waited = began.elapsed();
         match replica.reports().await {
             Ok(reports) => {
-                let verdict = judge(replica.id(), &reports, &replica.chain(), waited);
+                goal = goal.or_else(|| reports.get(&replica.id()).map(|own| own.executed));
+                let verdict = judge(replica.id(), &reports, &replica.chain(), waited, goal.unwrap_or_default());
                 if verdict.is_ok() || waited >= PATIENCE {
                     return verdict;
                 }
@@ -86,14 +88,25 @@ pub async fn check(replica: &LocalReplica) -> Result<Dispensable, DrainError> {
 }
 
 /// Judges the reports that `replica` gave `waited` after the check began.
-fn judge(replica: ReplicaId, reports: &Reports, chain: &Chain, waited: Duration) -> Result<Dispensable, DrainError> {
+///
+/// A peer's status does not say whether it is ready, so it must have executed up to `goal`: the last batch that `replica` had
+/// executed at the beginning of the check.
+fn judge(
+    replica: ReplicaId,
+    reports: &Reports,
+    chain: &Chain,
+    waited: Duration,
+    goal: SequenceNumber,
+) -> Result<Dispensable, DrainError> {
     let Some(own) = reports.get(&replica).filter(|own| is_voting(own)) else { return Ok(Dispensable::NotVoting) };
     let members = chain.head().amended();
     let quorum = members.quorum();
     if reports.len() < quorum {
         return Ok(Dispensable::QuorumAlreadyLost);
     }
-    let working = working_peers(own, &able_voters(reports, chain), waited);
+    let mut voters = able_voters(reports, chain);
+    voters.retain(|voter| reports.get(voter).is_some_and(|report| report.executed >= goal));
+    let working = working_peers(own, &voters, waited);
     if working.len() >= quorum {
         return Ok(Dispensable::QuorumRemains);
     }
@@ -114,7 +127,7 @@ mod tests {
     use crate::doctor::observation::Observation;
 
     fn judge_first(observed: &Observation, waited: Duration) -> Result<Dispensable, DrainError> {
-        judge(ReplicaId(0), &observed.reports, &Chain::new(observed.genesis.clone()), waited)
+        judge(ReplicaId(0), &observed.reports, &Chain::new(observed.genesis.clone()), waited, SequenceNumber(64))
     }
 
     #[test]
@@ -122,7 +135,9 @@ mod tests {
         assert_eq!(judge_first(&healthy(), PATIENCE), Ok(Dispensable::QuorumRemains));
         assert_eq!(judge_first(&unready(0, "disk_full"), PATIENCE), Ok(Dispensable::NotVoting));
         assert_eq!(judge_first(&without(&[2, 3]), PATIENCE), Ok(Dispensable::QuorumAlreadyLost));
-        for observed in [without(&[3]), unready(3, "behind")] {
+        let mut replaying = healthy();
+        replaying.reports.get_mut(&ReplicaId(3)).unwrap().executed = SequenceNumber(63);
+        for observed in [without(&[3]), unready(3, "behind"), replaying] {
             let expected = "this would stop the cluster: only 2 other replicas vote and keep up, and a quorum is 3. First bring back \
                             replica 3 or let it catch up, or give --force. Nothing was stopped";
             assert_eq!(judge_first(&observed, PATIENCE).unwrap_err().to_string(), expected);

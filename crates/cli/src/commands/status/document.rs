@@ -75,6 +75,8 @@ pub struct Details {
     pub version: String,
     /// The reason why it halted, if it did.
     pub alarm: Option<String>,
+    /// The reason why it is not ready, if it is not.
+    pub unready: Option<String>,
     /// Number of other replicas that it is connected to.
     pub peers_up: usize,
     pub view_changes: u64,
@@ -132,6 +134,7 @@ impl Report {
             pid: report.pid,
             version: report.version.clone(),
             alarm: report.alarm.clone(),
+            unready: report.condition.unready.as_ref().map(|(_, reason)| reason.clone()),
             peers_up: report.peers_up.len(),
             view_changes: report.view_changes,
             requests_executed: report.requests_executed,

@@ -18,7 +18,7 @@ use pbft_process::{ExitCode, escape};
 /// Primaries take turns, so the view rises under load. `view changes` counts only the views that ended for another reason.
 /// `evidence` counts the proofs that it holds against any replica; they are verified, and a replica that lied is named.
 /// `refused` counts its refusals by reason. With a replica's home, the other rows show what that replica last heard.
-/// A note below the table names each replica that has raised its timeout, and gives the reason.
+/// A note below the table names each replica that is not ready or has raised its timeout, and gives the reason.
 ///
 /// The exit code is 5 if fewer than a quorum of replicas are reachable and voting.
 #[derive(clap::Args)]
@@ -58,8 +58,11 @@ fn show(document: &StatusDocument) {
         print_text(&format!("replica {replica} is proven to have lied: see `pbft evidence list`"));
     }
     for status in &document.replicas {
-        if let Some(alarm) = status.report.as_ref().and_then(|report| report.details.as_ref()?.alarm.as_ref()) {
+        let details = status.report.as_ref().and_then(|report| report.details.as_ref());
+        if let Some(alarm) = details.and_then(|details| details.alarm.as_ref()) {
             print_text(&format!("replica {} stopped voting: {}", label(status), escape(alarm)));
+        } else if let Some(reason) = details.and_then(|details| details.unready.as_ref()) {
+            print_text(&format!("replica {} is not ready: {}", label(status), escape(reason)));
         }
         if let Some(raised) = &status.raised_timeout {
             print_text(&format!("replica {} {raised}", label(status)));

@@ -13,6 +13,8 @@ use std::time::Duration;
 pub(crate) struct Peer {
     /// The peer's latest status.
     pub status: Option<Status>,
+    /// The time at which that status arrived.
+    pub status_at: Duration,
     /// The time of the last answer to its status, for rate limiting.
     pub answered_at: Option<Duration>,
     /// The last committed batch sent to it, and the estimated time of arrival.

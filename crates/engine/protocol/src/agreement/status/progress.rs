@@ -48,6 +48,8 @@ pub struct PeerProgress {
     pub replica: ReplicaId,
     /// Its latest status, if any.
     pub status: Option<Status>,
+    /// The time at which that status arrived, on the monotonic clock.
+    pub status_at: Duration,
     /// Whether it suspects the primary of this replica's view.
     pub suspects: bool,
 }
@@ -78,6 +80,7 @@ impl Replica {
         self.peers.iter().map(|(replica, peer)| PeerProgress {
             replica: *replica,
             status: peer.status.clone(),
+            status_at: peer.status_at,
             suspects: self.pacemaker.is_suspecting(&self.context, *replica),
         })
     }

@@ -46,6 +46,7 @@ impl Responder<'_> {
             return Err(Rejection::OutsideWatermarks);
         }
         let Some(peer) = self.peers.get_mut(&from) else { return Err(Rejection::Unsolicited) };
+        peer.status_at = now;
         peer.status = Some(status.clone());
         if peer.answered_at.is_some_and(|at| now.saturating_sub(at) < gap) {
             return Ok(());
