@@ -1,6 +1,7 @@
 //! Act 7: two organisations get accounts. Neither can delete the other's data, and their registry changes only if both agree.
 
-use super::context::{Context, WAIT_TIMEOUT};
+use super::context::Context;
+use super::progress::STALL_LIMIT;
 use super::sealing;
 use pbft_command::client_home::load_client_home;
 use pbft_command::failure::Failure;
@@ -19,16 +20,15 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
     context.narrator.heading("Act 7: organisations that do not trust each other");
     let (alpha, beta) = (Store::new(context.client(0)?.clone()), Store::new(context.client(1)?.clone()));
     let operator = load_client_home(&context.cluster.home(ReplicaId(0)).with_file_name("operator"))?;
-    alpha.client().refresh_chain(WAIT_TIMEOUT).await;
+    alpha.client().refresh_chain(STALL_LIMIT).await;
     let secret = Secret::generate().map_err(Failure::io)?;
     let change = alpha.draft_policy(&policy(&context.cluster.genesis.clients, &secret)).await.map_err(Failure::io)?;
     let approval = Approval::sign(&change.digest(), &operator.config.signing_key);
     alpha.change_policy(change, vec![approval]).await.map_err(Failure::io)?;
     context.narrator.print("  the operator gives alpha and beta a range each, a registry that needs both, and a sealed range");
-    context.check("foreign_delete_refused", foreign_delete(&alpha, &beta).await.map_err(Failure::io)?, None);
-    context.check("joint_write_needs_approval", joint_write(&alpha, &beta).await.map_err(Failure::io)?, None);
-    context.check("sealed_value_hidden", sealing::sealed_value(&alpha, &beta, secret).await.map_err(Failure::io)?, None);
-    Ok(())
+    context.check("foreign_delete_refused", foreign_delete(&alpha, &beta).await.map_err(Failure::io)?, None)?;
+    context.check("joint_write_needs_approval", joint_write(&alpha, &beta).await.map_err(Failure::io)?, None)?;
+    context.check("sealed_value_hidden", sealing::sealed_value(&alpha, &beta, secret).await.map_err(Failure::io)?, None)
 }
 
 fn policy(clients: &[ClientEntry], secret: &Secret) -> Vec<PolicyEdit> {
@@ -58,7 +58,9 @@ async fn foreign_delete(alpha: &Store, beta: &Store) -> Result<Result<String, St
         (Err(Error::Store(StoreError::Denied(Denial::Account))), true) => {
             Ok("beta, with valid keys, tried to delete alpha's data: the replicas refused, and the data is still there".to_owned())
         }
-        (deleted, _) => Err(format!("beta's deletion of alpha's data gave {deleted:?}")),
+        (Ok(_), _) => Err("beta's deletion of alpha's data was accepted".to_owned()),
+        (Err(error), true) => Err(format!("beta's deletion of alpha's data failed for another reason: {error}")),
+        (Err(error), false) => Err(format!("alpha's data is gone, although beta's deletion failed: {error}")),
     })
 }
 
@@ -77,6 +79,7 @@ async fn joint_write(alpha: &Store, beta: &Store) -> Result<Result<String, Strin
         JointState::Ran { succeeded: true } if approvers == NAMES => {
             Ok("alpha's write to the registry waited for beta's signature, then ran once; the key's history names both".to_owned())
         }
-        _ => Err(format!("after beta's approval the write is {state:?}, and the history names {approvers:?}")),
+        JointState::Ran { succeeded: true } => Err(format!("the key's history names these approvers: {}", approvers.join(", "))),
+        _ => Err("alpha's write to the registry did not succeed after beta's approval".to_owned()),
     })
 }

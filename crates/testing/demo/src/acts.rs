@@ -1,4 +1,4 @@
-//! Runs the acts in order, within a time limit.
+//! Runs the acts in order, until the first failure.
 
 use crate::checks::Report;
 use crate::context::Context;
@@ -6,27 +6,21 @@ use crate::narrator::Narrator;
 use crate::{accounts, agreement, dead_primary, eviction, lying_primary, normal, refusals};
 use pbft_command::failure::Failure;
 use std::path::Path;
-use std::time::Duration;
 
-/// The time limit for all acts together. It ends a demo that hangs, and leaves time for a slow or emulated machine.
-const TIME_LIMIT: Duration = Duration::from_secs(180);
-
-/// Runs all acts on a new network in `home`. Returns an error only if the cluster does not start; later problems are reported
-/// as failed checks.
+/// Runs all acts on a new network in `home`. Returns an error only if the cluster does not start; a later problem is reported
+/// as a failed check.
 pub async fn run_acts(home: &Path, narrator: &Narrator) -> Result<Report, Failure> {
     let mut context = Context::set_up(home, narrator.clone()).await?;
-    let ended = tokio::time::timeout(TIME_LIMIT, acts(&mut context)).await;
-    let interruption = match ended {
-        Ok(Ok(())) => None,
-        Ok(Err(failure)) => Some(failure.message),
-        Err(_) => Some(format!("the demo did not finish within {} s", TIME_LIMIT.as_secs())),
-    };
+    let failure = acts(&mut context).await.err().map(|failure| failure.message);
+    if let Some(failure) = &failure {
+        narrator.print(&format!("  ✗ {failure}"));
+    }
     narrator.finish();
     context.cluster.stop_all().await;
-    Ok(context.checks.report(interruption.as_deref()))
+    Ok(context.checks.report(failure))
 }
 
-pub(crate) async fn acts(context: &mut Context) -> Result<(), Failure> {
+async fn acts(context: &mut Context) -> Result<(), Failure> {
     normal::act(context).await?;
     let crashed = dead_primary::act(context).await?;
     lying_primary::act(context, crashed).await?;

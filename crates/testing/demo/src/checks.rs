@@ -30,6 +30,8 @@ pub struct Check {
     pub name: &'static str,
     /// Whether the check passed.
     pub ok: bool,
+    /// Whether the check did not run, because an earlier one had failed.
+    pub skipped: bool,
     /// A description of the observed result.
     pub detail: String,
     /// The duration that the check measured, in milliseconds.
@@ -42,32 +44,46 @@ pub struct Check {
 pub struct Report {
     /// Whether every check passed.
     pub ok: bool,
-    /// All checks, including those that were not reached.
+    /// All checks, including those that were skipped.
     pub checks: Vec<Check>,
 }
 
-/// The checks made so far.
+/// The checks that have passed so far.
 #[derive(Debug, Default)]
 pub struct Checks(Vec<Check>);
 
 impl Checks {
-    /// Records a check. `outcome` is `Ok` if it passed, and holds the detail text in either case.
-    pub fn record(&mut self, name: &'static str, outcome: Result<String, String>, time: Option<Duration>) {
-        let (ok, detail) = match outcome {
-            Ok(detail) => (true, detail),
-            Err(detail) => (false, detail),
-        };
+    /// Records that a check has passed.
+    pub fn pass(&mut self, name: &'static str, detail: String, time: Option<Duration>) {
         let value_ms = time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
-        self.0.push(Check { name, ok, detail, value_ms });
+        self.0.push(Check { name, ok: true, skipped: false, detail, value_ms });
     }
 
-    /// Builds the report. Checks that were never recorded count as failed, with `interruption` as the reason.
-    pub fn report(&self, interruption: Option<&str>) -> Report {
-        let reason = interruption.unwrap_or("the check did not run");
-        let missing = |name| Check { name, ok: false, detail: format!("not reached: {reason}"), value_ms: None };
-        let recorded = |name| self.0.iter().find(|check| check.name == name).cloned();
-        let checks: Vec<Check> = NAMES.into_iter().map(|name| recorded(name).unwrap_or_else(|| missing(name))).collect();
-        Report { ok: interruption.is_none() && checks.iter().all(|check| check.ok), checks }
+    /// Builds the report. The `failure` that ended the demo belongs to the first check that has not passed, and the rest are skipped.
+    pub fn report(&self, mut failure: Option<String>) -> Report {
+        let mut checks = Vec::new();
+        for name in NAMES {
+            let passed = self.0.iter().find(|check| check.name == name).cloned();
+            checks.push(passed.unwrap_or_else(|| Check::not_passed(name, failure.take())));
+        }
+        Report { ok: failure.is_none() && checks.iter().all(|check| check.ok), checks }
+    }
+}
+
+impl Check {
+    fn not_passed(name: &'static str, failure: Option<String>) -> Self {
+        let skipped = failure.is_none();
+        let detail = failure.unwrap_or_else(|| "skipped after an earlier failure".to_owned());
+        Self { name, ok: false, skipped, detail, value_ms: None }
+    }
+
+    /// The result, as the table shows it.
+    pub const fn verdict(&self) -> &'static str {
+        match (self.ok, self.skipped) {
+            (true, _) => "yes",
+            (false, true) => "skipped",
+            (false, false) => "NO",
+        }
     }
 }
 
@@ -75,24 +91,27 @@ impl Checks {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_check_that_did_not_run_counts_as_failed() {
+    fn passed(count: usize) -> Checks {
         let mut checks = Checks::default();
-        NAMES.into_iter().skip(1).for_each(|name| checks.record(name, Ok("fine".to_owned()), None));
-        let report = checks.report(None);
-        assert!(!report.ok);
-        assert_eq!(report.checks.iter().map(|check| check.name).collect::<Vec<_>>(), NAMES);
-        assert!(!report.checks[0].ok);
-        checks.record("normal", Ok("fine".to_owned()), Some(Duration::from_millis(7)));
-        assert!(checks.report(None).ok);
-        assert!(!checks.report(Some("interrupted")).ok);
+        for name in &NAMES[..count] {
+            checks.pass(name, "fine".to_owned(), None);
+        }
+        checks
     }
 
     #[test]
-    fn one_failed_check_fails_the_report() {
-        let mut checks = Checks::default();
-        NAMES.into_iter().for_each(|name| checks.record(name, Ok("fine".to_owned()), None));
-        checks.0[10] = Check { name: NAMES[10], ok: false, detail: "a mismatch".to_owned(), value_ms: None };
-        assert!(!checks.report(None).ok);
+    fn a_failure_fails_one_check_and_skips_the_rest() {
+        let report = passed(2).report(Some("it is stuck".to_owned()));
+        let verdicts: Vec<&str> = report.checks.iter().map(Check::verdict).collect();
+        assert_eq!(verdicts, [&["yes", "yes", "NO"][..], &["skipped"; 13]].concat());
+        assert_eq!((report.checks[2].name, report.checks[2].detail.as_str()), ("restarted_replica_caught_up", "it is stuck"));
+        assert!(!report.ok);
+    }
+
+    #[test]
+    fn the_report_is_ok_only_if_every_check_has_passed() {
+        assert!(passed(NAMES.len()).report(None).ok);
+        assert!(!passed(NAMES.len() - 1).report(None).ok);
+        assert!(!passed(NAMES.len()).report(Some("it is stuck".to_owned())).ok);
     }
 }

@@ -10,6 +10,9 @@ use pbft_testnet::cluster::run_until_signal;
 
 /// Watch a cluster survive a crashed and a lying primary, and evict the liar. Takes under 30 seconds and needs no setup.
 ///
+/// On a busy machine it takes longer: it waits for as long as there is progress. It stops at the first failed check, or after a
+/// minute without progress, and marks the remaining checks as skipped.
+///
 /// With -o json, progress messages go to standard error.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft demo\n  pbft demo -o json\n\nExits 0 only if every check passed.")]
@@ -45,12 +48,12 @@ fn run_demo(narrator: &Narrator) -> Result<(Report, ExitCode), Failure> {
 fn show(report: &Report) {
     let row = |check: &Check| {
         let time = check.value_ms.map(|time| format!("{time} ms")).unwrap_or_default();
-        [check.name.to_owned(), if check.ok { "yes" } else { "NO" }.to_owned(), time]
+        [check.name.to_owned(), check.verdict().to_owned(), time]
     };
     print_text("");
     print_table(&["check", "passed", "time"], report.checks.iter().map(row));
-    for check in report.checks.iter().filter(|check| !check.ok) {
+    for check in report.checks.iter().filter(|check| !check.ok && !check.skipped) {
         print_text(&format!("{}: {}", check.name, check.detail));
     }
-    print_text(if report.ok { "All checks passed." } else { "Some checks failed." });
+    print_text(if report.ok { "All checks passed." } else { "The demo stopped at a failed check." });
 }

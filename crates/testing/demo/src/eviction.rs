@@ -1,16 +1,17 @@
 //! Act 5: the operator replaces the liar, so the cluster again survives the loss of another replica.
 
-use super::context::{Context, WAIT_TIMEOUT};
+use super::context::{Context, slowest};
 use super::load::Load;
+use super::progress::STALL_LIMIT;
 use pbft_command::client_home::{connect, load_client_home};
 use pbft_command::failure::Failure;
 use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_localnet::{Keys, wait_until, write_replica_home};
+use pbft_localnet::{ClusterStatus, Keys, write_replica_home};
 use pbft_message::{Amendment, ReplicaId, SignedChange};
 use pbft_node::Home;
 use pbft_options::submit_change;
-use pbft_process::ExitCode;
 use pbft_testnet::cluster::start_replica;
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Instant;
 
 /// The number of answers that counts as progress.
@@ -24,20 +25,18 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
     replace(context, liar).await?;
     let detail =
         format!("the operator replaced replica {liar} with new keys while requests went on; the newcomer has caught up and votes");
-    context.check("liar_replaced", Ok(detail), Some(started.elapsed()));
+    context.pass("liar_replaced", detail, Some(started.elapsed()));
 
     let all: Vec<ReplicaId> = context.cluster.replicas().collect();
     let victim = all.iter().copied().rfind(|replica| *replica != liar).unwrap_or_default();
     context.narrator.print(&format!("  replica {victim} is killed, so every quorum now needs the newcomer"));
-    context.cluster.kill(victim);
-    let outcome = match context.wait_for_answers(ANSWERS).await {
-        true => Ok(format!("{ANSWERS} more requests were answered without the liar and without replica {victim}")),
-        false => Err(format!("requests stopped when replica {victim} was killed")),
-    };
-    context.check("survives_after_eviction", outcome, None);
+    context.kill(victim).await?;
+    context.wait_for_answers(ANSWERS).await?;
     load.stop().await?;
+    let detail = format!("{ANSWERS} more requests were answered without the liar and without replica {victim}");
+    context.pass("survives_after_eviction", detail, None);
     start_replica(&mut context.cluster, victim, None)?;
-    context.cluster.wait_until_connected(&context.observer, WAIT_TIMEOUT).await.map_err(Failure::io)
+    context.wait_until_ready(&all).await
 }
 
 /// Does what `pbft member replace` does, starts the new home in the liar's place, and waits until it votes.
@@ -47,23 +46,22 @@ async fn replace(context: &mut Context, liar: ReplicaId) -> Result<(), Failure> 
     write_replica_home(&new, &keys, &config, &context.cluster.genesis).map_err(Failure::io)?;
 
     let home = load_client_home(&old.with_file_name("operator"))?;
-    let operator = connect(&home, WAIT_TIMEOUT)?;
-    operator.wait_for_quorum(WAIT_TIMEOUT).await.map_err(Failure::io)?;
+    let operator = connect(&home, STALL_LIMIT)?;
+    operator.wait_for_quorum(STALL_LIMIT).await.map_err(Failure::io)?;
     let change =
         operator.chain().head().propose(Amendment::ReplaceReplica { replica: liar, keys: keys.replica_entry(), address: None });
     let signed = SignedChange::new(change, [&home.config.signing_key]);
-    submit_change(&operator, signed, false, WAIT_TIMEOUT, |step| context.narrator.step(step)).await?;
+    submit_change(&operator, signed, false, STALL_LIMIT, |step| context.narrator.step(step)).await?;
 
     context.narrator.step("the newcomer fetches the hand-off and the state");
     context.cluster.stop(liar).await;
     context.cluster.homes.iter_mut().filter(|home| **home == old).for_each(|home| home.clone_from(&new));
     start_replica(&mut context.cluster, liar, None)?;
     context.liar = None;
-    let (start, pid) = (operator.chain().start(), context.cluster.pid(liar));
-    let votes = async || {
-        let reports = context.status().await.reports;
-        reports.get(&liar).filter(|report| Some(report.pid) == pid && is_voting(report) && report.executed >= start).map(drop)
+    let start = operator.chain().start();
+    let votes = async |_: &Context, status: &ClusterStatus| match status.reports.get(&liar) {
+        Some(report) if is_voting(report) && report.executed >= start => Break(()),
+        _ => Continue(slowest(status, &[liar]).min(start.0)),
     };
-    let message = format!("the new replica {liar} did not vote within {WAIT_TIMEOUT:?}");
-    wait_until(WAIT_TIMEOUT, votes).await.ok_or_else(|| Failure::new(ExitCode::No, "NoView", message))
+    context.wait_for(&[liar], "to vote with its new keys", votes).await
 }

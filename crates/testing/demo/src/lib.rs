@@ -10,6 +10,8 @@
 //!
 //! This library is internal to `pbft`, and its API may change in any release.
 
+#![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
+
 mod accounts;
 mod acts;
 mod agreement;
@@ -18,10 +20,12 @@ mod command;
 mod context;
 mod dead_primary;
 mod eviction;
+mod faults;
 mod load;
 mod lying_primary;
 mod narrator;
 mod normal;
+mod progress;
 mod refusals;
 mod sealing;
 mod workload;

@@ -1,5 +1,6 @@
 //! The demo's clients and the background load that they generate.
 
+use super::progress::while_answered;
 use super::workload::{self, get};
 use pbft_client::{Client, ClientError};
 use pbft_command::failure::Failure;
@@ -11,9 +12,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-
-/// The demo gives up on a request that is still unanswered after this time.
-const RETRY_FOR: Duration = Duration::from_secs(30);
 
 /// A client that records its answers in the shared history. Clones are the same client.
 #[derive(Clone)]
@@ -29,9 +27,10 @@ impl Writer {
         Self { client, number, next_request: Arc::default(), history }
     }
 
-    /// Sends a request, and retries until it is answered.
+    /// Sends a request, and retries for as long as any client gets answers.
     pub async fn send(&self, commands: Vec<Command>) -> Result<Answer, Failure> {
-        self.history.send_commands(&self.client, commands, RETRY_FOR).await.map_err(|error| match error {
+        let sending = self.history.send_commands(&self.client, commands, Duration::MAX);
+        while_answered(&self.history, sending).await?.map_err(|error| match error {
             ClientError::OutcomeUnknown { .. } | ClientError::NoQuorum { .. } | ClientError::NotSent => {
                 Failure::new(ExitCode::Unknown, "Unknown", format!("a request was not answered: {error}"))
             }

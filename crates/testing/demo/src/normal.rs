@@ -28,8 +28,7 @@ pub async fn act(context: &mut Context) -> Result<(), Failure> {
         milliseconds(percentile(&latencies, 50)),
         milliseconds(percentile(&latencies, 99)),
     );
-    context.check("normal", if answered >= REQUESTS { Ok(outcome) } else { Err(outcome) }, Some(time));
-    Ok(())
+    context.check("normal", if answered >= REQUESTS { Ok(outcome) } else { Err(outcome) }, Some(time))
 }
 
 fn percentile(sorted: &[Duration], percent: usize) -> Duration {

@@ -1,6 +1,7 @@
 //! Act 4: forged, unauthorised, replayed and outdated requests have no effect.
 
 use super::context::Context;
+use super::progress::{Progress, STALL_LIMIT};
 use pbft_client::{Accepted, Client, ClientError};
 use pbft_command::failure::Failure;
 use pbft_command::signing_key::random_key;
@@ -8,11 +9,7 @@ use pbft_crypto::SecretKey;
 use pbft_localnet::Keys;
 use pbft_message::{Authenticator, Blobs, ClientId, Request, Signed, Timestamp, sign_request};
 use pbft_services::kv::{Command, Put};
-use pbft_testnet::cluster::REQUEST_TIMEOUT;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-
-/// Time allowed for all replicas to refuse a connection, or to reach a stable checkpoint.
-const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub async fn act(context: &mut Context) -> Result<(), Failure> {
     context.narrator.heading("Act 4: forged, unauthorised, replayed and outdated requests");
@@ -86,30 +83,31 @@ async fn expect_refusal(
         }
         Ok(accepted) => Err(format!("{description}: accepted at {} instead of {expected}", accepted.sequence)),
     };
-    context.check(check, outcome, Some(time));
-    Ok(())
+    context.check(check, outcome, Some(time))
 }
 
 /// Connects with a client's signing key but an unknown transport key. Every replica must refuse the handshake.
 async fn unpinned_key(context: &mut Context) -> Result<(), Failure> {
     let signing = context.cluster.client_keys(0).map_err(Failure::configuration)?.signing;
-    let outsider = context.cluster.connect(Keys { signing, transport: random_key()? }, REQUEST_TIMEOUT).map_err(Failure::io)?;
+    let outsider = context.cluster.connect(Keys { signing, transport: random_key()? }, STALL_LIMIT).map_err(Failure::io)?;
     let started = Instant::now();
     let replicas = context.cluster.replicas().count();
     let description = "a client with an unknown transport key";
+    let mut progress = Progress::new(started);
     let outcome = loop {
         match outsider.wait_for_quorum(Duration::from_millis(100)).await {
             Err(ClientError::NoQuorum { connected: 0, refused, .. }) if refused >= replicas => {
                 break Ok(format!("{description}: handshake refused by {refused} replicas"));
             }
             Ok(()) => break Err(format!("{description} was able to connect")),
-            Err(error) if started.elapsed() >= TIMEOUT => break Err(format!("{description}: {error}")),
-            Err(_) => {}
+            Err(error) => {
+                let refused = if let ClientError::NoQuorum { refused, .. } = error { refused as u64 } else { 0 };
+                progress.observe(Instant::now(), refused, "all replicas to refuse an unknown transport key")?;
+            }
         }
     };
     outsider.close().await;
-    context.check("unpinned_key_refused", outcome, Some(started.elapsed()));
-    Ok(())
+    context.check("unpinned_key_refused", outcome, Some(started.elapsed()))
 }
 
 /// Resends an answered request byte for byte. It must get the same answer and change nothing.
@@ -120,26 +118,25 @@ async fn replay(context: &mut Context) -> Result<(), Failure> {
     let request = context.signed(answer.client, answer.timestamp, &command, &signing);
     let before = context.writer(0)?.revision().await?;
     let honest = context.honest();
-    let checkpoint_before = context.wait_for_checkpoint(&honest, TIMEOUT).await;
+    let checkpoint_before = context.wait_for_checkpoint(&honest).await?;
     let started = Instant::now();
     let again = context.client(0)?.resend_raw(request).await;
     let time = started.elapsed();
-    let checkpoint_after = context.wait_for_checkpoint(&honest, TIMEOUT).await;
+    let checkpoint_after = context.wait_for_checkpoint(&honest).await?;
     let after = context.writer(0)?.revision().await?;
 
     let original = Accepted { timestamp: answer.timestamp, sequence: answer.sequence, results: answer.results };
     let description = "an answered request, replayed byte for byte";
     let outcome = match again {
-        Ok(accepted) if accepted != original => Err(format!("{description}: {accepted:?} instead of {original:?}")),
-        Ok(_) if checkpoint_before.is_none() || checkpoint_before != checkpoint_after => {
-            Err(format!("{description}: checkpoint and root were {checkpoint_before:?} before, {checkpoint_after:?} after"))
+        Ok(accepted) if accepted != original => Err(format!("{description}: the answer differs from the first one")),
+        Ok(_) if checkpoint_before != checkpoint_after => {
+            Err(format!("{description}: the state changed between checkpoints {} and {}", checkpoint_before.0, checkpoint_after.0))
         }
         Ok(_) if before != after => Err(format!("{description}: revision {before} before, {after} after")),
         Ok(_) => Ok(format!("{description}: the same answer; revision {after} and the state root are unchanged")),
         Err(error) => Err(format!("{description}: {error}")),
     };
-    context.check("replay_no_effect", outcome, Some(time));
-    Ok(())
+    context.check("replay_no_effect", outcome, Some(time))
 }
 
 impl Context {

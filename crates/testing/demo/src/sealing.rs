@@ -17,7 +17,7 @@ pub async fn sealed_value(alpha: &Store, beta: &Store, secret: Secret) -> Result
     alpha.put(KEY, VALUE).await?;
     let stored = alpha.as_stored().get(KEY).await?.map(|entry| entry.value).unwrap_or_default();
     if stored.is_empty() || stored.windows(VALUE.len()).any(|part| part == VALUE) {
-        return Ok(Err(format!("the replicas hold {stored:?}")));
+        return Ok(Err("the replicas hold no ciphertext of the sealed value".to_owned()));
     }
     let without_secret = beta.get(KEY).await;
     beta.add_secret(secret);
@@ -26,6 +26,8 @@ pub async fn sealed_value(alpha: &Store, beta: &Store, secret: Secret) -> Result
             Ok("alpha wrote to a sealed range: the replicas hold only ciphertext, and beta read it once it had the secret"
                 .to_owned())
         }
-        found => Err(format!("beta's reads without and with the secret gave {found:?}")),
+        (Err(Error::Seal(SealError::NoSecret { .. })), _) => Err("beta did not read alpha's value with the secret".to_owned()),
+        (Err(error), _) => Err(format!("beta's read without the secret failed for another reason: {error}")),
+        (Ok(_), _) => Err("beta's read without the secret succeeded".to_owned()),
     })
 }
