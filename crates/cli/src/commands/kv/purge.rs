@@ -94,7 +94,7 @@ impl Purge {
         let store = Store::new(cluster.client);
         let name = quote(self.key.as_bytes());
         let is_explicit = self.prefix || self.key.starts_with('=');
-        let is_key = !is_explicit && is_known_key(&store, &self.key).await?;
+        let is_key = !is_explicit && self.is_known_key(&store).await?;
         if is_key && !self.names_one_key() {
             let message = format!(
                 "{name} is a key, but also stands for {keys}, so nothing was erased: put = before it for that key alone, \
@@ -113,14 +113,19 @@ impl Purge {
         }
         Ok(purged.into())
     }
-}
 
-/// Whether the store or its history has this key, as far as the client may read them.
-async fn is_known_key(store: &Store, key: &str) -> Result<bool, Failure> {
-    match store.purged_history(key, u64::MAX).await {
-        Ok(history) => Ok(!history.page.versions.is_empty()),
-        Err(Error::Store(StoreError::Denied(_) | StoreError::Unsupported | StoreError::TooLarge { .. })) => Ok(false),
-        Err(error) => Err(store_failure(store, error)),
+    /// Whether the store or its history has KEY. A client that may not read it cannot rule that out, so it must name a range as such.
+    async fn is_known_key(&self, store: &Store) -> Result<bool, Failure> {
+        match store.purged_history(self.key.as_str(), u64::MAX).await {
+            Ok(history) => Ok(!history.page.versions.is_empty()),
+            Err(error @ Error::Store(StoreError::Denied(_))) if !self.names_one_key() => {
+                let mut failure = store_failure(store, error);
+                failure.message.push_str(". The text could be a key, so nothing was erased: to purge a prefix, add --prefix");
+                Err(failure)
+            }
+            Err(Error::Store(StoreError::Denied(_) | StoreError::Unsupported | StoreError::TooLarge { .. })) => Ok(false),
+            Err(error) => Err(store_failure(store, error)),
+        }
     }
 }
 

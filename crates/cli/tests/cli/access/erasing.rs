@@ -239,3 +239,15 @@ fn r39_a_name_selects_one_key_and_a_prefix_needs_its_slash_or_the_option() {
         assert_contains(shell.fail(&format!("{command} user/4 {AS_OPERATOR}"), 2, "Usage"), "could be a key or a prefix");
     }
 }
+
+#[test]
+fn r39_a_client_that_may_not_read_a_name_purges_a_prefix_only_with_the_option() {
+    let network = with_accounts(None);
+    network.succeed(&format!("account grant beta --write alpha/ {AS_OPERATOR}"));
+    for value in ["old", "new"] {
+        put_all(&network, AS_ALPHA, ["alpha/logs/", "alpha/logs/1"].into_iter().map(|key| (key.to_owned(), value.to_owned())));
+    }
+    assert_contains(network.shell().fail(&format!("purge alpha/logs/ {AS_BETA}"), 4, "PermissionDenied"), "add --prefix");
+    assert_eq!(network.succeed("history alpha/logs/1")["versions"][1]["kv"]["value"], "old");
+    assert_eq!(network.succeed(&format!("purge alpha/logs/ --prefix --timeout 60s {AS_BETA}"))["erased_versions"], 2);
+}
