@@ -26,6 +26,8 @@ pub(super) struct RequestOrder {
     pub client_revision: u64,
     /// The sequence number of each operator's last withdrawal in this epoch.
     pub last_withdrawals: BTreeMap<ClientId, SequenceNumber>,
+    /// The revision of each change of the clients from which an operator has withdrawn.
+    withdrawn_client_edits: BTreeMap<Digest, u64>,
 }
 
 impl RequestOrder {
@@ -64,9 +66,20 @@ impl Safeguards {
         Ok(())
     }
 
+    /// Records the position of a withdrawal, and the revision of the clients at which it can be forgotten.
+    pub fn order_withdrawal(&mut self, operator: ClientId, change: &PostedChange, sequence: SequenceNumber) {
+        self.order.last_withdrawals.insert(operator, sequence);
+        if let Some(edits) = change.client_edits() {
+            self.order.withdrawn_client_edits.insert(change.digest(), edits.revision);
+        }
+    }
+
     /// Makes an operator's signature on a change valid again.
     pub fn reinstate(&mut self, operator: ClientId, change: &PostedChange) {
         self.withdrawals.remove(&Withdrawal::new(operator, change));
+        if self.withdrawn_from(change.digest()).is_empty() {
+            self.order.withdrawn_client_edits.remove(&change.digest());
+        }
     }
 
     /// The verified approvals of a change without the withdrawn ones. Fails if fewer than `required` are left.
@@ -83,10 +96,18 @@ impl Safeguards {
         self.withdrawals.retain(|withdrawal| withdrawal.policy_revision.is_none_or(|replaced| replaced >= revision));
     }
 
+    /// Counts a change of the clients, and forgets the withdrawals from those that it makes stale.
+    pub fn reach_client_revision(&mut self, revision: u64) {
+        self.order.client_revision = revision;
+        let stale: BTreeMap<Digest, u64> = self.order.withdrawn_client_edits.extract_if(.., |_, own| *own < revision).collect();
+        self.withdrawals.retain(|withdrawal| !stale.contains_key(&withdrawal.change));
+    }
+
     /// Forgets all withdrawals, because every change of the old epoch is stale.
     pub fn end_epoch(&mut self) {
         self.withdrawals.clear();
         self.order.last_withdrawals.clear();
+        self.order.withdrawn_client_edits.clear();
     }
 
     /// The operators whose signature on a change is void.

@@ -76,7 +76,7 @@ impl<S: Service> BatchExecutor<S> {
     /// Applies edits that enough operators have signed, all or none.
     pub(super) fn edit_clients(&mut self, submitter: ClientId, edits: &ClientEdits) -> Result<(), PolicyRefusal> {
         self.clients = membership::after_edits(&self.clients, &self.cluster, &edits.operations)?;
-        self.cluster.update_safeguards(|safeguards| safeguards.order.client_revision = edits.revision.saturating_add(1));
+        self.cluster.update_safeguards(|safeguards| safeguards.reach_client_revision(edits.revision.saturating_add(1)));
         self.clients_changed = true;
         for operation in &edits.operations {
             if let MembershipOperation::Revoke { client } = operation {

@@ -20,7 +20,7 @@ impl<S: Service> BatchExecutor<S> {
             if is_withdrawn {
                 safeguards.withdraw(context.client, change)?;
                 if is_ordered {
-                    safeguards.order.last_withdrawals.insert(context.client, context.sequence);
+                    safeguards.order_withdrawal(context.client, change, context.sequence);
                 }
             } else if !is_ordered {
                 safeguards.reinstate(context.client, change);

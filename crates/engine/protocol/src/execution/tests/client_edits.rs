@@ -39,6 +39,11 @@ fn revoke(number: u64) -> MembershipOperation {
     MembershipOperation::Revoke { client: client(number) }
 }
 
+fn withdraw(fixture: &mut Fixture, change: &PolicyChange) -> Result<Vec<ClientId>, WithdrawalError> {
+    let operation = ClusterOperation::SetWithdrawn { change: PostedChange::Policy(change.clone()), is_withdrawn: true };
+    codec::decode(&send(fixture, 11, operation.encode())).unwrap()
+}
+
 fn suspended(fixture: &mut Fixture) -> Vec<ClientId> {
     codec::decode(&send(fixture, 11, ClusterOperation::Suspended((0..6).map(client).collect()).encode())).unwrap()
 }
@@ -102,16 +107,30 @@ fn r08_an_approved_change_of_the_clients_applies_once_and_whole() {
 
 #[test]
 fn r36_an_approval_of_a_change_of_the_clients_can_be_withdrawn_until_it_is_applied() {
-    let withdraw = |fixture: &mut Fixture, change: &PolicyChange| -> Result<Vec<ClientId>, WithdrawalError> {
-        let operation = ClusterOperation::SetWithdrawn { change: PostedChange::Policy(change.clone()), is_withdrawn: true };
-        codec::decode(&send(fixture, 11, operation.encode())).unwrap()
-    };
     let mut fixture = fixture(CLIENT_CHANGES_PROTOCOL);
     let change = proposal(&fixture, &[rotate(1)]);
     assert_eq!(withdraw(&mut fixture, &change), Ok(vec![client(11)]));
     assert_eq!(submit(&mut fixture, &change, &[11, 12]), Some(Err(ChangeError::TooFewSignatures { found: 1, required: 2 }.into())));
     assert_eq!(submit(&mut fixture, &change, &[10, 12]), Some(Ok(())));
     assert_eq!(withdraw(&mut fixture, &change), Err(WithdrawalError::TooLate));
+}
+
+#[test]
+fn r36_withdrawals_from_stale_changes_of_the_clients_do_not_count_towards_the_limit() {
+    let mut fixture = fixture(CLIENT_CHANGES_PROTOCOL);
+    let next = ClientEdits { revision: 1, operations: vec![rotate(2)] }.proposed(fixture.executor.configuration());
+    assert_eq!(withdraw(&mut fixture, &next), Ok(vec![client(11)]));
+    for number in 100..356 {
+        let change = proposal(&fixture, &[revoke(number)]);
+        let expected = if number < 355 { Ok(vec![client(11)]) } else { Err(WithdrawalError::TooMany) };
+        assert_eq!(withdraw(&mut fixture, &change), expected);
+    }
+
+    let mut fixture = fixture.restored();
+    together(&mut fixture, &[rotate(1)]).unwrap();
+    let change = proposal(&fixture, &[revoke(355)]);
+    assert_eq!(withdraw(&mut fixture, &change), Ok(vec![client(11)]));
+    assert_eq!(submit(&mut fixture, &next, &[11, 12]), Some(Err(ChangeError::TooFewSignatures { found: 1, required: 2 }.into())));
 }
 
 #[test]
