@@ -8,8 +8,10 @@ use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{FileDisk, Journal, Snapshots};
 use pbft_tests::{eventually, free_port, pbft, pbftd};
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::net::TcpListener;
+use std::os::fd::OwnedFd;
+use std::os::unix::process::parent_id;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::SystemTime;
@@ -170,13 +172,12 @@ fn check_tells_the_ports_of_the_running_replica_from_those_of_other_processes() 
 
     let _lock = FileDisk::open(&home.join("data")).unwrap();
     assert!(!warns(), "the process that holds the lock has the port");
-    // A process is taken for the replica only if it has the data directory open.
-    for (open_file, is_replica) in [(home.join("data"), true), (home.join("config.toml"), false)] {
-        let mut other = Command::new("cat").stdin(Stdio::piped()).stdout(File::open(open_file).unwrap()).spawn().unwrap();
-        fs::write(home.join("data/LOCK"), other.id().to_string()).unwrap();
-        assert_eq!(warns(), is_replica);
-        other.wait().unwrap();
-    }
+    let mut other = Command::new("cat").stdin(Stdio::piped()).stdout(OwnedFd::from(occupant)).spawn().unwrap();
+    assert!(warns(), "another process has the port");
+    // An id from another container names an unrelated process, so it counts only if that process holds the lock.
+    fs::write(home.join("data/LOCK"), parent_id().to_string()).unwrap();
+    assert!(!warns());
+    other.wait().unwrap();
 }
 
 #[test]

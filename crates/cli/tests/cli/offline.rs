@@ -313,7 +313,7 @@ fn every_command_has_help_with_examples() {
         assert!(help.text().contains("Example") && help.text().len() > 200, "{command:?}: {}", help.text());
     }
     let version = pbft(&["version", "-o", "json"]);
-    assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(3)));
+    assert_eq!((version.code, &version.json()["protocol_version"]), (0, &json!(4)));
 }
 
 #[test]

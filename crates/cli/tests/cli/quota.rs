@@ -28,7 +28,7 @@ fn testnet_sets_the_version_and_the_quota() {
         (made.code == 0).then(|| pbft_json(&["genesis", "show", path(&output.join("genesis.toml"))]).1).ok_or(made.code)
     };
     for (options, expected) in
-        [("", json!([6, 2_u64 << 30])), ("--quota 64MiB", json!([6, 64 << 20])), ("--service null", json!([1, null]))]
+        [("", json!([7, 2_u64 << 30])), ("--quota 64MiB", json!([7, 64 << 20])), ("--service null", json!([1, null]))]
     {
         let shown = testnet(options).unwrap();
         assert_eq!((settings(&shown), &shown["name"]), (expected, &json!("testnet")), "{options}");
@@ -56,16 +56,16 @@ fn the_ceremony_makes_the_newest_version_also_from_a_file_that_is_not_marked_as_
     let finalise = |from: &str, to: &str, options: &[&str]| {
         pbft(&[&["genesis", "finalise", &file(from), &file(to), "--open", "-o", "json"], options].concat())
     };
-    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([6, 2_u64 << 30]));
+    assert_eq!(settings(&finalise("draft", "default", &[]).json()), json!([7, 2_u64 << 30]));
     let small = finalise("draft", "small", &["--quota", "1MiB"]).json();
-    assert_eq!((settings(&small), &small["name"]), (json!([6, 1 << 20]), &json!("ledger")));
+    assert_eq!((settings(&small), &small["name"]), (json!([7, 1 << 20]), &json!("ledger")));
     assert_eq!(finalise("small", "again", &[]).json(), small);
 
     fs::write(file("unmarked"), draft.split_once('\n').unwrap().1).unwrap();
     let former = pbft_json(&["genesis", "show", &file("unmarked")]).1;
     assert_eq!(settings(&former), json!([1, null]), "a name without a suffix");
     let founded = finalise("unmarked", "founded", &[]);
-    assert_eq!((settings(&founded.json()), &founded.json()["protocol_version"]), (json!([6, 2_u64 << 30]), &json!(3)));
+    assert_eq!((settings(&founded.json()), &founded.json()["protocol_version"]), (json!([7, 2_u64 << 30]), &json!(4)));
     assert!(founded.stderr.contains(former["cluster_id"].as_str().unwrap()), "{founded:?}");
 
     let name = format!("ledger (store 4, quota 4096) (protocol version 2), from state {}", "0".repeat(64));
@@ -103,7 +103,7 @@ fn a_full_store_refuses_growth_until_keys_are_deleted_or_the_quota_is_raised() {
     network.succeed(&put("e"));
 
     network.succeed(&format!("change quota 8KiB {AS_OPERATOR}"));
-    assert_eq!(settings(&network.succeed("member list")), json!([6, 8192]));
+    assert_eq!(settings(&network.succeed("member list")), json!([7, 8192]));
     network.succeed(&put("f"));
 
     // A quota below the usage deletes nothing, and still allows writes that free space.

@@ -3,10 +3,7 @@
 //! `docs/reference/configuration.md` is generated from the field comments in this file.
 
 use crate::call::MIN_RESULT_BYTES;
-use crate::{
-    ClientId, NEWEST_DEFAULT_SERVICE, NEWEST_PROTOCOL, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, ServiceSettings, Signed,
-    View, codec,
-};
+use crate::{ClientId, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_files::size;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -291,10 +288,7 @@ impl Genesis {
             operators: Vec::new(),
             clients: Vec::new(),
         };
-        if genesis.has_default_service() {
-            genesis.set_service_settings(ServiceSettings { version: NEWEST_DEFAULT_SERVICE, ..genesis.service_settings() });
-        }
-        genesis.set_protocol_version(NEWEST_PROTOCOL);
+        genesis.set_newest_versions();
         genesis
     }
 
@@ -407,6 +401,7 @@ impl Genesis {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{NEWEST_DEFAULT_SERVICE, NEWEST_PROTOCOL};
     use pbft_crypto::SecretKey;
 
     fn key(number: u64) -> PublicKey {

@@ -8,7 +8,7 @@
 //! further setting is an ordinary field that is left out while it has its default, like `parameters.first_threshold`.
 
 use crate::genesis::DEFAULT_SERVICE;
-use crate::{FAST_PATH_PROTOCOL, Genesis, QUOTA_BYTES, ServiceSettings};
+use crate::{FAST_PATH_PROTOCOL, Genesis, NEWEST_DEFAULT_SERVICE, NEWEST_PROTOCOL, QUOTA_BYTES, ServiceSettings};
 use pbft_crypto::Digest;
 use std::ops::Range;
 
@@ -161,6 +161,14 @@ impl Genesis {
     pub fn set_protocol_version(&mut self, version: u16) {
         let text = (version > 1).then(|| format!("{PROTOCOL}{version}"));
         self.write_suffix(self.suffixes().protocol.map(|suffix| suffix.place), text);
+    }
+
+    /// Only the default service's newest version is known here. Others start at the version that their parameters name.
+    pub(crate) fn set_newest_versions(&mut self) {
+        if self.has_default_service() {
+            self.set_service_settings(ServiceSettings { version: NEWEST_DEFAULT_SERVICE, ..self.service_settings() });
+        }
+        self.set_protocol_version(NEWEST_PROTOCOL);
     }
 
     /// Makes the cluster's clients start without any right, which changes its id.

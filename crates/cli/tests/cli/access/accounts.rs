@@ -193,7 +193,7 @@ fn r28_a_signer_works_out_the_warnings_although_the_drafter_has_removed_them() {
     shell.succeed("testnet --replicas 4 --output net");
     crate::harness::set_store_version(&folder.path().join("net"), 3);
     let accounts = ["create a --read ..", "create b --read .. --compact"];
-    for edit in accounts.into_iter().chain(["guard j --threshold 1 --of a", "revoke a --all", "revoke default --read-write .."]) {
+    for edit in accounts.into_iter().chain(["guard j/ --threshold 1 --of a", "revoke a --all", "revoke default --read-write .."]) {
         shell.succeed(&format!("account {edit} --offline"));
     }
     shell.script("sed -i '/^#/d' policy-1.toml");

@@ -6,24 +6,26 @@ use pbft_storage::{FileDisk, Journal};
 use serde_json::json;
 use std::fs::{self, File};
 
-/// The files of a replica's home that hold a purged value, one on each line.
-fn holders(network: &Network, replica: usize) -> String {
-    let files = network.shell().script(&format!("grep -rlsF hidden- net/replica-{replica} || true"));
-    if is_in_journal(network, replica) { format!("the journal\n{files}") } else { files }
+/// The files of a replica's home that hold a purged value, one on each line. Returns `None` if a compaction disturbed the search.
+fn search(network: &Network, replica: usize) -> Option<String> {
+    let mut files = network.shell().script(&format!("grep -rlsF hidden- net/replica-{replica} || true"));
+    // The journal's frames are whitened, so a search of its bytes finds nothing. This reads the obsolete segments too.
+    let disk = FileDisk::open_unlocked_to_read(&network.home(replica).join("data")).unwrap();
+    let mut is_in_journal = false;
+    Journal::read_remains(disk, |_, record| is_in_journal |= record.windows(7).any(|part| part == b"hidden-")).ok()?;
+    if is_in_journal {
+        files.push_str("the journal\n");
+    }
+    Some(files)
 }
 
-/// The journal's frames are whitened, so a search of its bytes finds nothing. This reads the obsolete segments too.
-fn is_in_journal(network: &Network, replica: usize) -> bool {
-    eventually("a read of the journal that no compaction disturbs", || {
-        let disk = FileDisk::open_unlocked_to_read(&network.home(replica).join("data")).unwrap();
-        let mut is_found = false;
-        Journal::read_remains(disk, |_, record| is_found |= record.windows(7).any(|part| part == b"hidden-")).ok()?;
-        Some(is_found)
-    })
+fn holders(network: &Network, replica: usize) -> String {
+    eventually("a search that no compaction disturbs", || search(network, replica))
 }
 
 fn wait_until_erased(network: &Network, replica: usize) {
-    let is_erased = || !network.home(replica).join("data/erasing").exists() && holders(network, replica).is_empty();
+    let is_erased =
+        || !network.home(replica).join("data/erasing").exists() && search(network, replica).is_some_and(|files| files.is_empty());
     eventually(&format!("the home of replica {replica} to lose the values"), || is_erased().then_some(()));
 }
 
@@ -41,7 +43,7 @@ fn write_and_delete(network: &Network) {
     network.succeed("status --wait-stable");
     for replica in 0..4 {
         let has_both = |files: &String| files.contains("/chunk-") && files.contains("/snapshot-");
-        eventually("a snapshot with chunk files", || Some(holders(network, replica)).filter(has_both));
+        eventually("a snapshot with chunk files", || search(network, replica).filter(has_both));
     }
     network.succeed("put gone/late hidden-late");
     network.succeed("del gone/ --prefix");
@@ -93,7 +95,7 @@ fn r39_neither_a_state_transfer_nor_a_running_backup_nor_further_writes_keep_a_p
     eventually("the busy replicas to lose the values", || {
         network.succeed("put busy value");
         let is_staged = |file: &str| file.contains("/backup-staging/");
-        (0..3).all(|replica| holders(&network, replica).lines().all(is_staged)).then_some(())
+        (0..3).all(|replica| search(&network, replica).is_some_and(|files| files.lines().all(is_staged))).then_some(())
     });
     assert_ne!(holders(&network, 1), "");
 
@@ -113,7 +115,7 @@ fn r39_resealing_removes_the_plain_values_from_every_home() {
     network.succeed("put deals/1 hidden-plain");
     let secret = network.succeed("secret create")["secret"].as_str().unwrap().to_owned();
     network.succeed(&format!("account seal deals/ --secret {secret} --contact alpha {AS_OPERATOR}"));
-    eventually("the plain value in a journal", || is_in_journal(&network, 0).then_some(()));
+    eventually("the plain value in a journal", || search(&network, 0).filter(|files| files.contains("the journal")));
     network.succeed("secret reseal deals/ --timeout 60s");
     for replica in 0..4 {
         wait_until_erased(&network, replica);

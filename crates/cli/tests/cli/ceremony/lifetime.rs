@@ -1,5 +1,6 @@
 //! Clusters that are founded, joined and recovered with the ceremony's commands alone.
 
+use super::approvals::{approve, post};
 use super::{CARDS, Founders, NAMES, adopt, signing_key};
 use crate::harness::{Network, Shell, assert_contains, eventually};
 use pbft_localnet::free_ports;
@@ -117,7 +118,8 @@ fn the_list_of_clients_names_the_organisation_of_each_key_on_a_card() {
     let _network = founders.start(&shell);
     let shell = shell.with("PBFT_HOME", "beta/operator");
     shell.write("other.toml", shell.line("keygen --output other").text());
-    shell.succeed("client add other.toml");
+    let id = post(&shell, "client add other.toml --post");
+    assert_eq!(["alpha", "gamma"].map(|name| approve(&shell, &id, name)), [false, true]);
 
     let (listed, table) = (shell.succeed("client list"), shell.line("client list"));
     let row = |key: &str| listed["clients"].as_array().unwrap().iter().find(|row| row["client"] == key).unwrap();

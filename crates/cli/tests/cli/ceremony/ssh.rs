@@ -1,6 +1,7 @@
 //! Operators whose keys were made by OpenSSH's `ssh-keygen`, or are held by its `ssh-agent`.
 
-use super::{CARDS, Founders, adopt};
+use super::approvals::{approve, post};
+use super::{CARDS, Founders, adopt, signing_key};
 use crate::harness::{Shell, assert_contains, eventually, is_installed};
 use std::os::unix::net::UnixStream;
 use std::process::{Child, Command, Stdio};
@@ -53,14 +54,15 @@ fn operators_sign_proposals_and_requests_with_a_passphrase_or_through_the_agent(
     assert_eq!(shell.succeed("member list --home alpha/client")["quota_bytes"], 1 << 30);
 
     shell.succeed("ceremony card shop --roles client");
-    with_passphrase.succeed("client add shop/shop.card --name shop --home two/operator");
+    let id = post(&with_passphrase, "client add shop/shop.card --post --home two/operator");
+    assert!(approve(&with_agent, &id, "one"));
+    with_passphrase.succeed(&format!("client name {} shop --home two/operator", signing_key(&shell, "shop/client")));
     with_agent.script("ssh-add -c held");
     assert_contains(with_agent.fail("client revoke shop --home one/operator", 4, "BadSignature"), "ssh-agent refused to sign");
     with_agent.script("ssh-add -D; ssh-keygen -p -P 'two words' -N '' -f locked; ssh-add locked");
     assert_contains(with_agent.fail("client list --home one/operator", 3, "KeyUnavailable"), "does not hold this key");
     // The agent spares the passphrase of a key that it holds.
-    with_agent.succeed("client revoke shop --home two/operator");
-    with_agent.fail("client add shop/shop.card --home two/operator", 4, "Revoked");
+    assert_eq!(with_agent.succeed("client revoke shop --home two/operator")["suspended"], true);
 }
 
 #[test]

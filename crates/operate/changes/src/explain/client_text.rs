@@ -1,10 +1,9 @@
 //! Says in plain words what a change of the clients does.
 
-use super::describe::Description;
 use pbft_message::{ClientEdits, ClientRole, MembershipOperation};
 
-pub fn describe_edits(edits: &ClientEdits) -> Description {
-    Description { effects: edits.operations.iter().map(operation_text).collect(), warnings: Vec::new() }
+pub fn edit_effects(edits: &ClientEdits) -> Vec<String> {
+    edits.operations.iter().map(operation_text).collect()
 }
 
 fn operation_text(operation: &MembershipOperation) -> String {

@@ -1,7 +1,7 @@
 //! Says in plain words what a proposal does.
 
 use super::amendment_text::{client_lines, place};
-use super::client_text::describe_edits;
+use super::client_text::edit_effects;
 use super::organisation::missing_card;
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
@@ -30,6 +30,10 @@ pub struct Description {
 }
 
 impl Description {
+    pub(crate) fn of_clients(edits: &ClientEdits) -> Self {
+        Self { effects: edit_effects(edits), warnings: Vec::new() }
+    }
+
     /// Describes a proposal for the newest epoch of `chain`. Fails if it is not valid.
     pub fn of(subject: &Subject, chain: &Chain) -> Result<Self, Error> {
         match subject {
@@ -42,7 +46,7 @@ impl Description {
             }
             Subject::Succession(succession) => of_succession(succession, chain.head()),
             Subject::Policy(change) => match ClientEdits::within(change) {
-                Some(edits) => Ok(describe_edits(&edits)),
+                Some(edits) => Ok(Self::of_clients(&edits)),
                 None => of_policy(change, chain.head()),
             },
         }

@@ -3,7 +3,7 @@
 use super::format::{Proposal, Subject, as_comment};
 use crate::amend::repeat::newest_change;
 use crate::error::Error;
-use crate::explain::client_text::describe_edits;
+use crate::explain::client_text::edit_effects;
 use crate::explain::policy_text::{edit_text, edits_of};
 use pbft_crypto::Digest;
 use pbft_files::paths::write_file;
@@ -88,7 +88,7 @@ impl Proposal {
         };
         let Some(change) = &policy else { return Ok(text) };
         let lines = match ClientEdits::within(change) {
-            Some(edits) => describe_edits(&edits).effects,
+            Some(edits) => edit_effects(&edits),
             None => edits_of(change)?.iter().map(edit_text).collect(),
         };
         text.push('\n');

@@ -3,7 +3,7 @@
 use super::context::{Route, Session};
 use super::outcome::{Outcome, State};
 use crate::error::{ClusterError, Error};
-use crate::explain::client_text::describe_edits;
+use crate::explain::describe::Description;
 use crate::proposal::format::{Proposal, Subject};
 use pbft_message::{
     CLIENT_CHANGES_PROTOCOL, Chain, ClientEdits, ClientStatus, ClusterOperation, MembershipError, MembershipOperation,
@@ -107,7 +107,7 @@ impl Session {
     }
 
     fn outcome_of(&self, state: State, edits: &ClientEdits, chain: &Chain) -> Outcome {
-        Outcome::of_clients(state, describe_edits(edits), edits.revision.saturating_add(1), chain, &self.names)
+        Outcome::of_clients(state, Description::of_clients(edits), edits.revision.saturating_add(1), chain, &self.names)
     }
 }
 
