@@ -16,7 +16,7 @@ from typing import Any
 from grpc_client import Connection, fields_of, message, poll_until
 from harness import HOST, TIMEOUT, expect
 
-GATEWAY = Path(__file__).resolve().parents[2] / "crates/store/gateway"
+GATEWAY = Path(__file__).resolve().parents[2] / "crates/gateway"
 
 Request = dict[str, Any]
 # Waits for the next response of a call, and returns it undecoded.

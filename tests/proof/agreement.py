@@ -1,7 +1,7 @@
 """Proves with Z3 that no two batches commit at one sequence number, for every n, with view changes and the fast path.
 
 The proof is about the model in this file, not about the code. The model's steps have the names of the functions in
-crates/engine/protocol/src/agreement/rules. `Model` has the steps, `promises` and `protection` the invariant, and `obligations` the proof.
+crates/protocol/src/agreement/rules. `Model` has the steps, `promises` and `protection` the invariant, and `obligations` the proof.
 
 One sequence number is enough, because the rules treat each one separately. The others only decide when a replica changes its
 view, and whether a gap in O gets the null request. The model allows every such choice.

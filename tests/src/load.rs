@@ -4,8 +4,8 @@ use crate::commands::accepts_commands;
 use crate::setup::is_full_run;
 use crate::{MAX_WAIT, Network};
 use pbft_client::Client;
+use pbft_crypto::seeded::Rng;
 use pbft_localnet::History;
-use pbft_random::Rng;
 use pbft_services::kv::{
     Action, Command, Compare, Condition, Expected, KeyRange, Operand, Operation, Put, Range, Relation, Step, Target, Transaction,
 };

@@ -1,6 +1,6 @@
 //! The seeds, rounds, ports and files with which a test starts.
 
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -28,5 +28,5 @@ pub fn free_port() -> SocketAddr {
 
 /// Writes `value` to `path` as TOML.
 pub fn write_toml(path: &Path, value: &impl serde::Serialize) {
-    pbft_ceremony::home::write_toml(path, value).unwrap();
+    pbft_admin::ceremony::home::write_toml(path, value).unwrap();
 }

@@ -70,7 +70,7 @@ fn shown(value: &Value) -> String {
 
 fn document() -> String {
     let config = "crates/node/src/setup/config.rs";
-    let genesis = "crates/engine/message/src/genesis.rs";
+    let genesis = "crates/message/src/genesis.rs";
     let none = Table::new;
     let section = |structure, table, defaults| Section::new(config, structure, table, defaults).rows();
     let of_genesis = |structure, table, defaults| Section::new(genesis, structure, table, defaults).rows();
@@ -87,18 +87,18 @@ fn document() -> String {
          one; its log and `pbftd check` then have a warning.\n\n"
             .to_owned(),
         section("ReplicaConfig", "", none()),
-        Section::new("crates/engine/files/src/service_config.rs", "ServiceConfig", "service", none()).rows(),
+        Section::new("crates/os/src/service_config.rs", "ServiceConfig", "service", none()).rows(),
         section("TimingConfig", "timing", defaults(&TimingConfig::default())),
         section("LimitsConfig", "limits", defaults(&LimitsConfig::default())),
         section("StorageConfig", "storage", defaults(&StorageConfig::default())),
         section("PrimaryConfig", "primary", toml::toml! { decline = false }),
-        Section::new("crates/engine/network/src/config.rs", "TcpConfig", "tcp", none()).rows(),
+        Section::new("crates/network/src/config.rs", "TcpConfig", "tcp", none()).rows(),
         "## A client's `config.toml`\n\n".to_owned(),
         Section::new("crates/client/src/home.rs", "ConfigFile", "", none()).rows(),
         "## Both kinds of `config.toml`\n\n".to_owned(),
-        Section::new("crates/engine/network/src/config.rs", "NetworkConfig", "network", defaults(&NetworkConfig::default())).rows(),
+        Section::new("crates/network/src/config.rs", "NetworkConfig", "network", defaults(&NetworkConfig::default())).rows(),
         "Each `[[routes]]` table gives another [way to a member](../operate/firewalls.md#routes).\n\n".to_owned(),
-        Section::new("crates/engine/network/src/route/table.rs", "RouteConfig", "routes[]", none()).rows(),
+        Section::new("crates/network/src/route/table.rs", "RouteConfig", "routes[]", none()).rows(),
         "## `genesis.toml`\n\nAll replicas and clients share this file, and its hash is the cluster id. Create it with \
          the [key ceremony](../operate/setup.md#key-ceremony), or [by hand](genesis-by-hand.md) for other parameters.\
          \n\nA parameter outside the range marked *safe* could destabilise the \

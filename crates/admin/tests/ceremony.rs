@@ -2,18 +2,18 @@
 
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, clippy::panic)]
 
-use pbft_ceremony::adoption::{Adopter, Adoption, AdoptionError, homes_in};
-use pbft_ceremony::combine::{Access, Cards, CombineError, Founding};
-use pbft_ceremony::draft::{DraftError, Finalisation, UnsuitableKeys, add_member};
-use pbft_ceremony::keyring::{KeyFiles, Keyring};
-use pbft_ceremony::organisation::{Organisation, OrganisationError};
-use pbft_ceremony::profile::Profile;
-use pbft_ceremony::service_options::ServiceOptions;
-use pbft_ceremony::summary::Summary;
-use pbft_ceremony::volume::{self, VolumeError};
-use pbft_ceremony::{Card, ClusterFile, Role};
+use pbft_admin::ceremony::adoption::{Adopter, Adoption, AdoptionError, homes_in};
+use pbft_admin::ceremony::combine::{Access, Cards, CombineError, Founding};
+use pbft_admin::ceremony::draft::{DraftError, Finalisation, UnsuitableKeys, add_member};
+use pbft_admin::ceremony::keyring::{KeyFiles, Keyring};
+use pbft_admin::ceremony::organisation::{Organisation, OrganisationError};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::ceremony::service_options::ServiceOptions;
+use pbft_admin::ceremony::summary::Summary;
+use pbft_admin::ceremony::volume::{self, VolumeError};
+use pbft_admin::ceremony::{Card, ClusterFile, Role};
 use pbft_node::Home;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use std::fs;
 use std::path::Path;
 

@@ -2,15 +2,15 @@
 
 #![allow(clippy::unwrap_used, clippy::panic)]
 
-use pbft_ceremony::combine::{Access, Cards, Founding};
-use pbft_ceremony::keyring::{KeyFiles, Keyring};
-use pbft_ceremony::organisation::Organisation;
-use pbft_ceremony::profile::Profile;
-use pbft_ceremony::rotation::NextSigningKey;
-use pbft_ceremony::service_options::ServiceOptions;
-use pbft_ceremony::{Card, ClusterFile, Role};
-use pbft_changes::Intent;
-use pbft_changes::restore::{NewHome, Notice, RestoreError};
+use pbft_admin::ceremony::combine::{Access, Cards, Founding};
+use pbft_admin::ceremony::keyring::{KeyFiles, Keyring};
+use pbft_admin::ceremony::organisation::Organisation;
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::ceremony::rotation::NextSigningKey;
+use pbft_admin::ceremony::service_options::ServiceOptions;
+use pbft_admin::ceremony::{Card, ClusterFile, Role};
+use pbft_admin::changes::Intent;
+use pbft_admin::changes::restore::{NewHome, Notice, RestoreError};
 use pbft_crypto::Digest;
 use pbft_message::{Amendment, ReplicaId};
 use std::cell::RefCell;

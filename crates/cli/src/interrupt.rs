@@ -2,9 +2,8 @@
 //!
 //! A command that listens for a signal ends by itself, and removes its files on the way. Such a signal is left to it.
 
-use pbft_command::signals::may_be_ignored;
-use pbft_files::remove_temporaries;
-use pbft_process::{ExitCode, has_listener};
+use pbft_os::command::signals::may_be_ignored;
+use pbft_os::{ExitCode, has_listener, remove_temporaries};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
 use std::sync::atomic::{AtomicBool, Ordering};

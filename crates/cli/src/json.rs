@@ -1,6 +1,6 @@
 //! Parses JSON input, and reports a mistake in one printable line.
 
-use pbft_files::{ReadError, located_mistake};
+use pbft_text::{ReadError, located_mistake};
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};

@@ -1,11 +1,11 @@
 //! Lets the operating libraries use every kind of signing key that `pbft` accepts.
 
-use pbft_ceremony::CallerError;
-use pbft_ceremony::keyring::{HomeKey, Keyring};
-use pbft_command::failure::Failure;
-use pbft_command::signing_key::SigningKey;
+use pbft_admin::ceremony::CallerError;
+use pbft_admin::ceremony::keyring::{HomeKey, Keyring};
+use pbft_client::command::signing_key::SigningKey;
 use pbft_crypto::{Digest, Signature};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::command::failure::Failure;
+use pbft_os::{CodedError, ExitCode};
 use std::path::Path;
 
 /// Plain key files, OpenSSH keys, and keys that ssh-agent holds.

@@ -15,7 +15,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use commands::{
     audit, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, snapshot, status, top, version,
 };
-use pbft_command::{output, usage};
+use pbft_os::command::{output, usage};
 // Cargo.toml says why this crate is linked.
 use regex_syntax as _;
 
@@ -35,9 +35,9 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    Demo(pbft_launcher::Demo),
-    Devnet(pbft_launcher::Devnet),
-    Testnet(pbft_launcher::Testnet),
+    Demo(pbft_localnet::Demo),
+    Devnet(pbft_localnet::Devnet),
+    Testnet(pbft_localnet::Testnet),
     Ceremony(commands::ceremony::CeremonyCommand),
     Keygen(keygen::Keygen),
     Genesis(genesis::GenesisCommand),
@@ -58,7 +58,7 @@ enum Command {
     Joint(kv::JointCommand),
     Register(kv::Register),
     Secret(commands::secret::SecretCommand),
-    Gateway(pbft_gateway_program::Gateway),
+    Gateway(pbft_gateway::program::Gateway),
     Import(commands::import::Import),
     Request(request::RequestCommand),
     Receipt(commands::receipt::ReceiptCommand),
@@ -84,21 +84,21 @@ enum Command {
     Recover(commands::recover::Recover),
     Volume(commands::volume::VolumeCommand),
     Replica(replica::Replica),
-    Byzantine(pbft_launcher::Byzantine),
+    Byzantine(pbft_localnet::Byzantine),
     Service(commands::service::ServiceCommand),
-    Sim(pbft_launcher::Sim),
-    Bench(pbft_launcher::Bench),
+    Sim(pbft_localnet::Sim),
+    Bench(pbft_localnet::Bench),
     Man(manual::Man),
     Completions(manual::Completions),
     Version(version::Version),
 }
 
 fn main() -> std::process::ExitCode {
-    pbft_files::before_first_temporary(interrupt::watch);
-    let parsed = pbft_process::parse_command_line::<Arguments>();
+    pbft_os::before_first_temporary(interrupt::watch);
+    let parsed = pbft_os::parse_command_line::<Arguments>();
     // The commands that keep a log name them there.
     if !matches!(parsed, Ok(Arguments { command: Command::Gateway(_) | Command::Replica(_) | Command::Byzantine(_) })) {
-        pbft_process::unknown_variables().iter().for_each(|warning| output::print_warning(warning));
+        pbft_os::unknown_variables().iter().for_each(|warning| output::print_warning(warning));
     }
     let arguments = match parsed {
         Ok(arguments) => arguments,

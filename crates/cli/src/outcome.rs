@@ -1,10 +1,10 @@
 //! Prints the result of a command that proposes, approves or submits a change.
 
-use pbft_changes::{Description, Outcome, Posted, Removals, Stage, State, Version};
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, is_output_lost, print_text, print_warning};
-use pbft_process::ExitCode;
+use pbft_admin::changes::{Description, Outcome, Posted, Removals, Stage, State, Version};
+use pbft_client::command::client_home::ClientOptions;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{escape_path, is_output_lost, print_text, print_warning};
 use serde::Serialize;
 use std::path::Path;
 

@@ -2,12 +2,12 @@
 
 use crate::outcome::report;
 use crate::session::{change_failure, open_session};
-use pbft_changes::{Intent, Outcome, Route, Session, check_changeable};
-use pbft_command::client_home::{ClientOptions, Cluster, warn_of_stale_chain};
-use pbft_command::failure::Failure;
+use pbft_admin::changes::{Intent, Outcome, Route, Session, check_changeable};
+use pbft_admin::options::home_names;
+use pbft_client::command::client_home::{ClientOptions, Cluster, warn_of_stale_chain};
 use pbft_message::{Amendment, Chain, Configuration};
-use pbft_options::home_names;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::path::{Path, PathBuf};
 
 /// The options of every command that proposes a change.

@@ -1,12 +1,12 @@
 //! Reads a member's public keys from a card, or in the forms that `pbft keygen` and `pbft key` print.
 
 use crate::json::parse_json;
-use pbft_ceremony::{Card, CardError, PublicKeys, Role};
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
+use pbft_admin::ceremony::{Card, CardError, PublicKeys, Role};
 use pbft_crypto::PublicKey;
-use pbft_files::{Limit, ReadError, decode_text, parse_toml};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_text::{Limit, ReadError, decode_text, parse_toml};
 use serde::Deserialize;
 use serde_json::Value;
 use std::path::Path;

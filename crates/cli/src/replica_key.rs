@@ -1,7 +1,7 @@
 //! The option that gives a replica a signing key in an HSM instead of a new key file.
 
-use pbft_ceremony::keys::{KeyError, agent_key, random_key};
-use pbft_ceremony::rotation::NextSigningKey;
+use pbft_admin::ceremony::keys::{KeyError, agent_key, random_key};
+use pbft_admin::ceremony::rotation::NextSigningKey;
 use pbft_crypto::SecretKey;
 use std::path::PathBuf;
 

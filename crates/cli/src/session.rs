@@ -2,14 +2,14 @@
 
 use crate::commands::kv::store_failure;
 use crate::keyring::AnyKeys;
-use pbft_ceremony::Names;
-use pbft_changes::{ClusterError, Removals, Session};
+use pbft_admin::ceremony::Names;
+use pbft_admin::changes::{ClusterError, Removals, Session};
+use pbft_admin::options::submit_failure;
 use pbft_client::Client;
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_stderr, print_warning};
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_kv::Store;
-use pbft_options::submit_failure;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_stderr, print_warning};
 
 /// Connects, runs `work`, and closes the connections. Ctrl-C cancels it.
 pub fn with_session<T>(

@@ -1,7 +1,8 @@
 //! The source of request timestamps: the wall clock, raised above a floor if earlier requests are ahead of it (R2).
 
-use pbft_files::{Kind, Limit, create_directory, parent_directory, read_text};
 use pbft_message::Timestamp;
+use pbft_os::{Kind, create_directory, parent_directory, read_text};
+use pbft_text::Limit;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -93,7 +94,7 @@ impl Clock {
             None => "later requests continue above them".to_owned(),
             Some(error) => format!("{error}, so later commands need a --timestamp above {next}"),
         };
-        let lead = (!lead.is_zero()).then(|| pbft_files::duration::display(lead))?;
+        let lead = (!lead.is_zero()).then(|| pbft_text::duration::display(lead))?;
         Some(format!("this client's earlier requests are {lead} ahead of its clock, which was fast then or is slow now; {remedy}"))
     }
 

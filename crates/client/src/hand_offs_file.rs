@@ -1,7 +1,7 @@
 //! The file in which a client keeps the hand-offs for its later processes (R22).
 
-use pbft_files::{Kind, create_directory, parent_directory};
 use pbft_message::Chain;
+use pbft_os::{Kind, create_directory, hand_offs, parent_directory};
 use std::path::{Path, PathBuf};
 
 /// Only for [`check`], which never commits the file.
@@ -21,10 +21,10 @@ pub struct SaveError {
 
 /// Saves the chain, unless another process has saved a longer one.
 pub(crate) fn save(file: &Path, chain: &Chain) -> Result<(), SaveError> {
-    if chain.extend_from_file(file).map_err(|error| failed(file, error))?.epoch() > chain.epoch() {
+    if hand_offs::read(chain, file).map_err(|error| failed(file, error))?.epoch() > chain.epoch() {
         return Ok(());
     }
-    create_directory(parent_directory(file)).and_then(|()| chain.write_file(file)).map_err(|error| failed(file, error))
+    create_directory(parent_directory(file)).and_then(|()| hand_offs::write(chain, file)).map_err(|error| failed(file, error))
 }
 
 /// Checks that the file can be written, without changing it.

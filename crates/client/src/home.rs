@@ -3,10 +3,11 @@
 use crate::clock::Clock;
 use crate::config::Lifetime;
 use crate::{Client, ClientConfig, ClientError, ExternalSigner, SaveError, hand_offs_file};
-use pbft_crypto::{KeyFileError, SecretKey, key_path, read_secret_key};
-use pbft_files::{Limit, Overrides, is_host_and_port, parse_toml, read_text, read_toml};
+use pbft_crypto::SecretKey;
 use pbft_message::{Chain, Genesis};
 use pbft_network::{NetworkConfig, Routes};
+use pbft_os::{KeyFileError, Overrides, hand_offs, key_path, read_secret_key, read_text, read_toml};
+use pbft_text::{Limit, is_host_and_port, parse_toml};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -102,8 +103,9 @@ impl ClientHome {
         let (genesis, state_directory) = (Arc::new(genesis), state_directory.map(|directory| path.join(directory)));
         let mut chain = Chain::new(genesis.clone());
         // The owner of a read-only home may have put a newer file there than the client has saved.
-        for file in [Some(path), state_directory.as_deref()].into_iter().flatten().map(|directory| directory.join(Chain::FILE)) {
-            chain = chain.extend_from_file(&file).map_err(|error| invalid(&file, error))?;
+        for file in [Some(path), state_directory.as_deref()].into_iter().flatten().map(|directory| directory.join(hand_offs::FILE))
+        {
+            chain = hand_offs::read(&chain, &file).map_err(|error| invalid(&file, error))?;
         }
         Ok(Self {
             chain,
@@ -170,7 +172,7 @@ impl ClientHome {
     }
 
     fn hand_offs_file(&self) -> PathBuf {
-        self.state_directory.join(Chain::FILE)
+        self.state_directory.join(hand_offs::FILE)
     }
 }
 

@@ -18,6 +18,8 @@
 mod client;
 mod clock;
 mod coalesce;
+#[cfg(feature = "command-line")]
+pub mod command;
 mod config;
 mod deferred;
 mod dial_problems;

@@ -35,6 +35,7 @@ mod methods;
 mod metrics;
 mod mutex;
 mod pem;
+pub mod program;
 mod protection;
 mod proto;
 mod server;

@@ -1,8 +1,8 @@
 //! `pbft-gateway`, the program that serves etcd's API for a cluster.
 
-use pbft_command::{output, usage};
-use pbft_gateway_program::Arguments;
-use pbft_process::{parse_command_line, unknown_variables};
+use pbft_gateway::program::Arguments;
+use pbft_os::command::{output, usage};
+use pbft_os::{parse_command_line, unknown_variables};
 use std::process::ExitCode;
 
 // jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).

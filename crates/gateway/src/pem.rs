@@ -1,6 +1,7 @@
 //! Reads certificates, private keys and revocation lists from PEM files.
 
-use pbft_files::{Limit, decode_text, read_bytes};
+use pbft_os::read_bytes;
+use pbft_text::{Limit, decode_text};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 use std::path::{Path, PathBuf};

@@ -29,6 +29,8 @@ mod scan;
 mod scan_waves;
 mod sealing;
 mod store;
+#[cfg(feature = "command-line")]
+pub mod store_access;
 #[cfg(test)]
 mod tests;
 mod update;

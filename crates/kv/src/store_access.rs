@@ -1,9 +1,9 @@
 //! Checks that a client can use the key-value store.
 
-use crate::failure::Failure;
 use pbft_client::Client;
 use pbft_message::Genesis;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::check_is_store;
 
 /// Fails unless the cluster runs the key-value store, and the client is not an operator. A home may learn only from its first

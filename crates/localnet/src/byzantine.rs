@@ -2,11 +2,11 @@
 
 use crate::trace::tap;
 use pbft_byzantine::{Context, Lie, Strategy};
-use pbft_command::failure::Failure;
-use pbft_foreground::Foreground;
 use pbft_message::{Authenticator, Chain, Signer};
 use pbft_node::Home;
-use pbft_process::ExitCode;
+use pbft_node::foreground::Foreground;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_protocol::Outbound;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -43,6 +43,7 @@ pub struct Byzantine {
 }
 
 impl Byzantine {
+    /// Runs the replica until it is stopped.
     pub fn run(self) -> ExitCode {
         self.foreground.run(&self.home, |home| outbound(home, self.strategy, self.tap_socket.as_deref()))
     }

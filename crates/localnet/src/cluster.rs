@@ -3,10 +3,10 @@
 use crate::links::Links;
 use crate::process::{Process, Signal};
 use crate::wait::{ClusterStatus, wait_until};
-use pbft_ceremony::home::Keys;
+use pbft_admin::ceremony::home::Keys;
 use pbft_client::{Client, ClientConfig};
-use pbft_crypto::read_secret_key;
 use pbft_message::{Genesis, ReplicaId};
+use pbft_os::read_secret_key;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;

@@ -4,12 +4,12 @@
 
 #![allow(clippy::unwrap_used)]
 
-use pbft_traces::play;
+use pbft_localnet::sim::play;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/traces")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/traces")
 }
 
 #[test]

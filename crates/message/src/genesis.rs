@@ -5,7 +5,7 @@
 use crate::call::MIN_RESULT_BYTES;
 use crate::{ClientId, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::size;
+use pbft_text::size;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeSet;
 

@@ -2,7 +2,7 @@
 //!
 //! The field comments are the source of `docs/reference/configuration.md`.
 
-use pbft_files::size;
+use pbft_text::size;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::net::SocketAddr;
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     fn parse(value: &str) -> Result<u32, String> {
-        let config = pbft_files::parse_toml::<NetworkConfig>(&format!("min_bandwidth = {value}"));
+        let config = pbft_text::parse_toml::<NetworkConfig>(&format!("min_bandwidth = {value}"));
         config.map(|config| config.min_bandwidth).map_err(|error| error.to_string())
     }
 

@@ -24,14 +24,15 @@ use crate::setup::warnings::genesis_warnings;
 use crate::shared::roster::Roster;
 use crate::startup::{RecoveryInputs, check_limits, prepare, recover_replica, verification_pool};
 use crate::telemetry::disk_space::disk_space;
-use pbft_crypto::{SecretKey, key_path};
-use pbft_files::process::holds_lock;
-use pbft_files::size;
+use pbft_crypto::SecretKey;
 use pbft_message::{Chain, ReplicaId};
+use pbft_os::key_path;
+use pbft_os::process::holds_lock;
 use pbft_protocol::agreement::NonVotingReason;
 use pbft_protocol::execution::check_versions;
 use pbft_protocol::service::Service;
 use pbft_storage::{ChunkFiles, FileDisk, Identity, LockError, Overlay};
+use pbft_text::size;
 use rustix::fs::{Access, access};
 
 /// Less free space than this may not hold the journal's next segment.

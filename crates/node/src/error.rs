@@ -5,7 +5,7 @@ use crate::setup::home_error::HomeError;
 use crate::telemetry::http::HttpError;
 use pbft_message::SequenceNumber;
 use pbft_network::BindError;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 use pbft_replica::{ExecutionError, RecoveryError};
 use pbft_storage::{DiskError, JournalError, OpenError, SnapshotError};
 use std::io;

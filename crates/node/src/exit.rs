@@ -1,6 +1,6 @@
 //! The exit code of a replica that cannot recover.
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 use pbft_replica::RecoveryError;
 use pbft_storage::{OpenError, SnapshotError};
 

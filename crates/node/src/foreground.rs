@@ -1,13 +1,14 @@
 //! Runs one replica in the foreground, for `pbft replica` and `pbft byzantine`.
 //!
-//! This library is internal to `pbft`, and its API may change in any release.
+//! This module is internal to `pbft`, and its API may change in any release.
 
 #![allow(missing_docs, reason = "an internal library")]
 
-use pbft_command::failure::Failure;
-use pbft_node::{Home, block_on, try_run_with};
-use pbft_process::{ExitCode, LogFormat, escape, print_error, start_logging, stop_on_signals};
+use crate::{Home, block_on, try_run_with};
+use pbft_os::command::failure::Failure;
+use pbft_os::{ExitCode, LogFormat, print_error, start_logging, stop_on_signals};
 use pbft_protocol::Outbound;
+use pbft_text::escape;
 use std::path::Path;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -51,7 +52,7 @@ impl Foreground {
         let parameters = home.genesis.service.clone();
         let config = home.service()?;
         let homes = [home.path.clone()];
-        try_run_with(home, || pbft_built_in::service(&parameters, &config, &homes), outbound, stop)
+        try_run_with(home, || crate::built_in::service(&parameters, &config, &homes), outbound, stop)
             .await
             .map_err(|error| Failure::new(error.exit_code(), "Replica", error))
     }

@@ -21,14 +21,20 @@
 //! | `telemetry` | reads the shared state for metrics, reports and the log |
 //! | `shared` | the state that threads share outside their channels, with a table of its writers and readers |
 //! | `setup` | the home directory and its settings |
+//!
+//! The default feature `pbftd` adds that program, and `built_in`, which creates its services. Without it, no store is compiled.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 
+#[cfg(feature = "pbftd")]
+pub mod built_in;
 mod check;
 mod clock;
 mod epoch;
 mod error;
 mod exit;
+#[cfg(feature = "pbftd")]
+pub mod foreground;
 mod ingress;
 mod lifecycle;
 mod memory_bound;
@@ -48,7 +54,7 @@ pub use check::{Prediction, check, check_with};
 pub use error::RunError;
 pub use lifecycle::{run, run_with, try_run_with};
 pub use pbft_network::NetworkConfig;
-pub use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
+pub use pbft_os::{ExitCode, LogFormat, start_logging, stop_on_signals};
 #[doc(hidden)]
 pub use pipeline::snapshot::STAGING_DIRECTORY;
 pub use pipeline::transcripts::read_transcripts;

@@ -10,7 +10,7 @@ use crate::setup::membership::was_admitted;
 use crate::setup::signer::require_signer;
 use crate::startup::prepare;
 use pbft_crypto::SecretKey;
-use pbft_process::{NonBlockingLog, forbid_inspection};
+use pbft_os::{NonBlockingLog, forbid_inspection};
 use pbft_protocol::Outbound;
 use pbft_protocol::service::Service;
 use pbft_storage::LockError;

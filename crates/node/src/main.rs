@@ -2,10 +2,9 @@
 
 use pbft_node::arguments::{Arguments, Command, HomeArguments};
 use pbft_node::{Home, ReplicaConfig, block_on, healthcheck, rejoin, repair, try_run_with};
-use pbft_process::{
-    ExitCode, LogFormat, escape, parse_command_line, print_error, start_logging, stop_on_signals, unknown_variables,
-};
+use pbft_os::{ExitCode, LogFormat, parse_command_line, print_error, start_logging, stop_on_signals, unknown_variables};
 use pbft_services::kv;
+use pbft_text::escape;
 use std::io::{ErrorKind, Write};
 
 // jemalloc is faster than glibc's allocator and uses less memory (docs/internals/performance.md). Other systems use their own.
@@ -68,7 +67,7 @@ fn print_warnings(warnings: &[String]) {
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
     let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
-    let service = pbft_built_in::service(&home.genesis.service, &config, std::slice::from_ref(&home.path));
+    let service = pbft_node::built_in::service(&home.genesis.service, &config, std::slice::from_ref(&home.path));
     let service = service.map_err(|error| (error.to_string(), ExitCode::Configuration))?;
     if let Some(command) = &config.command {
         let (name, version) = (&home.genesis.service.name, service.max_version());
@@ -136,7 +135,7 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
         let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
         let parameters = home.genesis.service.clone();
         let homes = [home.path.clone()];
-        let new_service = || pbft_built_in::service(&parameters, &config, &homes);
+        let new_service = || pbft_node::built_in::service(&parameters, &config, &homes);
         try_run_with(home, new_service, None, stop).await.map_err(|error| (error.to_string(), error.exit_code()))
     });
     outcome.map_err(io_error)?.map(|()| ExitCode::Yes)

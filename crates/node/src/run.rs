@@ -24,7 +24,7 @@ use crate::telemetry::metered_service::Metered;
 use crate::wiring::{Owned, Wiring};
 use pbft_message::Chain;
 use pbft_network::Endpoint;
-use pbft_process::{report_dropped, report_dropped_periodically};
+use pbft_os::{report_dropped, report_dropped_periodically};
 use pbft_protocol::service::Service;
 use pbft_protocol::{Bandwidth, Outbound};
 use pbft_storage::{FileDisk, Identity, SnapshotError};

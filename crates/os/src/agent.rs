@@ -2,9 +2,9 @@
 //!
 //! Each request has a connection of its own. Threads therefore do not wait for each other here, and a restarted agent is found again.
 
-use crate::{Digest, PublicKey, Signature, SignedDigest, verify};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
 use rustix::net::sockopt::{Timeout, set_socket_timeout};
 use rustix::net::{AddressFamily, SocketAddrUnix, SocketType, connect, socket};
 use std::io::{self, ErrorKind, Read, Write};
@@ -136,7 +136,7 @@ fn with_length(bytes: &[u8]) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::SecretKey;
+    use pbft_crypto::SecretKey;
     use std::os::unix::net::UnixListener;
 
     /// The result of signing through an agent that sends these bytes, and then closes the connection or hangs.

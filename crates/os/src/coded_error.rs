@@ -1,7 +1,7 @@
 //! Gives a library's error the codes that `docs/reference/errors.md` promises to scripts.
 
 use crate::exit::ExitCode;
-use pbft_files::paths::PathError;
+use crate::paths::PathError;
 use std::io::ErrorKind;
 
 /// An error that can end a command.

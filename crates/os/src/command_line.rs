@@ -1,8 +1,8 @@
 //! Parses the command lines of all programs: common options may precede the subcommand, and errors are safe to print.
 
-use crate::escape::{escape, escape_lines};
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, Parser};
+use pbft_text::{escape, escape_lines};
 use std::ffi::OsString;
 
 /// The options that may precede the subcommand. Each takes a value.

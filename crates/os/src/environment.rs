@@ -1,7 +1,6 @@
 //! Lets environment variables override the settings of a TOML file.
 
-use crate::document::toml_mistake;
-use crate::{ReadError, parse_toml};
+use pbft_text::{ReadError, parse_toml, toml_mistake};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use toml::{Table, Value};

@@ -1,6 +1,7 @@
 //! Reads files and streams up to a size limit.
 
-use crate::{Limit, ReadError, decode_text};
+use pbft_text::{Limit, ReadError, decode_text, parse_toml};
+use serde::de::DeserializeOwned;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
@@ -25,6 +26,11 @@ pub fn read_stream(stream: impl Read, limit: Limit) -> Result<Vec<u8>, ReadError
 /// Reads a text file, as [`decode_text`] describes.
 pub fn read_text(path: &Path, limit: Limit) -> Result<String, ReadError> {
     decode_text(&read_bytes(path, limit)?)
+}
+
+/// Reads and parses a TOML file.
+pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, ReadError> {
+    parse_toml(&read_text(path, limit)?)
 }
 
 fn read_into(mut bytes: Vec<u8>, stream: impl Read, limit: Limit) -> Result<Vec<u8>, ReadError> {

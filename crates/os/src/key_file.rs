@@ -1,7 +1,8 @@
 //! Reading and writing secret key files.
 
-use crate::{SecretKey, agent, pem};
-use pbft_files::{Kind, Limit, ReadError, decode_text, read_bytes};
+use crate::{Kind, agent, read_bytes};
+use pbft_crypto::{SecretKey, pem};
+use pbft_text::{Limit, ReadError, decode_text};
 use rustix::process::{getegid, geteuid, getgroups};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

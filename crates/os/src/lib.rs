@@ -1,37 +1,55 @@
-//! Reading and writing the files that people handle: configuration, keys, transactions, backups and reports.
+//! The operating system's side of PBFT's programs and libraries: files, keys, exit codes, logs, signals and the terminal.
 //!
-//! Every input has a [`Limit`]. Text is UTF-8 or UTF-16, and a mistake is reported in one printable line, with its position
-//! and its cause. Only the errors of [`paths`] include the path; callers prefix the others. An [`Output`] appears complete and
-//! durable or not at all, and never replaces a file of another [`Kind`].
+//! Every input has a [`Limit`](pbft_text::Limit). Only the errors of [`paths`] and of key files include the path; callers prefix the
+//! others. An [`Output`] appears complete and durable or not at all, and never replaces a file of another [`Kind`].
 //!
-//! Every library builds on this crate, so it must not depend on `serde_json`: its `PartialEq` impls for integers break type
-//! inference in the programs that use those libraries.
+//! This library is internal. `pbft-node` exports the items that a custom daemon needs.
 
-mod address;
-pub mod armor;
+#![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
+
+pub mod agent;
+mod coded_error;
 mod directory;
-mod document;
-pub mod duration;
 mod environment;
+mod exit;
+pub mod hand_offs;
 mod input;
-mod mistake;
+mod inspection;
+mod key_file;
 mod output;
 pub mod paths;
 pub mod process;
-mod read_error;
 mod service_config;
-pub mod size;
 mod temporary;
-mod text;
 
-pub use address::{address_mistake, is_host_and_port};
+pub use coded_error::CodedError;
 pub use directory::{create_directory, parent_directory, sync_directory};
-pub use document::{parse_toml, read_toml};
 pub use environment::Overrides;
-pub use input::{read_bytes, read_stream, read_text};
-pub use mistake::{located_mistake, without_credentials};
+pub use exit::ExitCode;
+pub use input::{read_bytes, read_stream, read_text, read_toml};
+pub use inspection::forbid_inspection;
+pub use key_file::{KeyFileError, check_key_permissions, key_path, read_secret_key, write_secret_key};
 pub use output::{Kind, Output, is_stream};
-pub use read_error::{Limit, ReadError};
 pub use service_config::{CommandLine, CommandLineError, ServiceConfig};
 pub use temporary::{TEMPORARY_PREFIX, TemporaryDirectory, before_first_temporary, remove_temporaries};
-pub use text::decode_text;
+
+#[cfg(feature = "command-line")]
+pub mod command;
+#[cfg(feature = "command-line")]
+mod command_line;
+#[cfg(feature = "command-line")]
+mod log;
+#[cfg(feature = "command-line")]
+mod signals;
+#[cfg(feature = "command-line")]
+mod variables;
+
+#[cfg(feature = "command-line")]
+pub use {
+    command_line::parse_command_line,
+    log::output::{NonBlockingLog, print_error},
+    log::rate_limit::{line_counts, report_dropped, report_dropped_periodically},
+    log::{LogFormat, start_logging},
+    signals::{has_listener, listen_for, stop_on_signals},
+    variables::unknown_variables,
+};

@@ -1,6 +1,6 @@
 //! The ways in which a program fails.
 
-use pbft_process::escape;
+use pbft_text::escape;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;

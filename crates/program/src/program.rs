@@ -3,7 +3,7 @@
 use crate::environment::Environment;
 use crate::error::ProgramError;
 use crate::lines::{FromProgram, Hello, PROTOCOL};
-use pbft_process::escape;
+use pbft_text::escape;
 
 const MAX_NAME_BYTES: usize = 64;
 

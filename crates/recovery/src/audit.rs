@@ -2,7 +2,7 @@
 
 use crate::data::open_to_read;
 use crate::error::Error;
-use pbft_diagnosis::evidence::Proof;
+use pbft_admin::diagnosis::evidence::Proof;
 use pbft_message::{Authenticator, Chain, Epoch, Genesis, codec};
 use pbft_protocol::agreement::Record;
 use pbft_replica::{Audit, EpochCursor, NeededSnapshot, read_hand_offs};

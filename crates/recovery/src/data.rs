@@ -1,7 +1,7 @@
 //! Opens a replica's data directory.
 
 use crate::error::Error;
-use pbft_ceremony::keys::DataInUse;
+use pbft_admin::ceremony::keys::DataInUse;
 use pbft_storage::{ChunkFiles, FileDisk, LockError};
 use std::path::{Path, PathBuf};
 

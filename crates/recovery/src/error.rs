@@ -1,12 +1,12 @@
 //! The errors of this library, and their codes.
 
-use pbft_ceremony::draft::DraftError;
-use pbft_ceremony::keys::DataInUse;
-use pbft_ceremony::{ClusterFileError, InvalidFile};
-use pbft_files::paths::PathError;
+use pbft_admin::ceremony::draft::DraftError;
+use pbft_admin::ceremony::keys::DataInUse;
+use pbft_admin::ceremony::{ClusterFileError, InvalidFile};
 use pbft_message::{ChainError, ChangeError, Epoch, GenesisError};
 use pbft_node::HomeError;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::PathError;
+use pbft_os::{CodedError, ExitCode};
 use pbft_replica::{BACKUP_FILE, BackupError, InitialStateError, InvalidBackup, ReplayError};
 use pbft_storage::{DiskError, Identity, JournalError, LockError, OpenError, SnapshotError};
 use std::path::PathBuf;
@@ -142,7 +142,7 @@ pub enum Error {
     ClusterFile(#[from] ClusterFileError),
     /// The succession is refused, or its proposal cannot be written.
     #[error(transparent)]
-    Proposal(#[from] pbft_changes::Error),
+    Proposal(#[from] pbft_admin::changes::Error),
 }
 
 impl From<InvalidBackup> for Error {

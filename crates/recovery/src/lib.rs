@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | [`snapshot`] | saves, verifies and restores a backup |
+//! | [`backup`] | keeps many backups in one repository |
 //! | [`journal`] | reads and checks the journal of a stopped replica |
 //! | [`audit`] | compares journals to find replicas that signed conflicting messages |
 //! | [`successor`] | rebuilds the state of a cluster that has lost its quorum, and founds a successor |
@@ -11,6 +12,7 @@
 //! A function that executes batches takes the service from its caller, so it works for any service. Nothing here prints.
 
 pub mod audit;
+pub mod backup;
 pub mod data;
 mod error;
 pub mod journal;

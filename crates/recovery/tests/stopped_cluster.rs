@@ -2,12 +2,12 @@
 
 #![cfg(test)]
 
-use pbft_ceremony::profile::Profile;
-use pbft_changes::{Proposal, Subject};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::changes::{Proposal, Subject};
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_message::{Approval, Chain, ClientEntry, ClientId, Genesis, ReplicaEntry, ServiceParameters};
 use pbft_node::initialise_data;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use pbft_protocol::service::Service;
 use pbft_recovery::snapshot::{self, Replica};
 use pbft_recovery::successor::{NewReplica, Recovered, Recovery, raise_revision, write_genesis};
@@ -123,7 +123,7 @@ fn r22_a_successor_s_genesis_can_be_written_again_but_replaces_no_other_file() {
     let repeat = || write_genesis(&proposal, &Chain::new(cluster.genesis.clone()), &cluster.path("successor"));
     assert_eq!(repeat().unwrap(), (file.clone(), successor.cluster_id));
 
-    let other = pbft_ceremony::draft::finalised(&cluster.genesis).unwrap();
+    let other = pbft_admin::ceremony::draft::finalised(&cluster.genesis).unwrap();
     fs::write(&file, &other).unwrap();
     assert_eq!(repeat().unwrap_err().codes(), (ExitCode::Io, "Exists"));
     assert_eq!(fs::read_to_string(&file).unwrap(), other);
@@ -139,7 +139,7 @@ fn r22_an_invalid_genesis_on_disk_does_not_count_as_written() {
     succession.successor.replicas.truncate(3);
     assert!(succession.successor.check().is_err());
     let file = cluster.path("successor/genesis.toml");
-    fs::write(&file, pbft_ceremony::draft::finalised(&succession.successor).unwrap()).unwrap();
+    fs::write(&file, pbft_admin::ceremony::draft::finalised(&succession.successor).unwrap()).unwrap();
 
     let lost = Chain::new(cluster.genesis.clone());
     let approval = Approval::sign(&succession.digest(), &SecretKey::from_seed(&[OPERATOR; 32]));
@@ -157,5 +157,5 @@ fn r22_the_store_skips_revisions_and_no_key_is_reused() {
     assert_eq!(raised.first.checked_sub(raised.last), Some(1000));
     assert_eq!(raise_revision(&mut recovered, Some(0)).unwrap().unwrap().last, raised.first);
     let reused = recovered.plan(&new_replicas([5, 6, 7, 1]), cluster.folder.path(), Profile::Lan, &|_| {});
-    assert!(matches!(reused, Err(Error::Proposal(pbft_changes::Error::Refused(_)))));
+    assert!(matches!(reused, Err(Error::Proposal(pbft_admin::changes::Error::Refused(_)))));
 }

@@ -1,7 +1,7 @@
 //! Binary data as text that can be pasted and quoted: base64 between a BEGIN and an END line.
 
 use crate::ReadError;
-use crate::text::line_number;
+use crate::decode::line_number;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 

@@ -1,10 +1,9 @@
 //! Parses TOML, and reports a mistake in one printable line.
 
+use crate::decode::line_number;
 use crate::mistake::printable;
-use crate::text::line_number;
-use crate::{Limit, ReadError, located_mistake, read_text};
+use crate::{ReadError, located_mistake};
 use serde::de::DeserializeOwned;
-use std::path::Path;
 use toml::de::{Deserializer, Error};
 use toml_parser::Source;
 use toml_parser::lexer::TokenKind;
@@ -16,11 +15,6 @@ const TABLE_BYTES: usize = 1200;
 /// A document may need this much memory, plus a multiple of its size. The densest of our files, a successor's proposal, stays below it.
 const FREE_BYTES: usize = 64 << 20;
 const MAX_EXPANSION: usize = 50;
-
-/// Reads and parses a TOML file.
-pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, ReadError> {
-    parse_toml(&read_text(path, limit)?)
-}
 
 /// Parses a TOML document. The parser's memory is a multiple of the text's size, so the caller must limit that.
 pub fn parse_toml<T: DeserializeOwned>(text: &str) -> Result<T, ReadError> {
@@ -62,6 +56,7 @@ pub fn toml_mistake(text: &str, mut error: Error) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::decode_text;
     use serde::Deserialize;
     use std::net::SocketAddr;
     use std::time::Duration;
@@ -92,11 +87,9 @@ mod tests {
     fn a_file_is_read_as_editors_save_it() {
         let clean = "timeout = \"1.5s\"\nbytes = \"2 KiB\"\n";
         let expected = Settings { timeout: Duration::from_millis(1500), bytes: 2048, ..Settings::default() };
-        let file = tempfile::NamedTempFile::new().unwrap();
         for text in [clean, &format!("\u{feff}{clean}"), &clean.replace('\n', "\r\n"), &clean.replace('\n', " \t\n"), clean.trim()]
         {
-            std::fs::write(&file, text).unwrap();
-            assert_eq!(read_toml::<Settings>(file.path(), Limit::CONFIG).unwrap(), expected, "{text:?}");
+            assert_eq!(parse_toml::<Settings>(&decode_text(text.as_bytes()).unwrap()).unwrap(), expected, "{text:?}");
         }
     }
 

@@ -19,6 +19,12 @@ pub fn parse(text: &str) -> Result<Duration, String> {
     Ok(duration)
 }
 
+/// Parses a non-zero duration such as `300ms` or `10m`.
+pub fn parse_time(text: &str) -> Result<Duration, String> {
+    let time = parse(text)?;
+    if time.is_zero() { Err("it must be longer than 0".to_owned()) } else { Ok(time) }
+}
+
 /// Formats a duration in the form that [`parse`] accepts.
 pub fn display(duration: Duration) -> String {
     format_duration(duration).to_string()
@@ -68,5 +74,12 @@ mod tests {
         assert_eq!(parse("30"), Err("30 has no unit: write \"30ms\" or \"30s\"".to_owned()));
         assert_eq!(parse("5M"), Err("M means months: for minutes, write 5m".to_owned()));
         assert_eq!(parse("soon"), Err(format!("\"soon\" is not {EXPECTED}")));
+    }
+
+    #[test]
+    fn durations_need_a_unit_and_must_not_be_zero() {
+        assert_eq!(parse_time("500ms"), Ok(Duration::from_millis(500)));
+        assert_eq!(parse_time("2m"), Ok(Duration::from_secs(120)));
+        assert!(parse_time("0s").is_err() && parse_time("10").is_err() && parse_time("").is_err());
     }
 }

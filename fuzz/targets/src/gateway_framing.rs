@@ -2,7 +2,7 @@
 //! oversized message before its end.
 
 // The splitter is private to the gateway. The two modules after it stand in for those that it imports.
-#[path = "../../../crates/store/gateway/src/transport/splitter.rs"]
+#[path = "../../../crates/gateway/src/transport/splitter.rs"]
 mod splitter;
 
 mod encoding {

@@ -2,7 +2,7 @@
 
 use crate::cluster::{cluster, key};
 use crate::epochs::{assert_genuine, chain, change_of_organisation, operators};
-use pbft_changes::{Proposal, Subject};
+use pbft_admin::changes::{Proposal, Subject};
 use pbft_message::{Approval, Chain, Epoch, Genesis, SequenceNumber, Succession};
 use std::sync::LazyLock;
 

@@ -3,10 +3,10 @@
 
 #![allow(clippy::arithmetic_side_effects, clippy::indexing_slicing, clippy::unwrap_used)]
 
-use pbft_changes::{Proposal, Subject};
+use pbft_admin::changes::{Proposal, Subject};
+use pbft_crypto::seeded::Rng;
 use pbft_fuzz_targets as targets;
 use pbft_message::{ClusterAction, ClusterOperation, SignedChange};
-use pbft_random::Rng;
 use std::fs;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};

@@ -3,12 +3,13 @@
 use crate::start::{CONFIGURATION, IO, NO, USAGE, assert_exits, run_pbftd};
 use crate::{OBSERVER, assert_healthy_among, replica, report_of, start_under_load, wait_for_event};
 use pbft_client::Client;
-use pbft_crypto::{Digest, key_path, read_secret_key};
+use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, Authenticator, Checkpoint, Commit, CommitCertificate, NULL_DIGEST, ReplicaId, ReplicaReport, SequenceNumber,
     StableCertificate, View, codec,
 };
 use pbft_node::{Home, run};
+use pbft_os::{key_path, read_secret_key};
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_protocol::service::Service;
 use pbft_samples::hand_off;

@@ -1,9 +1,10 @@
 //! `pbftd check` refuses each home that a start refuses, with the same message and exit code, and changes no home.
 
 use crate::stored_data::Stored;
-use pbft_crypto::{Digest, SecretKey, write_secret_key};
+use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{Checkpoint, ReplicaId, SequenceNumber, Signer, codec};
 use pbft_node::{Home, NEXT_KEY_FILES, initialise_data};
+use pbft_os::write_secret_key;
 use pbft_protocol::agreement::{Alarm, Record};
 use pbft_storage::{FileDisk, Journal, Snapshots};
 use pbft_tests::{eventually, free_port, pbft, pbftd};

@@ -227,7 +227,7 @@ async fn a_different_genesis_and_an_unknown_client() {
     let stranger = Keys::generate().unwrap();
     let key = home.join("keys/transport.key");
     fs::remove_file(&key).unwrap();
-    pbft_crypto::write_secret_key(&key, &stranger.transport).unwrap();
+    pbft_os::write_secret_key(&key, &stranger.transport).unwrap();
     wait_for_finding(&home, "RefusesClient", Some(replica(1)), &[]).await;
     let refused = eventually("all replicas of the cluster refuse the client", async || {
         let diagnosis = diagnosis(&home).await;

@@ -1,9 +1,9 @@
 //! A replica whose signer refuses, hangs, lies or is slow. The signer is a mock of `ssh-agent` that holds the replica's key.
 
 use crate::{finish_and_audit, replica, start_under_load};
-use pbft_crypto::agent::public_key_line;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::TimeoutCause;
+use pbft_os::agent::public_key_line;
 use pbft_tests::{Network, Plan, eventually, pbftd};
 use std::io::{Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};

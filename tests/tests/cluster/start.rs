@@ -1,9 +1,10 @@
 //! Start-up checks: a replica with invalid files exits with the right code and a message that says what to do.
 
 use crate::replica;
-use pbft_crypto::{Digest, SecretKey, write_secret_key};
+use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{Genesis, ReplicaId};
 use pbft_node::{Home, ReplicaConfig, initialise_data};
+use pbft_os::write_secret_key;
 use pbft_tests::{Keys, MAX_WAIT, Network, Plan, eventually, pbft, pbftd, put_command, write_toml};
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -2,7 +2,7 @@
 //! does not.
 
 use crate::imports::Crate;
-use crate::tree::{checkout_with, file_name, root, targets};
+use crate::tree::{checkout_with, crate_roots, file_name, root};
 use petgraph::algo::tarjan_scc;
 use petgraph::graphmap::DiGraphMap;
 use std::path::Path;
@@ -10,8 +10,8 @@ use std::path::Path;
 /// The imports that are part of a circle.
 fn circular_imports(checkout: &Path) -> Vec<String> {
     let mut found = Vec::new();
-    for target in targets(checkout) {
-        let read = Crate::read(&target.root);
+    for crate_root in crate_roots(checkout) {
+        let read = Crate::read(&crate_root);
         let mut graph: DiGraphMap<&Path, ()> = DiGraphMap::new();
         for (file, imported) in read.imported_files() {
             graph.extend(imported.into_iter().map(|other| (file, other)));
@@ -35,12 +35,12 @@ fn no_files_import_each_other() {
 /// The circular imports of a crate in which `a.rs` imports `b/mod.rs`, which imports `b/c.rs`.
 fn with_last_file(text: &str) -> Vec<String> {
     let checkout = checkout_with(&[
-        ("engine/x/src/lib.rs", "mod a; mod b; pub use a::{A, run as go};"),
-        ("engine/x/src/a.rs", "pub struct A(crate::b::B); pub fn run() {}"),
-        ("engine/x/src/b/mod.rs", "mod c; pub struct B(c::C);"),
-        ("engine/x/src/b/c.rs", &format!("pub struct C; {text}")),
+        ("crates/x/src/lib.rs", "mod a; mod b; pub use a::{A, run as go};"),
+        ("crates/x/src/a.rs", "pub struct A(crate::b::B); pub fn run() {}"),
+        ("crates/x/src/b/mod.rs", "mod c; pub struct B(c::C);"),
+        ("crates/x/src/b/c.rs", &format!("pub struct C; {text}")),
     ]);
-    circular_imports(checkout.path()).iter().map(|import| import.replace("engine/x/src/", "")).collect()
+    circular_imports(checkout.path()).iter().map(|import| import.replace("crates/x/src/", "")).collect()
 }
 
 #[test]

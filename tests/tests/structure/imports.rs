@@ -11,10 +11,10 @@ type Segments = Vec<String>;
 
 /// A module, which is a file or a part of one.
 #[derive(Default)]
-pub struct Module {
-    pub file: PathBuf,
+struct Module {
+    file: PathBuf,
     /// The identifiers and literals in the code, without those of comments.
-    pub words: Vec<String>,
+    words: Vec<String>,
     /// The paths in `use` declarations and in the code.
     paths: Vec<Segments>,
     /// The path behind each name that a `use` declares.
@@ -34,10 +34,6 @@ impl Crate {
         let mut read = Self(BTreeMap::new());
         read.add_module(Vec::new(), root, root.parent().unwrap(), parse(root));
         read
-    }
-
-    pub fn modules(&self) -> impl Iterator<Item = &Module> {
-        self.0.values()
     }
 
     /// For each file, the other files of this crate that define something that it names. Re-exports are followed.
@@ -104,12 +100,6 @@ impl Crate {
 }
 
 impl Module {
-    /// The packages of this workspace that the module names.
-    pub fn packages(&self) -> BTreeSet<String> {
-        let crates = self.words.iter().filter(|word| word.starts_with("pbft_"));
-        crates.map(|name| name.replace('_', "-")).collect()
-    }
-
     fn declare(&mut self, mut path: Segments, tree: &UseTree) {
         match tree {
             UseTree::Path(step) => {

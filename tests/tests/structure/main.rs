@@ -4,77 +4,55 @@
 
 mod circles;
 mod imports;
-mod layers;
-mod store_names;
 mod tree;
 
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tree::root;
 
-const PLATFORMS: [&str; 3] = ["x86_64-unknown-linux-gnu", "aarch64-unknown-linux-gnu", "aarch64-apple-darwin"];
+/// Every package that a build of `package` alone compiles.
+fn reached(package: &str, options: &[&str]) -> BTreeSet<String> {
+    let selection = [&["--edges=normal,build", "--package", package], options].concat();
+    compiled(&selection).iter().map(|line| line.split(' ').next().unwrap().to_owned()).collect()
+}
 
-/// Every package that `from` reaches through normal and build dependencies, in any feature and on any supported platform.
-fn reached(from: &str) -> BTreeSet<String> {
-    let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--format-version", "1", "--locked", "--all-features"])
-        .args(PLATFORMS.map(|platform| format!("--filter-platform={platform}")))
-        .current_dir(root())
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let names: BTreeMap<&str, &str> = metadata["packages"]
-        .as_array()
-        .unwrap()
-        .iter()
-        .map(|package| (package["id"].as_str().unwrap(), package["name"].as_str().unwrap()))
-        .collect();
-    let mut edges: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
-    for node in metadata["resolve"]["nodes"].as_array().unwrap() {
-        for dependency in node["deps"].as_array().unwrap() {
-            let ships = dependency["dep_kinds"].as_array().unwrap().iter().any(|kind| kind["kind"] != "dev");
-            if ships {
-                edges.entry(node["id"].as_str().unwrap()).or_default().push(dependency["pkg"].as_str().unwrap());
-            }
-        }
-    }
-    let start = names.iter().find(|(_, name)| **name == from).map(|(id, _)| *id).unwrap();
-    let (mut seen, mut todo) = (BTreeSet::new(), vec![start]);
-    while let Some(id) = todo.pop() {
-        if seen.insert(id) {
-            todo.extend(edges.get(id).into_iter().flatten().copied());
-        }
-    }
-    seen.into_iter().map(|id| names[id].to_owned()).collect()
+#[track_caller]
+fn assert_reaches_none(package: &str, options: &[&str], banned: &[&str]) {
+    let reached = reached(package, options);
+    assert!(reached.contains("pbft-crypto"), "the check sees the dependencies of {package}");
+    let found: Vec<_> = banned.iter().filter(|name| reached.contains(**name)).collect();
+    assert!(found.is_empty(), "{package} must not reach {found:?}");
 }
 
 #[test]
 fn the_production_daemon_reaches_no_byzantine_code() {
-    let daemon = reached("pbft-node");
-    assert!(daemon.contains("pbft-protocol") && daemon.contains("quinn"), "the check sees the daemon's dependencies");
-    assert!(!daemon.contains("pbft-byzantine"), "pbft-node must never reach pbft-byzantine");
-    assert!(reached("pbft-cli").contains("pbft-byzantine"), "the check would see it if it were there");
+    assert_reaches_none("pbft-node", &["--all-features"], &["pbft-byzantine"]);
+    assert!(reached("pbft-cli", &[]).contains("pbft-byzantine"), "the check would see it if it were there");
 }
 
 #[test]
-fn the_gateway_program_reaches_neither_the_daemon_nor_code_for_tests() {
-    let gateway = reached("pbft-gateway-program");
-    assert!(gateway.contains("pbft-gateway"), "the check sees the program's dependencies");
-    for banned in ["pbft-node", "pbft-localnet", "pbft-byzantine", "pbft-simulator", "pbft-launcher", "pbft-live-view"] {
-        assert!(!gateway.contains(banned), "pbft-gateway-program must not reach {banned}");
-    }
+fn a_daemon_for_a_service_in_rust_compiles_no_store() {
+    assert_reaches_none("pbft-node", &["--no-default-features"], &["pbft-services", "pbft-program"]);
 }
 
 #[test]
-fn the_pure_crates_reach_no_runtime_and_no_sockets() {
+fn the_gateway_reaches_neither_the_daemon_nor_test_networks() {
+    assert_reaches_none("pbft-gateway", &["--all-features"], &["pbft-node", "pbft-localnet", "pbft-byzantine"]);
+}
+
+/// `serde_json` would break type inference in the programs that use them.
+#[test]
+fn the_client_libraries_compile_no_command_line() {
+    assert_reaches_none("pbft-kv", &[], &["clap", "serde_json", "pbft-replica"]);
+}
+
+#[test]
+fn the_pure_crates_reach_no_runtime_no_sockets_and_no_files() {
+    let runtimes = ["tokio", "quinn", "crossbeam-channel", "rayon", "pbft-network"];
+    let files = ["pbft-os", "pbft-storage", "procfs-core", "rustix", "tempfile"];
     for pure in ["pbft-protocol", "pbft-services", "pbft-byzantine"] {
-        let reached = reached(pure);
-        for banned in ["tokio", "quinn", "crossbeam-channel", "rayon", "pbft-network", "pbft-storage"] {
-            assert!(!reached.contains(banned), "{pure} must not reach {banned}");
-        }
+        assert_reaches_none(pure, &["--all-features"], &[runtimes, files].concat());
     }
 }
 
@@ -104,7 +82,7 @@ fn the_tests_reuse_the_build_of_the_demo() {
 
 #[test]
 fn the_service_trait_has_at_most_eight_methods() {
-    let source = std::fs::read_to_string(root().join("crates/engine/protocol/src/service/state_machine.rs")).unwrap();
+    let source = std::fs::read_to_string(root().join("crates/protocol/src/service/state_machine.rs")).unwrap();
     let service = syn::parse_file(&source).unwrap().items.into_iter().find_map(|item| match item {
         syn::Item::Trait(found) if found.ident == "Service" => Some(found),
         _ => None,
@@ -112,7 +90,7 @@ fn the_service_trait_has_at_most_eight_methods() {
     assert!(service.unwrap().items.len() <= 8, "add a capability instead");
 }
 
-const CORE: &str = "crates/engine/protocol/src/agreement";
+const CORE: &str = "crates/protocol/src/agreement";
 
 /// The modules of the core that a file imports, as paths such as `rules::log::Log`.
 fn imports(path: &Path, text: &str) -> Vec<String> {
@@ -171,7 +149,7 @@ fn every_rule_has_a_test_that_is_named_after_it() {
 /// Programs rely on the codes of errors and of doctor's findings.
 #[test]
 fn every_code_is_in_the_reference() {
-    let source: String = sources(&["crates/cli/src", "crates/operate", "crates/testing", "crates/tools"]).into_values().collect();
+    let source: String = sources(&["crates", "tests/simulator"]).into_values().collect();
     let of = |call: &str| -> BTreeSet<String> {
         let calls = source.split(call).skip(1).filter_map(|rest| rest.split_once('"').filter(|(before, _)| before.len() < 60));
         let codes = calls.filter_map(|(_, rest)| rest.split('"').next());

@@ -1,20 +1,20 @@
 //! Checks that one home may adopt a cluster file, and writes the home's files.
 
-use crate::caller_error::CallerError;
-use crate::card::{Card, Role};
-use crate::cluster_file::{ClusterFile, ClusterFileError};
-use crate::codes::CONFIGURATION;
-use crate::document::{InvalidFile, read_config};
-use crate::draft_text::finalised;
-use crate::inherited_routes::InheritedRoutes;
-use crate::names::Names;
-use crate::settings::{apply_changes, settings};
+use crate::ceremony::caller_error::CallerError;
+use crate::ceremony::card::{Card, Role};
+use crate::ceremony::cluster_file::{ClusterFile, ClusterFileError};
+use crate::ceremony::codes::CONFIGURATION;
+use crate::ceremony::document::{InvalidFile, read_config};
+use crate::ceremony::draft_text::finalised;
+use crate::ceremony::inherited_routes::InheritedRoutes;
+use crate::ceremony::names::Names;
+use crate::ceremony::settings::{apply_changes, settings};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::paths::{PathError, copy_file, rename, write_file};
-use pbft_files::{Kind, ReadError, ServiceConfig};
 use pbft_message::{Chain, ChainError, Genesis};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, copy_file, rename, write_file};
+use pbft_os::{CodedError, ExitCode, Kind, ServiceConfig, hand_offs};
 use pbft_replica::INITIAL_STATE_FILE;
+use pbft_text::ReadError;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
@@ -275,8 +275,8 @@ impl<'a> Adoption<'a> {
         self.file.write(&self.home.join(ClusterFile::FILE))?;
         let chain = if let Origin::Same(longest) = &self.origin { longest } else { &self.file.chain };
         if !chain.hand_offs().is_empty() {
-            let path = self.home.join(Chain::FILE);
-            chain.write_file(&path).map_err(|error| PathError::write(&path, error))?;
+            let path = self.home.join(hand_offs::FILE);
+            hand_offs::write(chain, &path).map_err(|error| PathError::write(&path, error))?;
         }
         match self.origin {
             Origin::Same(_) => Ok(()),
@@ -313,8 +313,8 @@ impl<'a> Adoption<'a> {
         let id = lost.cluster_id().short();
         copy_file(HOME_FILE, &self.home.join("genesis.toml"), &self.home.join(format!("genesis-{id}.toml")))?;
         let directories = ["."].into_iter().chain(self.config.get("state_directory").and_then(Value::as_str));
-        let mut files = directories.map(|directory| self.home.join(directory).join(Chain::FILE)).filter(|path| path.exists());
-        Ok(files.try_for_each(|path| rename(&path, &path.with_file_name(format!("{}-{id}", Chain::FILE))))?)
+        let mut files = directories.map(|directory| self.home.join(directory).join(hand_offs::FILE)).filter(|path| path.exists());
+        Ok(files.try_for_each(|path| rename(&path, &path.with_file_name(format!("{}-{id}", hand_offs::FILE))))?)
     }
 }
 

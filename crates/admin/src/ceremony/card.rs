@@ -3,13 +3,13 @@
 //! Every signing key on a card signs the whole card. Nobody can therefore change a role or an address on the way, or put another
 //! organisation's signing key on their own card.
 
-use crate::codes::CONFIGURATION;
-use crate::document::{FormatError, InvalidFile, has_format};
+use crate::ceremony::codes::CONFIGURATION;
+use crate::ceremony::document::{FormatError, InvalidFile, has_format};
 use pbft_crypto::{Digest, PublicKey, Signature, SignedDigest, verify};
-use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, ReadError, address_mistake, parse_toml, read_text};
 use pbft_message::{ClientEntry, ClientId, ReplicaEntry, codec};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, write_file};
+use pbft_os::{CodedError, ExitCode, Kind, read_text};
+use pbft_text::{Limit, ReadError, address_mistake, parse_toml};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;

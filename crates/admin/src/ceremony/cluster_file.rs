@@ -1,17 +1,17 @@
 //! The cluster file: the genesis, the cards and all else that a home needs besides its keys.
 
-use crate::card::{Card, CardError, PublicKeys, Role};
-use crate::codes::CONFIGURATION;
-use crate::document::{FormatError, InvalidFile, has_format};
-use crate::profile::Profile;
+use crate::ceremony::card::{Card, CardError, PublicKeys, Role};
+use crate::ceremony::codes::CONFIGURATION;
+use crate::ceremony::document::{FormatError, InvalidFile, has_format};
+use crate::ceremony::profile::Profile;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, ReadError, address_mistake, parse_toml, read_text};
 use pbft_message::{Chain, ChainError, ClientEntry, Genesis, GenesisError, HandOff, ReplicaEntry, codec};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, write_file};
+use pbft_os::{CodedError, ExitCode, Kind, read_text};
 use pbft_services::kv::{Founders, Policy, PolicyError};
+use pbft_text::{Limit, ReadError, address_mistake, parse_toml};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

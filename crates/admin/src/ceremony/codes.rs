@@ -1,6 +1,6 @@
 //! The exit codes and error codes that several of this library's errors have.
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 pub const CONFIGURATION: (ExitCode, &str) = (ExitCode::Configuration, "Configuration");
 pub const EXISTS: (ExitCode, &str) = (ExitCode::Io, "Exists");

@@ -1,13 +1,13 @@
 //! Combines cards into the cluster file of a new cluster, or adds them to that of a running one.
 
-use crate::card::{Card, Role};
-use crate::cluster_file::{Addresses, ClusterFile};
-use crate::codes::CONFIGURATION;
-use crate::genesis_checks::{ImpossibleAccounts, check_accounts};
-use crate::profile::Profile;
-use crate::service_options::{ServiceOptions, UnusedQuota};
+use crate::ceremony::card::{Card, Role};
+use crate::ceremony::cluster_file::{Addresses, ClusterFile};
+use crate::ceremony::codes::CONFIGURATION;
+use crate::ceremony::genesis_checks::{ImpossibleAccounts, check_accounts};
+use crate::ceremony::profile::Profile;
+use crate::ceremony::service_options::{ServiceOptions, UnusedQuota};
 use pbft_message::{Chain, Genesis, GenesisError, ServiceParameters};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use pbft_services::kv::Founders;
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,8 +1,8 @@
 //! Recognises the ceremony's TOML documents, and names the file that has a mistake.
 
-use crate::codes::CONFIGURATION;
-use pbft_files::{Limit, ReadError, parse_toml, read_toml};
-use pbft_process::{CodedError, ExitCode};
+use crate::ceremony::codes::CONFIGURATION;
+use pbft_os::{CodedError, ExitCode, read_toml};
+use pbft_text::{Limit, ReadError, parse_toml};
 use std::path::{Path, PathBuf};
 use toml::Table;
 

@@ -1,19 +1,19 @@
 //! Builds a genesis step by step from the participants' public keys, without cards.
 
-pub use crate::draft_text::finalised;
+pub use crate::ceremony::draft_text::finalised;
 
-use crate::card::{PublicKeys, Role};
-use crate::codes::{CONFIGURATION, USAGE};
-use crate::document::InvalidFile;
-use crate::draft_text;
-use crate::genesis_checks::{ImpossibleAccounts, check_accounts, is_open, warnings};
-use crate::keys::development_keys;
-use crate::service_options::{ServiceOptions, UnusedQuota};
+use crate::ceremony::card::{PublicKeys, Role};
+use crate::ceremony::codes::{CONFIGURATION, USAGE};
+use crate::ceremony::document::InvalidFile;
+use crate::ceremony::draft_text;
+use crate::ceremony::genesis_checks::{ImpossibleAccounts, check_accounts, is_open, warnings};
+use crate::ceremony::keys::development_keys;
+use crate::ceremony::service_options::{ServiceOptions, UnusedQuota};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, ReadError, parent_directory, parse_toml, read_text};
 use pbft_message::{Genesis, GenesisError, Hazard};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, write_file};
+use pbft_os::{CodedError, ExitCode, Kind, parent_directory, read_text};
+use pbft_text::{Limit, ReadError, parse_toml};
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! The text of a draft genesis. Members are added by editing the text, so that its comments and layout stay.
 
-use crate::card::PublicKeys;
+use crate::ceremony::card::PublicKeys;
 use pbft_message::{Genesis, ServiceParameters};
 use std::path::Path;
 use toml::de::DeTable;

@@ -1,9 +1,9 @@
 //! Writes the home directories of replicas and clients.
 
-use pbft_crypto::{SecretKey, write_secret_key};
-use pbft_files::{Kind, create_directory};
+use pbft_crypto::SecretKey;
 use pbft_message::{ClientEntry, ClientId, Genesis, ReplicaEntry};
 use pbft_node::initialise_data;
+use pbft_os::{Kind, create_directory, write_secret_key};
 use serde::Serialize;
 use std::io;
 use std::path::Path;

@@ -1,9 +1,9 @@
 //! Finds the routes for a replica's new home. They are local settings, so the cluster file cannot supply them.
 
-use crate::card::Role;
-use crate::document::read_config;
-use crate::keys::set_aside_paths;
-use pbft_files::parent_directory;
+use crate::ceremony::card::Role;
+use crate::ceremony::document::read_config;
+use crate::ceremony::keys::set_aside_paths;
+use pbft_os::parent_directory;
 use std::path::{Path, PathBuf};
 use toml::Table;
 

@@ -3,17 +3,17 @@
 //! In a cluster with separate client ports, `replicas` in a client's home and in a replica's list different addresses. A new
 //! replica that starts from a client's home therefore asks the running replicas for theirs.
 
-use crate::cluster_file::{Addresses, ClusterFile, ClusterFileError};
-use crate::codes::{CONFIGURATION, USAGE};
-use crate::document::{InvalidFile, read_config};
-use crate::profile::Profile;
-use crate::settings::port;
+use crate::ceremony::cluster_file::{Addresses, ClusterFile, ClusterFileError};
+use crate::ceremony::codes::{CONFIGURATION, USAGE};
+use crate::ceremony::document::{InvalidFile, read_config};
+use crate::ceremony::profile::Profile;
+use crate::ceremony::settings::port;
 use pbft_client::Client;
-use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, ReadError, address_mistake, read_bytes};
 use pbft_message::{Chain, PeerAddresses};
 use pbft_network::NetworkConfig;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, write_file};
+use pbft_os::{CodedError, ExitCode, Kind, hand_offs, read_bytes};
+use pbft_text::{Limit, ReadError, address_mistake};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -227,11 +227,11 @@ impl HomeFiles {
         for (name, bytes) in [("genesis.toml", &*self.genesis)].into_iter().chain(names) {
             write_file(FILE, &home.join(name), bytes)?;
         }
-        let file = home.join(Chain::FILE);
+        let file = home.join(hand_offs::FILE);
         if self.chain.hand_offs().is_empty() {
             Ok(())
         } else {
-            Ok(self.chain.write_file(&file).map_err(|error| PathError::write(&file, error))?)
+            Ok(hand_offs::write(&self.chain, &file).map_err(|error| PathError::write(&file, error))?)
         }
     }
 }

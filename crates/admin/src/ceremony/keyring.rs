@@ -2,11 +2,12 @@
 //!
 //! A key in OpenSSH's format may need a passphrase, which only a program can ask for. The caller therefore supplies the keyring.
 
-use crate::caller_error::CallerError;
-use crate::card::PublicKeys;
-use crate::keys::{KeyError, read_key};
-use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, key_path};
+use crate::ceremony::caller_error::CallerError;
+use crate::ceremony::card::PublicKeys;
+use crate::ceremony::keys::{KeyError, read_key};
+use pbft_crypto::{Digest, PublicKey, SecretKey, Signature};
 use pbft_message::{Approval, ClientId};
+use pbft_os::key_path;
 use std::path::Path;
 
 /// The public facts about a home's signing key.

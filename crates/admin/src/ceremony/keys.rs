@@ -1,15 +1,15 @@
 //! Creates secret keys and the journals that belong to them.
 
-use crate::caller_error::CallerError;
-use crate::codes::{CONFIGURATION, IO};
-use crate::document::InvalidFile;
-use pbft_crypto::agent::parse_public_key;
-use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key, write_secret_key};
-use pbft_files::paths::{PathError, rename};
-use pbft_files::{Limit, ReadError, read_text};
+use crate::ceremony::caller_error::CallerError;
+use crate::ceremony::codes::{CONFIGURATION, IO};
+use crate::ceremony::document::InvalidFile;
+use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_node::{HomeError, initialise_data, pair_journal, read_signing_key, try_signer};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::agent::parse_public_key;
+use pbft_os::paths::{PathError, rename};
+use pbft_os::{CodedError, ExitCode, KeyFileError, read_secret_key, read_text, write_secret_key};
 use pbft_storage::{FileDisk, LockError};
+use pbft_text::{Limit, ReadError};
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -11,7 +11,7 @@
 //! [`home`] writes a whole home at once, for a caller that holds all keys.
 //!
 //! The steps share [`keys`], [`keyring`], [`settings`], [`profile`], [`service_options`] and [`Names`]. Nothing here prints, and every
-//! error that ends a step has the codes of `pbft`, through [`pbft_process::CodedError`].
+//! error that ends a step has the codes of `pbft`, through [`pbft_os::CodedError`].
 
 pub mod adoption;
 mod caller_error;

@@ -3,11 +3,11 @@
 //! They come from the cluster file that the home's owner has adopted, and from the operators' signatures on later changes. They never
 //! come from a replica, which could claim any name.
 
-use crate::cluster_file::{ClusterFile, ClusterFileError};
-use crate::document::InvalidFile;
+use crate::ceremony::cluster_file::{ClusterFile, ClusterFileError};
+use crate::ceremony::document::InvalidFile;
 use pbft_crypto::PublicKey;
-use pbft_files::parent_directory;
 use pbft_message::{Amendment, Approval, Chain, Genesis, ReplicaId};
+use pbft_os::parent_directory;
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::Path;

@@ -1,14 +1,14 @@
 //! Creates the home of a single replica or client, without a card.
 
-use crate::card::PublicKeys;
-use crate::codes::EXISTS;
-use crate::join::{HomeFiles, JoinError};
-use crate::keys::{KeyError, create_journal_for, key_files, write_keys};
+use crate::ceremony::card::PublicKeys;
+use crate::ceremony::codes::EXISTS;
+use crate::ceremony::join::{HomeFiles, JoinError};
+use crate::ceremony::keys::{KeyError, create_journal_for, key_files, write_keys};
 use pbft_client::ClientHome;
 use pbft_crypto::SecretKey;
-use pbft_files::paths::{PathError, make_folder};
 use pbft_kv::{SealError, copy_seals};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, make_folder};
+use pbft_os::{CodedError, ExitCode};
 use std::path::{Path, PathBuf};
 
 /// The reason why a home was not created.

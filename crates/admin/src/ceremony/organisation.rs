@@ -1,14 +1,15 @@
 //! Creates an organisation's homes with their keys, and the card that introduces them.
 
-use crate::caller_error::CallerError;
-use crate::card::{Card, CardError, Role, parse_name};
-use crate::codes::{CONFIGURATION, EXISTS, USAGE};
-use crate::keyring::{Keyring, public_keys};
-use crate::keys::{KeyError, agent_key, create_journal_for, key_files, random_key, set_replica_aside, write_key, write_keys};
+use crate::ceremony::caller_error::CallerError;
+use crate::ceremony::card::{Card, CardError, Role, parse_name};
+use crate::ceremony::codes::{CONFIGURATION, EXISTS, USAGE};
+use crate::ceremony::keyring::{Keyring, public_keys};
+use crate::ceremony::keys::{
+    KeyError, agent_key, create_journal_for, key_files, random_key, set_replica_aside, write_key, write_keys,
+};
 use pbft_crypto::{PublicKey, SecretKey};
-use pbft_files::Kind;
-use pbft_files::paths::{PathError, copy_file, make_folder, rename, temporary_directory};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, copy_file, make_folder, rename, temporary_directory};
+use pbft_os::{CodedError, ExitCode, Kind};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -1,15 +1,14 @@
 //! The owner's side of a key rotation: creates a home's next keys, and switches a client to its next transport key.
 
-use crate::caller_error::CallerError;
-use crate::card::PublicKeys;
-use crate::codes::{CONFIGURATION, EXISTS, IO, USAGE};
-use crate::keys::{KeyError, agent_key, random_key, write_key};
-use pbft_crypto::{PublicKey, SecretKey, read_secret_key};
-use pbft_files::paths::PathError;
-use pbft_files::sync_directory;
+use crate::ceremony::caller_error::CallerError;
+use crate::ceremony::card::PublicKeys;
+use crate::ceremony::codes::{CONFIGURATION, EXISTS, IO, USAGE};
+use crate::ceremony::keys::{KeyError, agent_key, random_key, write_key};
+use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::Chain;
 use pbft_node::{Home, HomeError, NEXT_KEY_FILES, read_signing_key};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::PathError;
+use pbft_os::{CodedError, ExitCode, read_secret_key, sync_directory};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::{fs, io};

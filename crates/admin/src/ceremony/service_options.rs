@@ -1,10 +1,10 @@
 //! The options that set a new cluster's versions and quota.
 
-use crate::codes::USAGE;
-use pbft_files::size;
+use crate::ceremony::codes::USAGE;
 use pbft_message::{Genesis, NEWEST_PROTOCOL, ServiceSettings};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use pbft_services::kv::{NEWEST_STORE_VERSION, is_store};
+use pbft_text::size;
 
 /// The first version of the key-value store with history, leases and a quota.
 pub const STORE_VERSION: u32 = 2;

@@ -1,7 +1,7 @@
 //! The settings in `config.toml` that follow from a cluster file.
 
-use crate::cluster_file::ClusterFile;
-use crate::profile::{Profile, Tuning};
+use crate::ceremony::cluster_file::ClusterFile;
+use crate::ceremony::profile::{Profile, Tuning};
 use pbft_crypto::PublicKey;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use toml::{Table, Value};

@@ -1,11 +1,11 @@
 //! Says in plain words what a cluster file holds, so that its author need not be trusted.
 
-use crate::card::{Card, PublicKeys, Role};
-use crate::cluster_file::ClusterFile;
-use crate::genesis_checks::warnings;
-use crate::names::Names;
-use crate::profile::Profile;
-use crate::service_options::{describe_settings, enforced_quota};
+use crate::ceremony::card::{Card, PublicKeys, Role};
+use crate::ceremony::cluster_file::ClusterFile;
+use crate::ceremony::genesis_checks::warnings;
+use crate::ceremony::names::Names;
+use crate::ceremony::profile::Profile;
+use crate::ceremony::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Configuration, Genesis, Parameters, ReplicaId, ServiceParameters, codec};
 use pbft_services::kv::{Account, AccountEdit, Policy, PolicyEdit};
@@ -206,7 +206,7 @@ fn rounded_size(bytes: u64) -> String {
         _ => 1 << 20,
     };
     let rounded = bytes.div_euclid(unit).saturating_mul(unit);
-    let text = pbft_files::size::display(rounded);
+    let text = pbft_text::size::display(rounded);
     if rounded == bytes { text } else { format!("about {text}") }
 }
 

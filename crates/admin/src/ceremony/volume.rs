@@ -3,21 +3,21 @@
 //! A secret outlives its volume, so it must not be enough to create a journal. A new volume therefore draws a random id, and the
 //! home in which the key was created gives up its unused journal for that one id. Each of the two steps is a single rename.
 
-use crate::caller_error::CallerError;
-use crate::cluster_file::ClusterFile;
-use crate::codes::{CONFIGURATION, IO};
-use crate::document::{InvalidFile, read_config};
-use crate::keyring::{HomeKey, Keyring};
-use crate::keys::{DataInUse, KeyError, create_journal, random_key, read_key};
+use crate::ceremony::caller_error::CallerError;
+use crate::ceremony::cluster_file::ClusterFile;
+use crate::ceremony::codes::{CONFIGURATION, IO};
+use crate::ceremony::document::{InvalidFile, read_config};
+use crate::ceremony::keyring::{HomeKey, Keyring};
+use crate::ceremony::keys::{DataInUse, KeyError, create_journal, random_key, read_key};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use pbft_crypto::{Digest, PublicKey, key_path};
-use pbft_files::paths::{PathError, copy_file, rename, temporary_directory, write_file};
-use pbft_files::{Kind, Limit, ReadError, read_text, read_toml};
+use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{Chain, Genesis};
 use pbft_node::{HomeError, check_pairing};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::{PathError, copy_file, rename, temporary_directory, write_file};
+use pbft_os::{CodedError, ExitCode, Kind, hand_offs, key_path, read_text, read_toml};
 use pbft_storage::{FileDisk, Identity, Journal, LockError, OpenError};
+use pbft_text::{Limit, ReadError};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -182,13 +182,13 @@ fn check_owner(keyring: &dyn Keyring, home: &Path) -> Result<(), VolumeError> {
 }
 
 fn copy_files(secret: &Path, home: &Path, mut chain: Chain) -> Result<(), VolumeError> {
-    let file = home.join(Chain::FILE);
+    let file = home.join(hand_offs::FILE);
     // The volume's hand-offs may be newer than the secret's, unless they are those of a predecessor.
     let earlier = read_toml::<Genesis>(&home.join("genesis.toml"), Limit::GENESIS);
     if earlier.is_ok_and(|genesis| genesis.check().is_ok() && genesis.cluster_id() == chain.cluster_id()) {
-        chain = chain.extend_from_file(&file).map_err(|error| InvalidFile::new(&file, error))?;
+        chain = hand_offs::read(&chain, &file).map_err(|error| InvalidFile::new(&file, error))?;
     }
-    chain.write_file(&file).map_err(|error| PathError::new("write", &file, error))?;
+    hand_offs::write(&chain, &file).map_err(|error| PathError::new("write", &file, error))?;
     // A gateway adds the seals that it sees to the volume's file, and must not forget them.
     if secret.join(SEALS_FILE).exists() && !home.join(SEALS_FILE).exists() {
         copy_file(FILE, &secret.join(SEALS_FILE), &home.join(SEALS_FILE))?;

@@ -1,18 +1,18 @@
 //! The reasons why a change cannot be built, read or made.
 
-use crate::proposal::format::FormatError;
-use pbft_ceremony::CallerError;
+use crate::ceremony::CallerError;
+use crate::changes::proposal::format::FormatError;
+use crate::diagnosis::doctor::observation::name_replicas;
 use pbft_client::ClientError;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_diagnosis::doctor::observation::name_replicas;
-use pbft_files::paths::PathError;
-use pbft_files::{ReadError, size};
 use pbft_message::{
     CLIENT_CHANGES_PROTOCOL, ChainError, ChangeError, ClientId, GenesisError, MembershipError, PolicyRefusal, ReplicaId,
     WithdrawalError,
 };
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::PathError;
+use pbft_os::{CodedError, ExitCode};
 use pbft_services::kv::{Interval, NotTheStore, PolicyError, SecretId, StoreError};
+use pbft_text::{ReadError, size};
 use std::path::PathBuf;
 
 const UNCHANGED: &str = "Nothing was changed";
@@ -186,7 +186,7 @@ pub enum Error {
     /// The service has no state that a quota could limit.
     #[error(
         "the null service has no state: a quota needs the key-value store, from version {} on",
-        pbft_ceremony::service_options::STORE_VERSION
+        crate::ceremony::service_options::STORE_VERSION
     )]
     NoState,
 

@@ -1,11 +1,11 @@
 //! Calls the library as another program would, without a network.
 
-use crate::*;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::changes::*;
+use crate::diagnosis::doctor::fixture::healthy;
 use pbft_crypto::SecretKey;
-use pbft_diagnosis::doctor::fixture::healthy;
 use pbft_message::{Amendment, Approval, Chain, ClientEntry, ClientId, ReplicaEntry, ReplicaId};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 
 fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed(&[seed; 32])

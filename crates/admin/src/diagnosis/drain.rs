@@ -1,10 +1,10 @@
 //! Checks that the cluster can do without a replica.
 
-use crate::doctor::observation::{is_voting, name_replicas};
-use crate::observer::{LocalReplica, Reports};
-use crate::voters::able_voters;
+use crate::diagnosis::doctor::observation::{is_voting, name_replicas};
+use crate::diagnosis::observer::{LocalReplica, Reports};
+use crate::diagnosis::voters::able_voters;
 use pbft_message::{Chain, ReplicaId, ReplicaReport, SequenceNumber};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -123,8 +123,8 @@ fn working_peers(own: &ReplicaReport, voters: &BTreeSet<ReplicaId>, waited: Dura
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::{healthy, unready, without};
-    use crate::doctor::observation::Observation;
+    use crate::diagnosis::doctor::fixture::{healthy, unready, without};
+    use crate::diagnosis::doctor::observation::Observation;
 
     fn judge_first(observed: &Observation, waited: Duration) -> Result<Dispensable, DrainError> {
         judge(ReplicaId(0), &observed.reports, &Chain::new(observed.genesis.clone()), waited, SequenceNumber(64))

@@ -44,7 +44,7 @@ pub fn wall_clock() -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::healthy;
+    use crate::diagnosis::doctor::fixture::healthy;
     use pbft_crypto::SecretKey;
     use pbft_message::{Amendment, Approval, PostedChange};
 

@@ -1,9 +1,9 @@
 //! Finds out whether a quorum of the replicas votes, and whether their state is stable.
 
-use crate::doctor::observation::is_voting;
-use crate::observer::{Observer, ObserverError, QUERY_TIMEOUT, RaisedTimeout, RaisedTimeouts, Reports, accused};
+use crate::diagnosis::doctor::observation::is_voting;
+use crate::diagnosis::observer::{Observer, ObserverError, QUERY_TIMEOUT, RaisedTimeout, RaisedTimeouts, Reports, accused};
 use pbft_message::{Genesis, ReplicaId, ReplicaReport, SequenceNumber};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -136,8 +136,8 @@ fn instability(reports: &Reports) -> Option<Problem> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::{healthy, without};
-    use crate::doctor::observation::Observation;
+    use crate::diagnosis::doctor::fixture::{healthy, without};
+    use crate::diagnosis::doctor::observation::Observation;
     use pbft_crypto::Digest;
 
     fn message(observed: &Observation, wait_stable: bool) -> Option<String> {

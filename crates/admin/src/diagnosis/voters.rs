@@ -1,7 +1,7 @@
 //! The one test of which replicas can vote now. Whatever takes a vote away must leave a quorum of these.
 
-use crate::doctor::observation::{is_cut_off, is_fetching_state, is_voting, unready_reason};
-use crate::observer::Reports;
+use crate::diagnosis::doctor::observation::{is_cut_off, is_fetching_state, is_voting, unready_reason};
+use crate::diagnosis::observer::Reports;
 use pbft_message::{Chain, ReplicaId, ReplicaReport, SequenceNumber};
 use std::collections::BTreeSet;
 
@@ -26,8 +26,8 @@ pub fn able_voters(reports: &Reports, chain: &Chain) -> BTreeSet<ReplicaId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::{healthy, unready};
-    use crate::doctor::observation::Observation;
+    use crate::diagnosis::doctor::fixture::{healthy, unready};
+    use crate::diagnosis::doctor::observation::Observation;
 
     fn voters(observed: &Observation) -> Vec<u32> {
         able_voters(&observed.reports, &Chain::new(observed.genesis.clone())).into_iter().map(|id| id.0).collect()

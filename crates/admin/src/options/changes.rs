@@ -1,13 +1,13 @@
 //! Submits a change for a command, and converts its errors.
 
-use pbft_changes::{ClusterError, MadeBy};
+use crate::changes::{ClusterError, MadeBy};
 use pbft_client::Client;
-use pbft_command::client_home::client_failure;
-use pbft_command::failure::Failure;
+use pbft_client::command::client_home::client_failure;
 use pbft_message::SignedChange;
+use pbft_os::command::failure::Failure;
 use std::time::Duration;
 
-/// Runs [`pbft_changes::submit_change`], and fails with the same codes and advice as `pbft` does.
+/// Runs [`crate::changes::submit_change`], and fails with the same codes and advice as `pbft` does.
 pub async fn submit_change(
     client: &Client,
     signed: SignedChange,
@@ -15,11 +15,11 @@ pub async fn submit_change(
     time: Duration,
     progress: impl Fn(&str),
 ) -> Result<MadeBy, Failure> {
-    let submitted = pbft_changes::submit_change(client, signed, force, time, progress).await;
+    let submitted = crate::changes::submit_change(client, signed, force, time, progress).await;
     submitted.map_err(|error| submit_failure(client, error))
 }
 
-/// Converts an error of [`pbft_changes::submit_change`] to a failure. That of `client` gets its cause, and advice on what to do next.
+/// Converts an error of [`crate::changes::submit_change`] to a failure. That of `client` gets its cause, and advice on what to do next.
 pub fn submit_failure(client: &Client, error: ClusterError) -> Failure {
     match error {
         ClusterError::Change(error) => error.into(),
@@ -36,11 +36,11 @@ pub fn submit_failure(client: &Client, error: ClusterError) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::diagnosis::doctor::fixture::healthy;
     use pbft_client::{ClientConfig, ClientError};
     use pbft_crypto::SecretKey;
-    use pbft_diagnosis::doctor::fixture::healthy;
     use pbft_message::{Amendment, ChangeError, Timestamp};
-    use pbft_process::ExitCode;
+    use pbft_os::ExitCode;
     use std::net::UdpSocket;
 
     /// A client of replicas that never answer. Their sockets must stay open while it runs.

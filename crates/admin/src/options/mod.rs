@@ -1,7 +1,4 @@
-//! The command-line forms of the operating libraries' values, which `pbft` shares with the test networks.
-//!
-//! They are not in `pbft-command`, because the gateway links that crate and must not import the daemon. This library is internal, and
-//! its API may change in any release.
+//! The command-line forms of this crate's values, which `pbft` shares with the test networks. Its API may change in any release.
 
 mod changes;
 mod names;

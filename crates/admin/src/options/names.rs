@@ -1,7 +1,7 @@
 //! Loads the organisations' names for `--home` and `--genesis`.
 
-use pbft_ceremony::Names;
-use pbft_command::output::print_warning;
+use crate::ceremony::Names;
+use pbft_os::command::output::print_warning;
 use std::path::Path;
 
 /// The names that a home knows.

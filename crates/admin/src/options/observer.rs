@@ -1,11 +1,11 @@
 //! The options of the commands that observe a cluster, and the conversion of their errors.
 
+use crate::diagnosis::observer::{LocalReplica, Observer, ObserverError};
+use pbft_client::command::client_home::{ClientOptions, client_failure, known_chain, run_until_interrupted};
 use pbft_client::{ClientHome, HomeError};
-use pbft_command::client_home::{ClientOptions, client_failure, known_chain, run_until_interrupted};
-use pbft_command::failure::Failure;
-use pbft_diagnosis::observer::{LocalReplica, Observer, ObserverError};
 use pbft_message::{Genesis, ROTATION_PROTOCOL, ReplicaId, ReplicaReport};
 use pbft_node::Home;
+use pbft_os::command::failure::Failure;
 use std::net::SocketAddr;
 use std::path::Path;
 
@@ -63,7 +63,7 @@ pub fn rotation_note<'a>(members: &Genesis, mut reports: impl Iterator<Item = &'
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_diagnosis::doctor::fixture::healthy;
+    use crate::diagnosis::doctor::fixture::healthy;
     use pbft_message::View;
 
     #[test]

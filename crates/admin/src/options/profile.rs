@@ -1,9 +1,9 @@
 //! The values of `--profile`.
 
+use crate::ceremony::profile::Profile;
 use clap::ValueEnum;
 use clap::builder::{EnumValueParser, TypedValueParser};
-use pbft_ceremony::profile::Profile;
-use pbft_files::size;
+use pbft_text::size;
 
 #[derive(Clone, Copy, ValueEnum)]
 enum ProfileName {

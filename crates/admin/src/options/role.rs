@@ -1,8 +1,8 @@
 //! The names of the roles on the command line.
 
+use crate::ceremony::Role;
 use clap::ValueEnum;
 use clap::builder::{EnumValueParser, TypedValueParser};
-use pbft_ceremony::Role;
 
 #[derive(Clone, Copy, ValueEnum)]
 enum RoleName {

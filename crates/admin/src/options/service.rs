@@ -1,10 +1,10 @@
 //! The options that set a new cluster's protocol version and quota.
 
-use pbft_ceremony::service_options::ServiceOptions;
-use pbft_files::size;
+use crate::ceremony::service_options::ServiceOptions;
 use pbft_message::{
     CLIENT_CHANGES_PROTOCOL, DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, QUOTA_BYTES, SAFEGUARDS_PROTOCOL,
 };
+use pbft_text::size;
 
 /// The quota and the protocol version of a new cluster. Its store always has the newest version.
 #[derive(Clone, Copy, Debug, clap::Args)]

@@ -4,9 +4,9 @@
 //! executed, it gets a different proposal for it.
 
 use crate::support::{Context, conflicting_proposal, send_to};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use pbft_protocol::{Outbound, Traffic};
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();

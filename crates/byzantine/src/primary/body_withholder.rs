@@ -3,9 +3,9 @@
 //! It serves no batch bodies, so the other backups must fetch them from each other.
 
 use crate::support::{Context, rewriting};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Message, ReplicaId, View};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 pub fn outbound(context: &Context) -> Outbound {

@@ -1,9 +1,9 @@
 //! The `censor` strategy: drops one client's requests from its batches and never forwards them. Other clients are served.
 
 use crate::support::{Context, Echo, ProposalCache};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Batch, Blob, ClientId, Message, NULL_DIGEST, PrePrepare, Proposal, Signed};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();

@@ -3,10 +3,10 @@
 //! A body is empty, too large, padded or truncated, or holds a request without operations. Header and signatures are valid.
 
 use crate::support::{Context, rewriting_bodies};
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{SecretKey, Signature};
 use pbft_message::{Blob, Blobs, ClientId, Request, Timestamp, codec, sign_request};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed);

@@ -5,9 +5,9 @@
 
 use crate::support::{Context, ProposalCache, Recent, send_to};
 use pbft_crypto::Signature;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Blob, Message, PrePrepare, Request, Signer, batch_digest, codec};
 use pbft_protocol::{Outbound, Traffic};
-use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 /// The number of batches that the primary proposes unchanged, while it collects requests to repeat. It cannot collect them later:

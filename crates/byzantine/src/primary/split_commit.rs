@@ -4,9 +4,9 @@
 //! It then stays silent until the view changes. As a backup, it sends its votes only to the favourite.
 
 use crate::support::{Context, ViewTracker, rewriting};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Message, ReplicaId, SequenceNumber, View};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 pub fn outbound(context: &Context) -> Outbound {

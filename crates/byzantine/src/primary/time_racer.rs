@@ -2,9 +2,9 @@
 
 use crate::support::{Context, rewriting_bodies};
 use pbft_crypto::Signature;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Blob, codec};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed);

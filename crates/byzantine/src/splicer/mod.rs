@@ -10,9 +10,9 @@ mod view_changes;
 
 use crate::support::{Context, send_to};
 use archive::Archive;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Message, View};
 use pbft_protocol::{Outbound, Traffic};
-use pbft_random::Rng;
 use std::time::Duration;
 
 /// The number of splices sent with each status. Many more would only meet the receiver's rate limit.

@@ -4,10 +4,10 @@
 //! correct, so that peers keep asking it.
 
 use crate::support::{Context, rewriting};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Blob, ChunkPiece, Message, SequenceNumber, StateReply};
 use pbft_protocol::Outbound;
 use pbft_protocol::execution::root_of;
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let mut rng = Rng::new(context.seed);

@@ -4,9 +4,9 @@
 //! sends heartbeats as if it were the primary, and tells each peer other wishes and avoided replicas.
 
 use crate::support::{Context, ViewTracker, rewriting};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Message, Pace, ReplicaId, SequenceNumber, Status, View};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 
 const LAST: SequenceNumber = SequenceNumber(u64::MAX);
 

@@ -4,9 +4,9 @@
 
 use crate::support::Context;
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Domain, Epoch, Message, ReplicaId, Signer, codec};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
-use pbft_random::Rng;
 
 /// The maximum number of stored messages.
 const MAX_MESSAGES: usize = 256;

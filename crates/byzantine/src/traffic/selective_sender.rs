@@ -1,9 +1,9 @@
 //! The `selective-sender` strategy: sends to only one or two fewer peers than a quorum, and picks new ones every few seconds.
 
 use crate::support::{Context, rewriting};
+use pbft_crypto::seeded::Rng;
 use pbft_message::ReplicaId;
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 /// The time between changes of the receiver set.

@@ -5,9 +5,9 @@
 
 use crate::support::{Context, new_views, rewriting};
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Message, NULL_DIGEST, NewView, SequenceNumber};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let context = context.clone();

@@ -5,9 +5,9 @@
 //! nothing prepared. Later it occasionally shows them the first new-view too, which exposes it.
 
 use crate::support::{Context, Recent, conflicting_proposal, new_views, send_to};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Blob, Message, NewView, PrePrepare, ReplicaId, Signed, VerifiedMessage, View, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let (rng, changes, second) = (Rng::new(context.seed), Recent::new(256), Recent::new(8));

@@ -4,10 +4,10 @@
 //! message, which it also uses in its own new-view.
 
 use crate::support::{Context, FalseViewChanges, Recent};
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{Checkpoint, Message, ReplicaId, SequenceNumber, StableCertificate, ViewChange};
 use pbft_protocol::{Outbound, Outgoing, Traffic};
-use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 pub fn outbound(context: &Context) -> Outbound {

@@ -6,9 +6,9 @@
 
 use crate::support::{Context, rewriting, with_signature};
 use pbft_crypto::Signature;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Commit, Message, Prepare, ReplicaId, Signed};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 use serde::{Serialize, de::DeserializeOwned};
 
 pub fn outbound(context: &Context) -> Outbound {

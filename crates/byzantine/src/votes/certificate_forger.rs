@@ -4,13 +4,13 @@
 //! commits. The last kind is also broadcast as soon as there are enough prepares.
 
 use crate::support::{Context, Recent, send_to};
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{
     Blob, Checkpoint, Commit, CommitCertificate, Message, NULL_DIGEST, Prepare, ReplicaId, SequenceNumber, SignatureList, Signed,
     StableCertificate, Status, View,
 };
 use pbft_protocol::{Outbound, Outgoing, Traffic};
-use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 pub fn outbound(context: &Context) -> Outbound {

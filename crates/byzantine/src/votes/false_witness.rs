@@ -5,12 +5,12 @@
 
 use crate::support::{Context, Recent, send_to, with_signature};
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{
     Blob, Body, Checkpoint, Commit, Evidence, Message, NULL_DIGEST, NewView, PrePrepare, Prepare, RecoveryResponse, ReplicaId,
     SequenceNumber, Signed, Statement, StatementKey, StatementKind, View, ViewChange, Votes, batch_digest,
 };
 use pbft_protocol::{Outbound, Traffic};
-use pbft_random::Rng;
 use std::collections::BTreeMap;
 
 /// The distance of an invented vote: this many checkpoints, and this many full rotations of the primary.

@@ -5,9 +5,9 @@
 
 use crate::support::{Context, rewriting};
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Checkpoint, Commit, Message, PrePrepare, Prepare, ReplicaId, SequenceNumber, View};
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let mut mutator = Mutator { context: context.clone(), rng: Rng::new(context.seed), last: Digest::ZERO };

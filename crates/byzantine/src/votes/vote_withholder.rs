@@ -4,9 +4,9 @@
 //! COMMIT, so they need that of the peer that has already committed.
 
 use crate::support::{Context, rewriting};
+use pbft_crypto::seeded::Rng;
 use pbft_message::Message;
 use pbft_protocol::Outbound;
-use pbft_random::Rng;
 
 pub fn outbound(context: &Context) -> Outbound {
     let (seed, peers) = (context.seed, context.peers());

@@ -3,7 +3,7 @@
 use super::fixture::{Metered, contents, handles, key, scan, tiny};
 use crate::{ChunkMap, MemoryChunks, Sizes};
 use bytes::Bytes;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::sync::Arc;
 
 const VALUE: [u8; 40] = [7; 40];

@@ -2,7 +2,7 @@
 
 use crate::{Chunk, ChunkMap, ChunkStore, Entry, Error, MemoryChunks, Sizes, StoredChunk};
 use bytes::Bytes;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;

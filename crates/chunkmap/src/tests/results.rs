@@ -4,7 +4,7 @@ use super::fixture::{
     Model, Step, assert_holds, contents, fields, handles, key, random_steps, scan, steps_with_empty_values, tiny,
 };
 use crate::{ChunkMap, Error, MAX_KEY_BYTES, MAX_METADATA_BYTES, MAX_VALUE_BYTES, MemoryChunks, Sizes};
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::sync::Arc;
 
 #[test]

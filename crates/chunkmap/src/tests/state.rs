@@ -3,7 +3,7 @@
 use super::fixture::{Model, assert_holds, contents, handles, key, random_steps, scan, steps_with_empty_values, tiny};
 use crate::{Chunk, ChunkMap, ChunkStore, Error, MemoryChunks, Sizes};
 use bytes::Bytes;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::sync::Arc;
 
 fn open(chunks: &[Chunk]) -> Result<ChunkMap, Error> {

@@ -1,13 +1,13 @@
 //! `pbft audit`: compares replicas' journals offline to find conflicting signed messages.
 
 use super::evidence::{Item, print_items};
-use pbft_command::client_home::read_genesis;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
+use pbft_admin::diagnosis::evidence::{Proof, file};
+use pbft_admin::options::find_names;
+use pbft_client::command::client_home::read_genesis;
 use pbft_crypto::Digest;
-use pbft_diagnosis::evidence::{Proof, file};
-use pbft_options::find_names;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, escape_path, print_stderr, print_text, print_warning};
 use pbft_recovery::audit::{Divergence, Report, Source, audit};
 use serde::Serialize;
 use std::path::PathBuf;

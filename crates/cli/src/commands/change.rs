@@ -1,10 +1,10 @@
 //! `pbft change`: proposes new parameters, versions, a quota or a threshold (R22).
 
 use crate::propose::ProposeOptions;
-use pbft_changes::{quota_amendment, with_settings};
+use pbft_admin::changes::{quota_amendment, with_settings};
+use pbft_admin::options::{parse_quota, quota_range};
 use pbft_message::Amendment;
-use pbft_options::{parse_quota, quota_range};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 
 /// Change the cluster's parameters, its versions, its quota, or the number of operators that must sign.

@@ -6,18 +6,19 @@ use crate::propose::route;
 use crate::public_keys::KeysFile;
 use crate::session::{change_failure, with_session};
 use clap::{Subcommand, ValueEnum};
-use pbft_ceremony::{Names, with_name};
-use pbft_changes::{
+use pbft_admin::ceremony::{Names, with_name};
+use pbft_admin::changes::{
     ClientSelector, ClusterError, ListedClient, MIN_KEY_DIGITS, MadeBy, Outcome, Session, membership_error_name, parse_client_name,
     role_name,
 };
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_table, print_text};
+use pbft_admin::options::home_names;
+use pbft_client::command::client_home::ClientOptions;
 use pbft_crypto::PublicKey;
 use pbft_message::{ClientEntry, ClientId, ClientRole, MAX_NAME_BYTES, MembershipOperation, MembershipResult};
-use pbft_options::home_names;
-use pbft_process::{ExitCode, escape};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_table, print_text};
+use pbft_text::escape;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -302,7 +303,7 @@ impl Row {
 
 /// Reads a client's public keys from a file.
 pub fn read_entry(file: &Path) -> Result<ClientEntry, Failure> {
-    KeysFile::read(file, pbft_ceremony::Role::Client).map(|file| file.keys.into())
+    KeysFile::read(file, pbft_admin::ceremony::Role::Client).map(|file| file.keys.into())
 }
 
 /// The error code and message, if the encoded result is a refused membership operation.

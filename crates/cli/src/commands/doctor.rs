@@ -1,9 +1,9 @@
 //! `pbft doctor`: observes a cluster twice, and prints the findings that persist.
 
-use pbft_command::output::{by_ok, print_stderr, print_text};
-use pbft_diagnosis::doctor::{Examination, Finding, Severity, examine};
-use pbft_options::{ObserverOptions, home_names, seen_by_note};
-use pbft_process::ExitCode;
+use pbft_admin::diagnosis::doctor::{Examination, Finding, Severity, examine};
+use pbft_admin::options::{ObserverOptions, home_names, seen_by_note};
+use pbft_os::ExitCode;
+use pbft_os::command::output::{by_ok, print_stderr, print_text};
 
 /// Diagnose a cluster and suggest fixes.
 ///

@@ -1,12 +1,12 @@
 //! `pbft drain`: stops a local replica with SIGTERM and waits for its process to exit.
 
-use pbft_command::client_home::run_until_interrupted;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text, print_warning};
-use pbft_diagnosis::drain::{self, Dispensable};
+use pbft_admin::diagnosis::drain::{self, Dispensable};
+use pbft_admin::options::load_replica;
+use pbft_client::command::client_home::run_until_interrupted;
 use pbft_node::Home;
-use pbft_options::load_replica;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, print_text, print_warning};
 use pbft_storage::{FileDisk, LockError};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
@@ -33,7 +33,7 @@ pub struct Drain {
     #[arg(long, env = "PBFT_HOME")]
     home: PathBuf,
     /// How long to wait for the process to exit.
-    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_command::client_home::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = pbft_text::duration::parse_time)]
     timeout: Duration,
     /// Stop the replica even if the others are no quorum, which stops the cluster, or if it does not answer over HTTP.
     #[arg(long)]
@@ -131,8 +131,8 @@ fn terminate_by_pid(process: Pid, timeout: Duration) -> Result<bool, Errno> {
 /// Process control through pidfd and `/proc`.
 #[cfg(target_os = "linux")]
 mod platform {
-    use pbft_command::failure::Failure;
-    use pbft_files::process::holds_lock;
+    use pbft_os::command::failure::Failure;
+    use pbft_os::process::holds_lock;
     use procfs_core::FromRead;
     use procfs_core::process::Stat;
     use rustix::event::{PollFd, PollFlags, poll};
@@ -172,7 +172,7 @@ mod platform {
 /// Process inspection through `lsof` and `ps`, both of which macOS includes.
 #[cfg(not(target_os = "linux"))]
 mod platform {
-    use pbft_command::failure::Failure;
+    use pbft_os::command::failure::Failure;
     use rustix::process::Pid;
     use std::path::Path;
     use std::process::Command;

@@ -2,12 +2,12 @@
 
 use crate::interrupt::exit_on_signals;
 use humantime_serde::re::humantime::format_rfc3339_seconds;
-use pbft_backup::{Description, Fetch, Fetched, Repository};
-use pbft_command::client_home::run_until_interrupted;
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr, print_warning};
+use pbft_client::command::client_home::run_until_interrupted;
 use pbft_crypto::Digest;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{escape_path, print_stderr, print_warning};
+use pbft_recovery::backup::{Description, Fetch, Fetched, Repository};
 use std::path::{Path, PathBuf};
 
 /// The options of the commands that can read from a repository.
@@ -67,7 +67,7 @@ pub fn local(fetch: &Fetch, source: &Path, scratch: &Path) -> Result<Local, Fail
 }
 
 /// Runs a fetch. From then on, a signal ends the command at once, even while it does not wait.
-pub fn run_fetch<T>(fetch: impl Future<Output = Result<T, pbft_backup::Error>>) -> Result<T, Failure> {
+pub fn run_fetch<T>(fetch: impl Future<Output = Result<T, pbft_recovery::backup::Error>>) -> Result<T, Failure> {
     exit_on_signals();
     run_until_interrupted(async { Ok(fetch.await?) })
 }

@@ -1,16 +1,16 @@
 //! `pbft import`: copies the keys of a running etcd, or of its snapshot, into the store.
 
 use super::kv::{require_data_access, store_failure};
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::print_text;
-use pbft_command::progress::Progress;
-use pbft_files::size;
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_gateway::import::{CopyError, ImportError, ImportOptions, SourceConfig, Summary, import, import_snapshot};
-use pbft_gateway_program::DEFAULT_ADDRESS;
+use pbft_gateway::program::DEFAULT_ADDRESS;
 use pbft_kv::Store;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_text;
+use pbft_os::command::progress::Progress;
 use pbft_services::kv::StoreError;
+use pbft_text::size;
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::path::PathBuf;

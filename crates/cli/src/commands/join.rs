@@ -1,10 +1,10 @@
 //! The parts that the commands share which prepare a new home: asking the running cluster, and the notices for the home's owner.
 
-use pbft_ceremony::ClusterFile;
-use pbft_ceremony::join::{ASK_TIMEOUT, Answer, Notice, ask_replicas};
-use pbft_command::client_home::{ClientOptions, read_client_home};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, escape_path, print_stderr, print_warning};
+use pbft_admin::ceremony::ClusterFile;
+use pbft_admin::ceremony::join::{ASK_TIMEOUT, Answer, Notice, ask_replicas};
+use pbft_client::command::client_home::{ClientOptions, read_client_home};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, escape_path, print_stderr, print_warning};
 use std::path::Path;
 
 /// Asks the running replicas as the client of this home.

@@ -3,15 +3,14 @@
 use crate::keyring::{AnyKeys, caller_error};
 use crate::public_keys::PREDECESSOR_COMMENT;
 use crate::replica_key::NextReplicaKey;
-use pbft_ceremony::PublicKeys;
-use pbft_ceremony::keyring::public_keys;
-use pbft_ceremony::rotation::{NEXT_TRANSPORT_KEY, TransportRotation, next_replica_keys};
-use pbft_command::client_home::{ClientOptions, Cluster, load_client_home, local_chain};
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text};
-use pbft_crypto::key_path;
+use pbft_admin::ceremony::PublicKeys;
+use pbft_admin::ceremony::keyring::public_keys;
+use pbft_admin::ceremony::rotation::{NEXT_TRANSPORT_KEY, TransportRotation, next_replica_keys};
+use pbft_client::command::client_home::{ClientOptions, Cluster, load_client_home, local_chain};
 use pbft_node::read_signing_key;
-use pbft_process::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, escape_path, print_stderr, print_text};
+use pbft_os::{ExitCode, key_path};
 use serde::Serialize;
 use std::path::PathBuf;
 

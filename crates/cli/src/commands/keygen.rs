@@ -2,14 +2,14 @@
 
 use super::join::{ask, print_notice};
 use crate::replica_key::ReplicaKey;
-use pbft_ceremony::PublicKeys;
-use pbft_ceremony::join::{HomeFiles, Listen};
-use pbft_ceremony::keys::{development_keys, key_files, random_key};
-use pbft_ceremony::newcomer::Newcomer;
-use pbft_command::client_home::local_chain;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_stderr, print_text};
-use pbft_process::ExitCode;
+use pbft_admin::ceremony::PublicKeys;
+use pbft_admin::ceremony::join::{HomeFiles, Listen};
+use pbft_admin::ceremony::keys::{development_keys, key_files, random_key};
+use pbft_admin::ceremony::newcomer::Newcomer;
+use pbft_client::command::client_home::local_chain;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, escape_path, print_stderr, print_text};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

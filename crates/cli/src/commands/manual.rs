@@ -2,9 +2,9 @@
 
 use clap::{CommandFactory, ValueEnum};
 use clap_complete::Shell;
-use pbft_command::failure::Failure;
-use pbft_command::output::print_bytes;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_bytes;
 use std::fs;
 use std::path::PathBuf;
 
@@ -44,7 +44,7 @@ impl Program {
         match self {
             Self::Pbft => pbft.clone(),
             Self::Pbftd => pbft_node::arguments::Arguments::command(),
-            Self::Gateway => pbft_gateway_program::Arguments::command(),
+            Self::Gateway => pbft_gateway::program::Arguments::command(),
         }
     }
 }
@@ -62,7 +62,7 @@ impl Man {
             Ok(()) => ExitCode::Yes,
             Err(error) => {
                 let failure = Failure::io(format!("cannot write man pages to {}: {error}", self.folder.display()));
-                pbft_command::output::Format::Table.fail(&failure)
+                pbft_os::command::output::Format::Table.fail(&failure)
             }
         }
     }

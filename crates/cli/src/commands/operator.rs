@@ -2,9 +2,11 @@
 
 use crate::propose::ProposeOptions;
 use crate::public_keys::KeysFile;
-use pbft_ceremony::{Role, parse_name};
-use pbft_changes::{ClientArgument, Intent, MIN_KEY_DIGITS, find_operator, operator_addition, operator_of, operator_removal};
-use pbft_process::ExitCode;
+use pbft_admin::ceremony::{Role, parse_name};
+use pbft_admin::changes::{
+    ClientArgument, Intent, MIN_KEY_DIGITS, find_operator, operator_addition, operator_of, operator_removal,
+};
+use pbft_os::ExitCode;
 use std::path::PathBuf;
 use std::str::FromStr;
 

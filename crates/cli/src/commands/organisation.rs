@@ -2,11 +2,11 @@
 
 use crate::propose::ProposeOptions;
 use crate::session::change_failure;
-use pbft_ceremony::{Card, parse_name};
-use pbft_changes::{Leaver, OrganisationRequest};
+use pbft_admin::ceremony::{Card, parse_name};
+use pbft_admin::changes::{Leaver, OrganisationRequest};
 use pbft_crypto::PublicKey;
 use pbft_message::ClientId;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 use std::path::PathBuf;
 
 /// Expel, admit or replace a whole organisation in one change.

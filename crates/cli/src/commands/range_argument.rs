@@ -1,7 +1,7 @@
 //! The one-word form of a range of keys, as `pbft account`, `pbft secret` and `pbft purge` take it.
 
-use pbft_command::failure::Failure;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{Interval, KeyRange, RangeEnd};
 
 /// The range that a command is about.

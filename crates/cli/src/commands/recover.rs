@@ -2,19 +2,18 @@
 
 use crate::commands::fetch_options::{FetchOptions, local};
 use crate::public_keys::KeysFile;
-use pbft_backup::Fetch;
-use pbft_built_in::{ServiceError, listed_names};
-use pbft_ceremony::Role;
-use pbft_ceremony::profile::Profile;
-use pbft_command::client_home::{known_chain, read_client_home};
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
-use pbft_command::signing_key::SigningKey;
+use pbft_admin::ceremony::Role;
+use pbft_admin::ceremony::profile::Profile;
+use pbft_client::command::client_home::{known_chain, read_client_home};
+use pbft_client::command::signing_key::SigningKey;
 use pbft_crypto::Digest;
-use pbft_files::{CommandLine, ServiceConfig, parent_directory};
 use pbft_message::{ClientId, Genesis, ServiceParameters};
-use pbft_process::ExitCode;
+use pbft_node::built_in::{ServiceError, listed_names};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, escape_path, print_text, print_warning};
+use pbft_os::{CommandLine, ExitCode, ServiceConfig, parent_directory};
 use pbft_protocol::service::Service;
+use pbft_recovery::backup::Fetch;
 use pbft_recovery::successor::{NewReplica, RaisedRevision, Recovery, Source, Successor, describe_loss, raise_revision};
 use pbft_replica::{INITIAL_STATE_FILE, Loss};
 use pbft_services::kv::is_store;
@@ -146,7 +145,7 @@ impl Recover {
     fn start_service(&self, parameters: &ServiceParameters) -> Result<Box<dyn Service>, Failure> {
         let config = ServiceConfig { command: self.service.clone(), directory: None };
         let homes = [self.sources.as_slice(), std::slice::from_ref(&self.home)].concat();
-        pbft_built_in::service(parameters, &config, &homes).map_err(|error| match error {
+        pbft_node::built_in::service(parameters, &config, &homes).map_err(|error| match error {
             ServiceError::Unknown(_) => Failure::configuration(format!(
                 "only {} are built in: recover {:?} with pbft_replica::Salvage",
                 listed_names(),

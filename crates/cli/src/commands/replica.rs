@@ -1,7 +1,7 @@
 //! `pbft replica`: runs one honest replica in the foreground.
 
-use pbft_foreground::Foreground;
-use pbft_process::ExitCode;
+use pbft_node::foreground::Foreground;
+use pbft_os::ExitCode;
 use std::path::PathBuf;
 
 /// Run one honest replica in the foreground, as pbftd does.

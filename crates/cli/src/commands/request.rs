@@ -1,14 +1,15 @@
 //! `pbft request status`: looks up the outcome of an earlier request.
 
 use super::{call_text, client, kv};
-use pbft_changes::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::{by_ok, print_stderr, print_text};
+use pbft_admin::changes::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_crypto::Digest;
 use pbft_message::{ClientId, Outcome, RequestRefusal, RequestState, Timestamp};
-use pbft_process::{ExitCode, escape};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{by_ok, print_stderr, print_text};
 use pbft_services::kv::is_store;
+use pbft_text::escape;
 use serde::Serialize;
 use serde_json::Value;
 

@@ -1,8 +1,8 @@
 //! `pbft version`: prints the program, wire format and protocol versions.
 
-use pbft_command::output::{FormatOption, print_text};
 use pbft_message::{NEWEST_PROTOCOL, WIRE_VERSIONS};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::output::{FormatOption, print_text};
 use serde::Serialize;
 
 /// Show the versions of this program, its wire format and its protocol.

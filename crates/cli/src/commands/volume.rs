@@ -1,10 +1,10 @@
 //! `pbft volume`: makes a home of an empty volume and a mounted secret.
 
 use crate::keyring::{AnyKeys, caller_error};
-use pbft_ceremony::volume::{VolumeId, grant, prepare};
-use pbft_command::client_home::known_chain;
-use pbft_command::output::{FormatOption, escape_path, print_text};
-use pbft_process::ExitCode;
+use pbft_admin::ceremony::volume::{VolumeId, grant, prepare};
+use pbft_client::command::client_home::known_chain;
+use pbft_os::ExitCode;
+use pbft_os::command::output::{FormatOption, escape_path, print_text};
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -1,14 +1,14 @@
 //! `pbft web`: serves the read-only live view of a cluster.
 
-use pbft_command::client_home::{ClientOptions, connect, load_client_home};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_json, print_text};
-use pbft_command::signals::exit_signal;
-use pbft_live_view::hub::Hub;
-use pbft_live_view::monitor::Monitor;
-use pbft_live_view::server::{DEFAULT_PORT, Server};
-use pbft_options::home_names;
-use pbft_process::ExitCode;
+use pbft_admin::options::home_names;
+use pbft_client::command::client_home::{ClientOptions, connect, load_client_home};
+use pbft_localnet::live_view::hub::Hub;
+use pbft_localnet::live_view::monitor::Monitor;
+use pbft_localnet::live_view::server::{DEFAULT_PORT, Server};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_json, print_text};
+use pbft_os::command::signals::exit_signal;
 use std::net::SocketAddr;
 use tokio::runtime::Runtime;
 

@@ -3,8 +3,8 @@
 use crate::epochs::{new_replica, wait_for_epoch};
 use crate::harness::Network;
 use futures_util::future::join_all;
+use pbft_admin::diagnosis::observer::{Observer, QUERY_TIMEOUT};
 use pbft_client::Client;
-use pbft_diagnosis::observer::{Observer, QUERY_TIMEOUT};
 use std::time::Duration;
 
 const LONG: Duration = Duration::from_secs(120);

@@ -1,15 +1,15 @@
 //! Loads a client's home directory, connects to its cluster, and maps client errors to exit codes and messages.
 
-use crate::failure::Failure;
-use crate::output::{Format, print_warning};
-use crate::signing_key::OpenSshKey;
-use pbft_client::{Client, ClientError, ClientErrorKind, ClientHome, HomeError};
-use pbft_crypto::{key_path, read_secret_key};
-use pbft_files::{Limit, address_mistake, duration};
+use crate::command::signing_key::OpenSshKey;
+use crate::{Client, ClientError, ClientErrorKind, ClientHome, HomeError};
 use pbft_message::{Chain, Genesis, Timestamp};
-use pbft_process::{ExitCode, listen_for};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_warning};
+use pbft_os::{ExitCode, hand_offs, key_path, listen_for, read_secret_key};
 use pbft_replica::read_hand_offs;
 use pbft_storage::FileDisk;
+use pbft_text::duration::parse_time;
+use pbft_text::{Limit, address_mistake};
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -44,12 +44,6 @@ pub struct Cluster {
     pub client: Client,
     /// The value of `--timeout`.
     pub timeout: Duration,
-}
-
-/// Parses a non-zero duration such as `300ms` or `10m`.
-pub fn parse_time(text: &str) -> Result<Duration, String> {
-    let time = duration::parse(text)?;
-    if time.is_zero() { Err("it must be longer than 0".to_owned()) } else { Ok(time) }
 }
 
 impl ClientOptions {
@@ -215,8 +209,8 @@ pub fn known_chain(file: Option<&Path>, home: Option<&Path>) -> Result<Chain, Fa
         return Ok(client.chain().clone());
     }
     let chain = Chain::new(Arc::new(find_genesis(file, home)?));
-    let Some(path) = home.filter(|_| file.is_none()).map(|home| home.join(Chain::FILE)) else { return Ok(chain) };
-    chain.extend_from_file(&path).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
+    let Some(path) = home.filter(|_| file.is_none()).map(|home| home.join(hand_offs::FILE)) else { return Ok(chain) };
+    hand_offs::read(&chain, &path).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
 }
 
 /// The longest chain that a home's files prove. A replica keeps its hand-offs in its journal, which adds none if it is unreadable.
@@ -233,7 +227,7 @@ pub fn warn_of_stale_chain(chain: &Chain, cause: &str) {
 
 /// Reads a TOML file; the error names the line.
 pub fn read_toml<T: DeserializeOwned>(path: &Path, limit: Limit) -> Result<T, Failure> {
-    pbft_files::read_toml(path, limit).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
+    pbft_os::read_toml(path, limit).map_err(|error| Failure::configuration(format!("{}: {error}", path.display())))
 }
 
 #[cfg(test)]
@@ -258,12 +252,5 @@ mod tests {
             "a replica that refuses now may have received the request earlier"
         );
         assert_eq!(exit(ClientError::AddressCount { found: 1, expected: 4 }), ExitCode::Configuration);
-    }
-
-    #[test]
-    fn durations_need_a_unit_and_must_not_be_zero() {
-        assert_eq!(parse_time("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(parse_time("2m"), Ok(Duration::from_secs(120)));
-        assert!(parse_time("0s").is_err() && parse_time("10").is_err() && parse_time("").is_err());
     }
 }

@@ -5,8 +5,8 @@
 
 use crate::limits::MIN_IDEMPOTENCY_KEY_LIFETIME;
 use pbft_crypto::Digest;
-use pbft_files::{create_directory, sync_directory};
 use pbft_message::{Timestamp, codec};
+use pbft_os::{create_directory, sync_directory};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions, TryLockError};

@@ -5,7 +5,7 @@ use crate::transport::malformed;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_client::Answer;
-use pbft_files::decode_text;
+use pbft_text::decode_text;
 use serde::{Deserialize, Deserializer};
 use serde_json::json;
 use tonic::{Code, Status};

@@ -2,7 +2,8 @@
 //!
 //! The file has one secret on each line. The first is used for new hashes and tokens, and the others are still accepted.
 
-use pbft_files::{Kind, Limit, read_text};
+use pbft_os::{Kind, read_text};
+use pbft_text::Limit;
 use ring::hmac::{self, HMAC_SHA256, Key};
 use std::fmt::Display;
 use std::io::ErrorKind;

@@ -1,6 +1,6 @@
 //! Prometheus's standard metrics of the process. `etcdctl check datascale` reads its memory.
 
-use pbft_files::process;
+use pbft_os::process;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::counter::ConstCounter;

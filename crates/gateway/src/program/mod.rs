@@ -1,20 +1,21 @@
 //! The implementation of `pbft-gateway` and `pbft gateway`, which serve etcd's API for a cluster.
 //!
-//! This library is internal to those programs, and its API may change in any release.
+//! This module is internal to those programs, and its API may change in any release.
 
 #![allow(missing_docs, reason = "an internal library")]
 
 mod tuning;
 
+use crate::{BindError, GatewayConfig, ListenUrl, TlsFiles};
 use clap::builder::BoolishValueParser;
+use pbft_client::command::client_home::{ClientOptions, connect, load_client_home};
 use pbft_client::{Client, ClientHome};
-use pbft_command::client_home::{ClientOptions, connect, load_client_home, parse_time};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_json, print_text};
-use pbft_command::store_access::require_no_operator;
-use pbft_gateway::{BindError, GatewayConfig, ListenUrl, TlsFiles};
-use pbft_process::{ExitCode, LogFormat, start_logging, stop_on_signals};
+use pbft_kv::store_access::require_no_operator;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_json, print_text};
+use pbft_os::{ExitCode, LogFormat, start_logging, stop_on_signals};
 use pbft_services::kv::is_store;
+use pbft_text::duration::parse_time;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -195,9 +196,9 @@ impl Gateway {
 }
 
 /// Opens a gateway's port. `option` is the one that sets the address, and `advice` the remedy for an unprotected address.
-pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<pbft_gateway::Gateway, Failure> {
-    pbft_files::process::raise_max_open_files();
-    pbft_gateway::Gateway::bind(config).map_err(|error| match error {
+pub fn bind(config: GatewayConfig, option: &str, advice: &str) -> Result<crate::Gateway, Failure> {
+    pbft_os::process::raise_max_open_files();
+    crate::Gateway::bind(config).map_err(|error| match error {
         BindError::Unauthenticated(_) => Failure::new(ExitCode::Usage, "Usage", format!("{error}: {advice}")),
         BindError::InvalidUrl(_) | BindError::NoCertificate(_) | BindError::UnusedCertificate => {
             Failure::new(ExitCode::Usage, "Usage", error)

@@ -1,13 +1,13 @@
 //! The options for limits and compaction. All but that for memory are etcd's.
 
+use crate::{AutoCompaction, DEFAULT_MEMORY_BYTES, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, MIN_MEMORY_BYTES};
 use clap::ValueEnum;
 use pbft_client::Client;
-use pbft_command::failure::Failure;
-use pbft_files::{duration, size};
-use pbft_gateway::{AutoCompaction, DEFAULT_MEMORY_BYTES, GatewayConfig, MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS, MIN_MEMORY_BYTES};
 use pbft_kv::Store;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{is_store, max_command_value_bytes};
+use pbft_text::{duration, size};
 use std::time::Duration;
 
 /// The most puts that fit into the work of one command, with keys of up to 1 KiB.

@@ -3,7 +3,7 @@
 use super::config::{BindError, GatewayConfig};
 use crate::budgets::{Budgets, MIN_MEMORY_BYTES, MIN_OPEN_FILES, files_for_clients};
 use crate::transport::Encoding;
-use pbft_files::process::{max_memory, max_open_files};
+use pbft_os::process::{max_memory, max_open_files};
 
 pub fn check_open_files() -> Result<(), BindError> {
     match max_open_files() {

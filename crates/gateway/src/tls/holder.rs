@@ -78,7 +78,7 @@ mod tests {
     #[test]
     fn the_user_is_the_last_common_name() {
         let user = |name: &str| {
-            let file = format!("{}/../../cli/tests/cli/gateway/tls/callers/{name}.pem", env!("CARGO_MANIFEST_DIR"));
+            let file = format!("{}/../cli/tests/cli/gateway/tls/callers/{name}.pem", env!("CARGO_MANIFEST_DIR"));
             Holder::of(&CertificateDer::from_pem_file(file).unwrap()).user().cloned()
         };
         assert_eq!(["alice", "bob", "shop"].map(user), [Some("alice".to_owned()), Some("bob".to_owned()), None]);

@@ -1,9 +1,9 @@
 //! [`Secret`], and its file.
 
 use super::SealError;
-use pbft_crypto::{check_key_permissions, key_path};
-use pbft_files::{Kind, Limit, read_text};
+use pbft_os::{Kind, check_key_permissions, key_path, read_text};
 use pbft_services::kv::SecretId;
+use pbft_text::Limit;
 use ring::digest::{Context, SHA256};
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -1,9 +1,9 @@
 //! The calls that the user gives for a service that the benchmark does not know.
 
+use pbft_client::command::client_home::client_failure;
 use pbft_client::{Answer, Client};
-use pbft_command::client_home::client_failure;
-use pbft_command::failure::Failure;
-use pbft_command::progress::Progress;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::progress::Progress;
 use std::sync::OnceLock;
 
 /// The error name under which refusals are counted.

@@ -1,36 +1,36 @@
 //! The options and top-level flow of `pbft bench`.
 
-use crate::calls::{Calls, set_up};
-use crate::etcd::EtcdReport;
-use crate::existing_keys::check_existing_keys;
-use crate::folder::Durability;
-use crate::impairment::Impairment;
-use crate::machine::Machine;
-use crate::plot::PLOT;
-use crate::report::Report;
-use crate::run::{Times, run};
-use crate::service::Service;
-use crate::strategies::{liars, parse_liar};
-use crate::submitter::Submitter;
-use crate::sweep::{Sweep, levels};
-use crate::target::{Plan, Target};
-use crate::wide_area::{WideArea, cases};
-use crate::workload::{Grouping, Workload};
+use crate::bench::calls::{Calls, set_up};
+use crate::bench::etcd::EtcdReport;
+use crate::bench::existing_keys::check_existing_keys;
+use crate::bench::folder::Durability;
+use crate::bench::impairment::Impairment;
+use crate::bench::machine::Machine;
+use crate::bench::plot::PLOT;
+use crate::bench::report::Report;
+use crate::bench::run::{Times, run};
+use crate::bench::service::Service;
+use crate::bench::strategies::{liars, parse_liar};
+use crate::bench::submitter::Submitter;
+use crate::bench::sweep::{Sweep, levels};
+use crate::bench::target::{Plan, Target};
+use crate::bench::wide_area::{WideArea, cases};
+use crate::bench::workload::{Grouping, Workload};
+use crate::testnet::cluster::{keep_logs, run_until_signal};
+use crate::testnet::link_options::LinkOptions;
+use crate::{Link, Links};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::options::{profile_parser, protocol_help};
 use pbft_byzantine::{Lie, Strategy};
-use pbft_ceremony::profile::Profile;
-use pbft_command::client_home::parse_time;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, by_ok, print_stderr};
-use pbft_command::progress::Progress;
-use pbft_command::store_access::require_no_operator;
-use pbft_files::paths::PathError;
 use pbft_gateway::EtcdClient;
-use pbft_localnet::{Link, Links};
+use pbft_kv::store_access::require_no_operator;
 use pbft_message::{NEWEST_PROTOCOL, ReplicaId};
-use pbft_options::{profile_parser, protocol_help};
-use pbft_process::ExitCode;
-use pbft_testnet::cluster::{keep_logs, run_until_signal};
-use pbft_testnet::link_options::LinkOptions;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, by_ok, print_stderr};
+use pbft_os::command::progress::Progress;
+use pbft_os::paths::PathError;
+use pbft_text::duration::parse_time;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -59,7 +59,7 @@ pub struct Bench {
     #[arg(long, value_name = "N", default_value = "256")]
     in_flight: NonZeroUsize,
     /// The size of a value, or of an operation of the null service: bytes, or a size such as 4KiB.
-    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = pbft_files::size::parse::<usize>)]
+    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = pbft_text::size::parse::<usize>)]
     payload: usize,
     /// Number of distinct keys.
     #[arg(long, value_name = "N", default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
@@ -97,7 +97,7 @@ pub struct Bench {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = parse_time)]
     duration: Duration,
     /// Time under load before the measurement starts.
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = pbft_files::duration::parse)]
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = pbft_text::duration::parse)]
     warmup: Duration,
     /// The timers and the minimum bandwidth. [default: lan; with --wide-area, wan]
     #[arg(long, value_parser = profile_parser())]

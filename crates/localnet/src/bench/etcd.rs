@@ -10,16 +10,16 @@ use super::run::{Times, wait};
 use super::show::percentiles;
 use super::submitter::Submitter;
 use super::workload::Workload;
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_table, print_text};
-use pbft_command::progress::Progress;
+use crate::testnet::cluster::REQUEST_TIMEOUT;
 use pbft_gateway::EtcdClient;
-use pbft_testnet::cluster::REQUEST_TIMEOUT;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_table, print_text};
+use pbft_os::command::progress::Progress;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-/// The settings and results of one measurement. The keys mean the same as in a [`Report`](crate::report::Report).
+/// The settings and results of one measurement. The keys mean the same as in a [`Report`](crate::bench::report::Report).
 #[derive(Debug, Serialize)]
 pub struct EtcdReport {
     pub ok: bool,

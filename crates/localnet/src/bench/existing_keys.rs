@@ -3,8 +3,8 @@
 use super::operations::{Entry, is_own_value, key, number_of};
 use super::submitter::Submitter;
 use super::workload::Workload;
-use pbft_command::failure::Failure;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 
 /// The first number whose key has more digits, and so no longer sorts by number.
 const SORTED_KEYS: u64 = 100_000_000;

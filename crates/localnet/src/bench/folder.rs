@@ -1,8 +1,8 @@
 //! Creates the temporary directory for the replicas' homes, on disk or in memory.
 
 use clap::ValueEnum;
-use pbft_command::failure::Failure;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use serde::Serialize;
 use std::path::PathBuf;
 use tempfile::TempDir;

@@ -1,6 +1,6 @@
 //! Makes one backup dead, slow or distant, to measure what that costs the rest of the cluster.
 
-use pbft_localnet::{Cluster, Link, Signal};
+use crate::{Cluster, Link, Signal};
 use pbft_message::ReplicaId;
 use rustix::process::{Pid, kill_process};
 use std::time::Duration;

@@ -6,7 +6,7 @@ use super::schedule::{self, Schedule};
 use super::submitter::Submitter;
 use super::worker::Worker;
 use super::workload::Workload;
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;

@@ -3,10 +3,10 @@
 use super::figures::Speed;
 use super::floor::{SignatureCost, cores, thread_time};
 use super::quic;
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_table, print_text};
-use pbft_command::progress::Progress;
 use pbft_crypto::Digest;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_table, print_text};
+use pbft_os::command::progress::Progress;
 use pbft_storage::{Disk, FileDisk};
 use serde::Serialize;
 use std::path::Path;

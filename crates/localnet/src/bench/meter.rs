@@ -1,8 +1,8 @@
 //! Records the latencies, answers and errors that clients observe.
 
+use crate::testnet::cluster::REQUEST_TIMEOUT;
 use hdrhistogram::Histogram;
-use pbft_command::failure::Failure;
-use pbft_testnet::cluster::REQUEST_TIMEOUT;
+use pbft_os::command::failure::Failure;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -9,8 +9,6 @@
 //! - `report` computes the figures and `show` prints them; `sweep` and `plot` do so for a series of load levels.
 //! - `traffic` has the figures of emulated links, and `wide_area` measures a table of them.
 //! - `strategies` parses `--byzantine`, also for other commands.
-//!
-//! This library is internal to `pbft`, and its API may change in any release.
 
 mod calls;
 mod command;

@@ -1,7 +1,7 @@
 //! Generates the operations that the benchmark's clients submit.
 
-use crate::calls::Calls;
-use crate::service::Service;
+use crate::bench::calls::Calls;
+use crate::bench::service::Service;
 use pbft_services::kv::{ActionResult, Command, KeyRange, KvResult, Operation, Put, Range, Response, ResponseBody, StepResult};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,8 +1,8 @@
 //! Plots latency against throughput for `pbft bench --sweep --plot`.
 
-use pbft_command::failure::Failure;
-use pbft_files::Kind;
-use pbft_files::paths::PathError;
+use pbft_os::Kind;
+use pbft_os::command::failure::Failure;
+use pbft_os::paths::PathError;
 use plotters::prelude::*;
 use std::fmt::Display;
 use std::path::Path;

@@ -1,13 +1,13 @@
 //! Measures QUIC throughput over loopback or an emulated link, using the replicas' network code.
 
 use super::figures::Speed;
-use pbft_command::failure::Failure;
-use pbft_command::signing_key::random_key;
+use crate::testnet::cluster::free_ports;
+use crate::testnet::link_options::start_links;
+use crate::{Link, Links};
+use pbft_client::command::signing_key::random_key;
 use pbft_crypto::{PublicKey, SecretKey};
-use pbft_localnet::{Link, Links};
 use pbft_network::{Channels, Class, Dial, Directory, Endpoint, Handshake, Inbound, Lane, SendError, Settings};
-use pbft_testnet::cluster::free_ports;
-use pbft_testnet::link_options::start_links;
+use pbft_os::command::failure::Failure;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -11,7 +11,7 @@ use super::target::Target;
 use super::traffic::{LinkSettings, Traffic};
 use super::workload::{Grouping, Workload};
 use hdrhistogram::Histogram;
-use pbft_ceremony::profile::Profile;
+use pbft_admin::ceremony::profile::Profile;
 use pbft_message::{ReplicaId, ReplicaReport, View};
 use serde::{Serialize, Serializer};
 use std::collections::BTreeMap;

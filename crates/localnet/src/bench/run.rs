@@ -9,10 +9,10 @@ use super::report::{Measured, Report};
 use super::submitter::Submitter;
 use super::target::Target;
 use super::workload::Workload;
-use pbft_command::failure::Failure;
-use pbft_command::progress::Progress;
-use pbft_localnet::Links;
+use crate::Links;
 use pbft_message::ReplicaId;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::progress::Progress;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 

@@ -1,6 +1,6 @@
 //! Schedules operations at a fixed rate for an open-loop load (`--rate`).
 
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, mpsc};

@@ -5,7 +5,7 @@ use super::fill::Fill;
 use super::folder::Durability;
 use super::report::{Floor, Latency, ReplicaCost, ReplicaUsage, Report};
 use super::workload::Grouping;
-use pbft_command::output::{print_table, print_text};
+use pbft_os::command::output::{print_table, print_text};
 
 impl Report {
     /// Prints the settings, the result tables and any warnings.
@@ -144,7 +144,7 @@ fn named(values: impl IntoIterator<Item = (&'static str, Option<f64>)>) -> Strin
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::figures::rounded;
+    use crate::bench::figures::rounded;
 
     #[test]
     fn figures_keep_three_significant_digits() {

@@ -1,9 +1,9 @@
 //! Parses the options that select Byzantine strategies.
 
 use pbft_byzantine::{Lie, UnknownStrategy};
-use pbft_command::failure::Failure;
 use pbft_message::ReplicaId;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::collections::BTreeMap;
 
 /// Parses one `--byzantine ID=STRATEGY` option.

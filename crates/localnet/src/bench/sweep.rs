@@ -3,8 +3,8 @@
 use super::figures::number;
 use super::plot::{Point, draw};
 use super::report::{Latency, Report};
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_table, print_text};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_table, print_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

@@ -1,8 +1,8 @@
 //! The figures of emulated links: their properties, and the bytes that crossed them.
 
 use super::figures::{number, ratio, rounded};
-use pbft_localnet::Link;
-use pbft_testnet::link_options::describe;
+use crate::Link;
+use crate::testnet::link_options::describe;
 use serde::ser::{Serialize, SerializeStruct, Serializer};
 use std::fmt;
 

@@ -1,10 +1,10 @@
 //! The parameters of the benchmark's load, and their validation against the cluster's limits.
 
-use crate::calls::Calls;
-use crate::service::Service;
-use pbft_command::failure::Failure;
+use crate::bench::calls::Calls;
+use crate::bench::service::Service;
 use pbft_message::Genesis;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 
 use super::action::{Action, ClusterAction, Outcome};
 use super::requests::Requests;
-use pbft_live_view::server::{ControlError, Controls};
+use crate::live_view::server::{ControlError, Controls};
 use serde_json::json;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};

@@ -1,14 +1,14 @@
 //! Injects faults into a devnet, and removes them again.
 
 use super::testbed::{Member, QUERY_TIMEOUT, Testbed};
+use crate::live_view::monitor::{ProcessState, never_votes};
+use crate::live_view::server::ControlError;
+use crate::testnet::cluster::start_replica;
+use crate::{ClusterStatus, Link, Signal, wait_until};
+use pbft_admin::diagnosis::doctor::observation::{is_voting, name_replicas};
 use pbft_byzantine::{Lie, UnknownStrategy};
-use pbft_command::failure::Failure;
-use pbft_diagnosis::doctor::observation::{is_voting, name_replicas};
-use pbft_live_view::monitor::{ProcessState, never_votes};
-use pbft_live_view::server::ControlError;
-use pbft_localnet::{ClusterStatus, Link, Signal, wait_until};
 use pbft_message::ReplicaReport;
-use pbft_testnet::cluster::start_replica;
+use pbft_os::command::failure::Failure;
 use std::cell::Cell;
 use std::time::Duration;
 

@@ -2,12 +2,12 @@
 
 use super::faults::WAIT_TIMEOUT;
 use super::testbed::{Member, QUERY_TIMEOUT, Testbed};
+use crate::live_view::monitor::ProcessState;
+use crate::live_view::server::ControlError;
+use crate::{ClusterStatus, wait_until};
+use pbft_admin::diagnosis::doctor::observation::is_voting;
+use pbft_admin::diagnosis::evidence::{self, Proof};
 use pbft_byzantine::Lie;
-use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_diagnosis::evidence::{self, Proof};
-use pbft_live_view::monitor::ProcessState;
-use pbft_live_view::server::ControlError;
-use pbft_localnet::{ClusterStatus, wait_until};
 use pbft_message::{EvidenceKind, ReplicaId, SequenceNumber, View};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

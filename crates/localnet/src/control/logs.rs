@@ -1,8 +1,8 @@
 //! Follows the replicas' logs for view changes, because only a replica knows why it left a view.
 
+use crate::live_view::hub::Hub;
+use crate::live_view::now;
 use pbft_client::Client;
-use pbft_live_view::hub::Hub;
-use pbft_live_view::now;
 use pbft_message::{ReplicaId, View};
 use serde::Deserialize;
 use std::collections::BTreeMap;

@@ -2,15 +2,15 @@
 
 use super::faults::WAIT_TIMEOUT;
 use super::testbed::{MAX_REPLICAS, Member, Testbed, unused_port};
-use pbft_command::client_home::{connect, load_client_home, read_toml};
-use pbft_command::failure::Failure;
-use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_files::Limit;
-use pbft_live_view::server::ControlError;
-use pbft_localnet::{Keys, write_replica_home};
+use crate::live_view::server::ControlError;
+use crate::testnet::cluster::start_replica;
+use crate::{Keys, write_replica_home};
+use pbft_admin::diagnosis::doctor::observation::is_voting;
+use pbft_admin::options::submit_change;
+use pbft_client::command::client_home::{connect, load_client_home, read_toml};
 use pbft_message::{Address, Amendment, ReplicaId, SignedChange};
-use pbft_options::submit_change;
-use pbft_testnet::cluster::start_replica;
+use pbft_os::command::failure::Failure;
+use pbft_text::Limit;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;

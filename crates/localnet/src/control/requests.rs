@@ -1,10 +1,10 @@
 //! The requests that the page sends: single puts, gets and calls, and a steady load.
 
 use super::action::{Outcome, RequestAction};
+use crate::live_view::lock;
+use crate::live_view::server::ControlError;
 use crate::trace::{Collector, describe_operation};
 use pbft_client::{Accepted, Client, ClientError};
-use pbft_live_view::lock;
-use pbft_live_view::server::ControlError;
 use pbft_message::{Blob, call};
 use pbft_services::kv::{ActionResult, Command, KeyRange, Put, Range, Response, ResponseBody, is_store};
 use std::sync::{Arc, Mutex};

@@ -5,11 +5,11 @@
 
 use super::action::ClusterAction;
 use super::dispatch::{Job, submit};
+use crate::Cluster;
+use crate::live_view::server::ControlError;
 use pbft_byzantine::{Lie, UnknownStrategy};
-use pbft_command::failure::Failure;
-use pbft_live_view::server::ControlError;
-use pbft_localnet::Cluster;
 use pbft_message::ReplicaId;
+use pbft_os::command::failure::Failure;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};

@@ -3,10 +3,10 @@
 use super::context::Context;
 use super::progress::STALL_LIMIT;
 use super::sealing;
-use pbft_command::client_home::load_client_home;
-use pbft_command::failure::Failure;
+use pbft_client::command::client_home::load_client_home;
 use pbft_kv::{Error, Secret, Store};
 use pbft_message::{Approval, ClientEntry, ReplicaId};
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{
     AccountEdit, Action, Command, DEFAULT_ACCOUNT, Denial, Guard, Interval, JointState, KeyRange, PolicyEdit, Put, Right,
     StoreError, Transaction,

@@ -1,10 +1,10 @@
 //! Runs the acts in order, until the first failure.
 
-use crate::checks::Report;
-use crate::context::Context;
-use crate::narrator::Narrator;
-use crate::{accounts, agreement, dead_primary, eviction, lying_primary, normal, refusals};
-use pbft_command::failure::Failure;
+use crate::demo::checks::Report;
+use crate::demo::context::Context;
+use crate::demo::narrator::Narrator;
+use crate::demo::{accounts, agreement, dead_primary, eviction, lying_primary, normal, refusals};
+use pbft_os::command::failure::Failure;
 use std::path::Path;
 
 /// Runs all acts on a new network in `home`. Returns an error only if the cluster does not start; a later problem is reported

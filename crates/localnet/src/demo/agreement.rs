@@ -1,9 +1,9 @@
 //! Act 6: all honest replicas have the same state, and every accepted answer matches a reference model.
 
 use super::context::Context;
-use pbft_command::failure::Failure;
-use pbft_command::output::escape_path;
 use pbft_message::ReplicaId;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::escape_path;
 use pbft_services::kv::{KeyRange, Range};
 use std::time::Instant;
 

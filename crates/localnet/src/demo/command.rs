@@ -1,12 +1,12 @@
 //! `pbft demo`: runs the demo in a temporary directory and prints the results of its checks.
 
-use crate::acts::run_acts;
-use crate::checks::{Check, Report};
-use crate::narrator::Narrator;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, by_ok, escape_path, print_table, print_text};
-use pbft_process::ExitCode;
-use pbft_testnet::cluster::run_until_signal;
+use crate::demo::acts::run_acts;
+use crate::demo::checks::{Check, Report};
+use crate::demo::narrator::Narrator;
+use crate::testnet::cluster::run_until_signal;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, by_ok, escape_path, print_table, print_text};
 
 /// Watch a cluster survive a crashed and a lying primary, and evict the liar. Takes under 30 seconds and needs no setup.
 ///

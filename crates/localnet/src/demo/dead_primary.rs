@@ -2,10 +2,10 @@
 
 use super::context::{Context, slowest};
 use super::load::Load;
-use pbft_command::failure::Failure;
-use pbft_localnet::{Answer, ClusterStatus};
+use crate::testnet::cluster::start_replica;
+use crate::{Answer, ClusterStatus};
 use pbft_message::{ReplicaId, View};
-use pbft_testnet::cluster::start_replica;
+use pbft_os::command::failure::Failure;
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::{Duration, Instant};
 

@@ -3,14 +3,14 @@
 use super::context::{Context, slowest};
 use super::load::Load;
 use super::progress::STALL_LIMIT;
-use pbft_command::client_home::{connect, load_client_home};
-use pbft_command::failure::Failure;
-use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_localnet::{ClusterStatus, Keys, write_replica_home};
+use crate::testnet::cluster::start_replica;
+use crate::{ClusterStatus, Keys, write_replica_home};
+use pbft_admin::diagnosis::doctor::observation::is_voting;
+use pbft_admin::options::submit_change;
+use pbft_client::command::client_home::{connect, load_client_home};
 use pbft_message::{Amendment, ReplicaId, SignedChange};
 use pbft_node::Home;
-use pbft_options::submit_change;
-use pbft_testnet::cluster::start_replica;
+use pbft_os::command::failure::Failure;
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Instant;
 

@@ -1,11 +1,11 @@
 //! Keeps the demo within the one faulty replica that four can tolerate.
 
-use crate::context::{Context, slowest};
-use pbft_command::failure::Failure;
-use pbft_localnet::ClusterStatus;
+use crate::ClusterStatus;
+use crate::demo::context::{Context, slowest};
+use crate::testnet::cluster::start_replica;
 use pbft_message::ReplicaId;
-use pbft_process::ExitCode;
-use pbft_testnet::cluster::start_replica;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::ops::ControlFlow::{Break, Continue};
 
 impl Context {

@@ -2,10 +2,10 @@
 
 use super::progress::while_answered;
 use super::workload::{self, get};
+use crate::{Answer, History};
 use pbft_client::{Client, ClientError};
-use pbft_command::failure::Failure;
-use pbft_localnet::{Answer, History};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

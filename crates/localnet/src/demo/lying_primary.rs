@@ -7,11 +7,11 @@
 use super::context::{Context, lowest_view};
 use super::load::Load;
 use super::progress::STALL_LIMIT;
+use crate::ClusterStatus;
+use pbft_admin::diagnosis::doctor::observation::name_replicas;
 use pbft_byzantine::Strategy;
-use pbft_command::failure::Failure;
-use pbft_diagnosis::doctor::observation::name_replicas;
-use pbft_localnet::ClusterStatus;
 use pbft_message::{Authenticator, Evidence, EvidenceKind, ReplicaId, View};
+use pbft_os::command::failure::Failure;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Instant;

@@ -7,8 +7,6 @@
 //! - `eviction`: the liar is replaced, another replica is killed, and service goes on.
 //! - `agreement`: the state roots are equal, and all answers match a reference model.
 //! - `accounts`: a client cannot delete another organisation's data, and a joint write needs its second signature.
-//!
-//! This library is internal to `pbft`, and its API may change in any release.
 
 #![cfg_attr(test, allow(clippy::arithmetic_side_effects))]
 

@@ -1,7 +1,7 @@
 //! Prints the demo's progress.
 
 use indicatif::{ProgressBar, ProgressStyle};
-use pbft_command::output::{Format, print_text};
+use pbft_os::command::output::{Format, print_text};
 use std::time::Duration;
 
 /// Prints progress messages to standard output, or to standard error if the output format is JSON. On a terminal, a spinner also

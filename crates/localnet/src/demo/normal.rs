@@ -2,7 +2,7 @@
 
 use super::context::Context;
 use super::load::Load;
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use std::time::{Duration, Instant};
 
 const REQUESTS: usize = 1000;

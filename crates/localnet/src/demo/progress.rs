@@ -1,8 +1,8 @@
 //! Waiting without a deadline: a slow machine only delays the demo, and a wait fails once nothing has advanced for a minute.
 
-use pbft_command::failure::Failure;
-use pbft_localnet::{History, QUERY_TIMEOUT};
-use pbft_process::ExitCode;
+use crate::{History, QUERY_TIMEOUT};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::time::{Duration, Instant};
 
 /// The longest time without progress. It is also the timeout of a step that shows no progress before it ends.

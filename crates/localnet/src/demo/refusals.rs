@@ -2,12 +2,12 @@
 
 use super::context::Context;
 use super::progress::{Progress, STALL_LIMIT};
+use crate::Keys;
+use pbft_client::command::signing_key::random_key;
 use pbft_client::{Accepted, Client, ClientError};
-use pbft_command::failure::Failure;
-use pbft_command::signing_key::random_key;
 use pbft_crypto::SecretKey;
-use pbft_localnet::Keys;
 use pbft_message::{Authenticator, Blobs, ClientId, Request, Signed, Timestamp, sign_request};
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{Command, Put};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -2,8 +2,8 @@
 
 use super::events::{ReplicaState, ReplicaStatus};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
-use pbft_command::output::print_text;
 use pbft_message::ReplicaId;
+use pbft_os::command::output::print_text;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 

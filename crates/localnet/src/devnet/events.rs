@@ -1,8 +1,8 @@
 //! The events of `pbft devnet`. With `-o json`, each is printed as one line.
 
 use crate::hints::sample_calls;
+use crate::{Cluster, ClusterStatus};
 use pbft_byzantine::Lie;
-use pbft_localnet::{Cluster, ClusterStatus};
 use pbft_message::{EvidenceKind, Genesis, ReplicaId, ReplicaReport};
 use serde::Serialize;
 use std::collections::BTreeMap;

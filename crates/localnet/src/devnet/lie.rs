@@ -3,12 +3,13 @@
 use super::events::quoted;
 use crate::control::socket::{self, Answer, Order};
 use pbft_byzantine::{Lie, Strategy, UnknownStrategy};
-use pbft_command::client_home::{read_genesis, run_until_interrupted};
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text};
+use pbft_client::command::client_home::{read_genesis, run_until_interrupted};
 use pbft_message::ReplicaId;
-use pbft_process::{ExitCode, escape};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, print_text};
 use pbft_services::kv::is_store;
+use pbft_text::escape;
 use serde::Serialize;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;

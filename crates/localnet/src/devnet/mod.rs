@@ -10,25 +10,26 @@ mod watch;
 
 pub use options::Devnet;
 
+use crate::bench::strategies::liars;
 use crate::control::socket::Socket;
 use crate::control::{MAX_REPLICAS, Testbed};
+use crate::live_view::server::Server;
+use crate::testnet::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
 use crate::trace::Collector;
+use crate::{Cluster, Link};
 use events::Event;
 use options::{BASE_PORT, CLIENTS, REPLICAS};
-use pbft_bench::strategies::liars;
+use pbft_admin::ceremony::service_options::ServiceOptions;
 use pbft_byzantine::Lie;
-use pbft_ceremony::service_options::ServiceOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_json, print_text};
-use pbft_command::signals::exit_signal;
+use pbft_gateway::program::bind as bind_gateway;
 use pbft_gateway::{Gateway, GatewayConfig};
-use pbft_gateway_program::bind as bind_gateway;
-use pbft_live_view::server::Server;
-use pbft_localnet::{Cluster, Link};
 use pbft_message::{Chain, ROTATION_PROTOCOL, ReplicaId};
-use pbft_process::{ExitCode, escape};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_json, print_text};
+use pbft_os::command::signals::exit_signal;
 use pbft_services::kv;
-use pbft_testnet::cluster::{configured_client, free_ports, keep_logs, make_cluster, start_all};
+use pbft_text::escape;
 use ports::consecutive_ports;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -42,6 +43,7 @@ use watch::watch;
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Devnet {
+    /// Runs the devnet until it is stopped, or sends a command to a running one.
     pub fn run(self) -> ExitCode {
         if let Some(command) = &self.command {
             return command.run();

@@ -1,18 +1,18 @@
 //! The options of `pbft devnet`.
 
 use super::lie::DevnetCommand;
+use crate::bench::strategies::parse_liar;
 use crate::control::{MAX_REPLICAS, Spare};
-use pbft_bench::strategies::parse_liar;
+use crate::live_view::server::DEFAULT_PORT;
+use crate::testnet::link_options::{LinkOptions, start_links};
+use crate::{Link, Links};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::options::{parse_quota, profile_parser, quota_help};
 use pbft_byzantine::{Lie, Strategy};
-use pbft_ceremony::profile::Profile;
-use pbft_command::failure::Failure;
-use pbft_command::output::FormatOption;
-use pbft_gateway_program::DEFAULT_ADDRESS;
-use pbft_live_view::server::DEFAULT_PORT;
-use pbft_localnet::{Link, Links};
+use pbft_gateway::program::DEFAULT_ADDRESS;
 use pbft_message::ReplicaId;
-use pbft_options::{parse_quota, profile_parser, quota_help};
-use pbft_testnet::link_options::{LinkOptions, start_links};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::FormatOption;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -38,7 +38,7 @@ pub struct Devnet {
     #[arg(help = format!("Number of clients to create keys and a home for. [default: {CLIENTS}]"))]
     #[arg(long, value_name = "C", value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(super) clients: Option<u32>,
-    #[arg(long, value_name = "NAME|COMMAND", help = format!("{} [default: kv]", pbft_built_in::choice_help()))]
+    #[arg(long, value_name = "NAME|COMMAND", help = format!("{} [default: kv]", pbft_node::built_in::choice_help()))]
     pub(super) service: Option<String>,
     #[arg(long, value_name = "SIZE", value_parser = parse_quota, help = quota_help())]
     pub(super) quota: Option<u64>,

@@ -1,8 +1,8 @@
 //! Checks the ports that `--base-port` selects.
 
-use pbft_command::failure::Failure;
-use pbft_localnet::check_port;
-use pbft_process::ExitCode;
+use crate::check_port;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 

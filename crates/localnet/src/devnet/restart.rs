@@ -1,14 +1,14 @@
 //! Finds the network that an earlier `pbft devnet` or `pbft testnet` left in a directory.
 
 use super::options::Devnet;
-use pbft_ceremony::profile::Profile;
-use pbft_command::client_home::read_genesis;
-use pbft_command::failure::Failure;
-use pbft_command::output::print_stderr;
-use pbft_localnet::{Cluster, check_port};
+use crate::{Cluster, check_port};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_client::command::client_home::read_genesis;
 use pbft_message::Chain;
 use pbft_node::Home;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_stderr;
 use std::net::SocketAddr;
 use std::path::Path;
 

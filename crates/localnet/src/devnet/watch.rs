@@ -3,12 +3,13 @@
 use super::display::StatusDisplay;
 use super::events::{self, Event, Rates};
 use crate::control::Testbed;
+use crate::{Cluster, ClusterStatus, QUERY_TIMEOUT};
+use pbft_admin::diagnosis::evidence::describe_kind;
 use pbft_client::Client;
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_json};
-use pbft_diagnosis::evidence::describe_kind;
-use pbft_localnet::{Cluster, ClusterStatus, QUERY_TIMEOUT};
-use pbft_process::{ExitCode, escape};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_json};
+use pbft_text::escape;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;

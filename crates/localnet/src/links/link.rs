@@ -1,6 +1,6 @@
 //! The model of one direction of a link: a bounded FIFO queue, a transmitter of limited bandwidth, and a path with delay and loss.
 
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::num::NonZeroU64;
 use std::time::{Duration, Instant};
 

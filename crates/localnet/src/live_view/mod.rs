@@ -2,8 +2,6 @@
 //!
 //! `monitor` publishes JSON lines to the `hub`, and `server` streams them to the page. A devnet publishes its trace to the same
 //! hub, and adds closures: a [`monitor::Supervisor`] for its own knowledge, and [`server::Controls`] for the page's actions.
-//!
-//! This library is internal to `pbft`, and its API may change in any release.
 
 #![allow(missing_docs, reason = "an internal library")]
 
@@ -13,7 +11,7 @@ pub mod monitor;
 pub mod server;
 pub mod summary;
 
-use pbft_process::escape;
+use pbft_text::escape;
 use serde_json::Value;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};

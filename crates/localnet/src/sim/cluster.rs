@@ -1,16 +1,15 @@
 //! The replicas of a trace, their network and their clock. Messages, journal writes and execution take no time.
 
-use crate::names::list;
-use crate::node::{Node, key};
-use crate::script::Loss;
-use crate::transcript::Transcript;
+use crate::sim::names::list;
+use crate::sim::node::{Node, key};
+use crate::sim::script::Loss;
+use crate::sim::transcript::Transcript;
 use pbft_message::{
     Authenticator, ClientEntry, ClientId, Genesis, Message, NEWEST_PROTOCOL, Parameters, Proposal, ReplicaEntry, ReplicaId,
-    VerifiedMessage,
+    ServiceParameters, VerifiedMessage,
 };
 use pbft_protocol::Now;
 use pbft_protocol::agreement::{Action, Config, Limits, Rejection, Timing};
-use pbft_samples::first_genesis;
 use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::Arc;
@@ -244,7 +243,10 @@ fn genesis(settings: &Settings) -> Genesis {
     let replica = |id| ReplicaEntry { signing_key: key(id).public(), transport_key: key(100 + id).public() };
     let client = ClientEntry { signing_key: ClientId(key(CLIENT_SEED).public()), transport_key: key(CLIENT_SEED + 1).public() };
     let interval = settings.checkpoint_interval;
-    let mut genesis = first_genesis("trace", (0..settings.replicas).map(replica).collect());
+    let mut genesis = Genesis::new("trace", ServiceParameters::default(), (0..settings.replicas).map(replica).collect());
+    // The name holds the versions. With the first version of the store, the recorded digests outlast a release.
+    "trace".clone_into(&mut genesis.name);
+    genesis.test_network = true;
     genesis.parameters = Parameters { checkpoint_interval: interval, log_window: 4 * interval, ..Parameters::default() };
     genesis.clients = vec![client];
     genesis.set_protocol_version(if settings.has_fast_path { NEWEST_PROTOCOL } else { 1 });

@@ -1,10 +1,10 @@
 //! `pbft sim --play`: plays a scripted trace.
 
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
-use pbft_command::output::{FormatOption, print_text};
-use pbft_files::{Limit, decode_text};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_os::command::output::{FormatOption, print_text};
+use pbft_text::{Limit, decode_text};
 use serde::Serialize;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -28,6 +28,7 @@ pub struct Sim {
 }
 
 impl Sim {
+    /// Plays the trace, and prints it.
     pub fn run(self) -> ExitCode {
         self.format.format.end(play(&self.play), |played| print_text(&played.lines.join("\n")))
     }
@@ -43,6 +44,6 @@ struct Played {
 fn play(path: &Path) -> Result<(Played, ExitCode), Failure> {
     let failure = |error: &dyn Display| Failure::configuration(format!("{}: {error}", input_name(path)));
     let text = read_input(path, TRACE).and_then(|bytes| decode_text(&bytes)).map_err(|error| failure(&error))?;
-    let lines = pbft_traces::play(&text).map_err(|mistake| failure(&mistake))?;
+    let lines = crate::sim::play(&text).map_err(|mistake| failure(&mistake))?;
     Ok((Played { ok: true, lines }, ExitCode::Yes))
 }

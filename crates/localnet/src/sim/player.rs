@@ -1,8 +1,8 @@
 //! Carries out the commands of a trace.
 
-use crate::cluster::{CLIENT_SEED, Cluster, Settings, WALL};
-use crate::node::key;
-use crate::script::{Act, Command, Forgery, Phase, Replicas, Setting};
+use crate::sim::cluster::{CLIENT_SEED, Cluster, Settings, WALL};
+use crate::sim::node::key;
+use crate::sim::script::{Act, Command, Forgery, Phase, Replicas, Setting};
 use pbft_crypto::Signature;
 use pbft_message::{Batch, Blobs, ClientId, Commit, Message, PrePrepare, Prepare, ReplicaId, Request, Signed, Timestamp, Verified};
 

@@ -1,7 +1,7 @@
 //! The readable lines for what the replicas do. Periodic messages and retransmissions appear only if they have an effect.
 
-use crate::names::{Names, lie, list};
-use crate::node::Steps;
+use crate::sim::names::{Names, lie, list};
+use crate::sim::node::Steps;
 use pbft_crypto::Digest;
 use pbft_message::{Genesis, Message, NULL_DIGEST, ReplicaId, SequenceNumber};
 use pbft_protocol::agreement::{Action, Event, Record};

@@ -1,16 +1,16 @@
 //! Creates and starts the local [`Cluster`] of `pbft demo`, `pbft devnet` and `pbft bench`.
 
-use crate::network::{self, Plan};
-use pbft_ceremony::profile::Tuning;
-use pbft_ceremony::service_options::ServiceOptions;
+use crate::testnet::network::{self, Plan};
+use crate::{Cluster, ClusterStatus, Links, QUERY_TIMEOUT, wait_until};
+use pbft_admin::ceremony::profile::Tuning;
+use pbft_admin::ceremony::service_options::ServiceOptions;
 use pbft_client::Client;
-use pbft_command::client_home::{connect, load_client_home};
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
-use pbft_command::signals::exit_signal;
-use pbft_localnet::{Cluster, ClusterStatus, Links, QUERY_TIMEOUT, wait_until};
+use pbft_client::command::client_home::{connect, load_client_home};
 use pbft_message::ReplicaId;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_warning;
+use pbft_os::command::signals::exit_signal;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
@@ -23,7 +23,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Reserves `count` free loopback ports.
 pub fn free_ports(count: u32) -> Result<Vec<SocketAddr>, Failure> {
-    pbft_localnet::free_ports(count).map_err(Failure::io)
+    crate::free_ports(count).map_err(Failure::io)
 }
 
 /// Keeps the temporary directory of a failed cluster, and adds its path to the error message.

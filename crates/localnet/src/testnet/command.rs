@@ -1,13 +1,13 @@
-//! `pbft testnet`: turns the command line into a plan for [`pbft_testnet::network`], which writes the files.
+//! `pbft testnet`: turns the command line into a plan for [`crate::testnet::network`], which writes the files.
 
 use crate::hints::sample_calls;
-use pbft_ceremony::profile::Profile;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_text};
+use crate::testnet::network::{self, Network, Plan};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::options::{ServiceArguments, profile_parser};
 use pbft_crypto::Digest;
-use pbft_options::{ServiceArguments, profile_parser};
-use pbft_process::ExitCode;
-use pbft_testnet::network::{self, Network, Plan};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, escape_path, print_text};
 use serde::Serialize;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ pub struct Testnet {
     /// Host pattern that clients use, if it differs from --host.
     #[arg(long, value_name = "PATTERN", requires = "client_base_port")]
     client_host: Option<String>,
-    #[arg(long, value_name = "NAME|COMMAND", help = pbft_built_in::choice_help(), default_value = pbft_services::kv::NAME)]
+    #[arg(long, value_name = "NAME|COMMAND", help = pbft_node::built_in::choice_help(), default_value = pbft_services::kv::NAME)]
     service: String,
     #[command(flatten)]
     service_options: ServiceArguments,
@@ -73,6 +73,7 @@ struct Endpoint {
 }
 
 impl Testnet {
+    /// Writes the homes, and prints how to start them.
     pub fn run(self) -> ExitCode {
         self.format.format.end(self.make().map(|output| (output, ExitCode::Yes)), show)
     }

@@ -1,8 +1,8 @@
 //! The options with which `pbft devnet` and `pbft bench` emulate a network.
 
-use pbft_command::failure::Failure;
-use pbft_localnet::{Link, Links};
-use pbft_process::ExitCode;
+use crate::{Link, Links};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::net::SocketAddr;
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -28,7 +28,7 @@ pub struct LinkOptions {
     /// The bytes per second.
     #[arg(help = format!(
         "Limit each direction of every link to this rate, such as 100Mbit or 2MiB/s; at least {}/s",
-        pbft_files::size::display(MIN_BANDWIDTH)
+        pbft_text::size::display(MIN_BANDWIDTH)
     ))]
     #[arg(long, value_name = "RATE", value_parser = parse_bandwidth)]
     pub bandwidth: Option<NonZeroU64>,
@@ -63,7 +63,7 @@ pub fn describe(link: &Link) -> String {
 }
 
 fn parse_latency(text: &str) -> Result<Duration, String> {
-    let latency = pbft_files::duration::parse(text)?;
+    let latency = pbft_text::duration::parse(text)?;
     if latency <= MAX_LATENCY { Ok(latency) } else { Err(format!("it must be at most {MAX_LATENCY:?}")) }
 }
 
@@ -73,8 +73,8 @@ fn parse_loss(text: &str) -> Result<f64, String> {
 }
 
 fn parse_bandwidth(text: &str) -> Result<NonZeroU64, String> {
-    let rate = pbft_files::size::parse_rate(text)?;
-    let too_low = || format!("{rate} bytes a second is less than {}/s", pbft_files::size::display(MIN_BANDWIDTH));
+    let rate = pbft_text::size::parse_rate(text)?;
+    let too_low = || format!("{rate} bytes a second is less than {}/s", pbft_text::size::display(MIN_BANDWIDTH));
     NonZeroU64::new(rate).filter(|_| rate >= MIN_BANDWIDTH).ok_or_else(too_low)
 }
 

@@ -1,14 +1,13 @@
 //! Creates the files of a test network: a genesis, and a home for each replica, each client and one operator.
 
-use pbft_ceremony::home::{Keys, write_home, write_replica_home, write_toml};
-use pbft_ceremony::profile::Tuning;
-use pbft_ceremony::service_options::ServiceOptions;
-use pbft_command::failure::Failure;
-use pbft_files::ServiceConfig;
-use pbft_files::paths::make_folder;
+use pbft_admin::ceremony::home::{Keys, write_home, write_replica_home, write_toml};
+use pbft_admin::ceremony::profile::Tuning;
+use pbft_admin::ceremony::service_options::ServiceOptions;
 use pbft_message::{Genesis, ReplicaId};
 use pbft_node::{NetworkConfig, ReplicaConfig};
-use pbft_process::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::paths::make_folder;
+use pbft_os::{ExitCode, ServiceConfig};
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -68,7 +67,7 @@ pub fn make(output: &Path, plan: &Plan) -> Result<Network, Failure> {
     let keys = |count| (0..count).map(|_| Keys::generate()).collect::<io::Result<Vec<_>>>().map_err(Failure::io);
     let (replica_keys, client_keys) = (keys(plan.listen.len())?, keys(plan.clients as usize)?);
     let operator_keys = Keys::generate().map_err(Failure::io)?;
-    let choice = pbft_built_in::choose(&plan.service)?;
+    let choice = pbft_node::built_in::choose(&plan.service)?;
     let service = choice.parameters.program.then_some(choice.config);
     let mut genesis = Genesis::new("testnet", choice.parameters, replica_keys.iter().map(Keys::replica_entry).collect());
     genesis.test_network = true;
@@ -114,7 +113,7 @@ fn make_empty_folder(path: &Path) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_ceremony::profile::Profile;
+    use pbft_admin::ceremony::profile::Profile;
     use pbft_client::ClientHome;
     use pbft_node::Home;
 

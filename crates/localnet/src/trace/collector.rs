@@ -3,10 +3,10 @@
 use super::record::{Applied, Record, Settings};
 use super::sampling::Sampling;
 use super::timeline::Timeline;
+use crate::live_view::hub::Hub;
+use crate::live_view::{lock, now};
 use pbft_byzantine::Lie;
 use pbft_crypto::PublicKey;
-use pbft_live_view::hub::Hub;
-use pbft_live_view::{lock, now};
 use pbft_message::{Chain, ClientId, ReplicaId, View, codec};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,9 +1,9 @@
 //! Describes the content of messages in short fields, for the page's inspector.
 
 use super::record::{BatchedRequest, Sent};
+use crate::live_view::shorten;
+use crate::live_view::summary::{Kind, Summary, signature_hex};
 use pbft_crypto::Digest;
-use pbft_live_view::shorten;
-use pbft_live_view::summary::{Kind, Summary, signature_hex};
 use pbft_message::{
     Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, call, codec,
 };

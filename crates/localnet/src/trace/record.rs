@@ -1,8 +1,8 @@
 //! The JSON lines that a tap and the collector exchange.
 
 use super::sampling::Sampling;
+use crate::live_view::summary::Summary;
 use pbft_crypto::PublicKey;
-use pbft_live_view::summary::Summary;
 use pbft_message::{ClientId, ReplicaId, View};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;

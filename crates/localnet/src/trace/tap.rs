@@ -5,10 +5,10 @@
 use super::describe::{sent_message, sent_reply};
 use super::record::{Applied, Record, Settings};
 use super::sampling::Sampling;
+use crate::live_view::lock;
+use crate::live_view::summary::{Summary, signature_hex};
 use pbft_byzantine::Lie;
 use pbft_crypto::PublicKey;
-use pbft_live_view::lock;
-use pbft_live_view::summary::{Summary, signature_hex};
 use pbft_message::{Chain, HandOff, Message, NULL_DIGEST, ReplicaId, ReplicaMessage, Reply, View, codec};
 use pbft_protocol::{Now, Outbound, Outgoing, Traffic};
 use std::io::{self, BufRead, BufReader, BufWriter, Write};

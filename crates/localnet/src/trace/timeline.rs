@@ -1,7 +1,7 @@
 //! Joins the records of senders, receivers and the devnet's client into the messages that the page draws.
 
 use super::record::{BatchedRequest, Sent};
-use pbft_live_view::summary::{Kind, Summary};
+use crate::live_view::summary::{Kind, Summary};
 use pbft_message::{Chain, ClientId, Configuration, Epoch, ReplicaId, View};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
@@ -200,7 +200,7 @@ impl Timeline {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_diagnosis::doctor::fixture::without;
+    use pbft_admin::diagnosis::doctor::fixture::without;
 
     const SUSPECT: Summary = Summary::new(Kind::Suspect);
 

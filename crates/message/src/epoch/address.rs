@@ -1,7 +1,7 @@
 //! A replica's address, as a change of members names it.
 
 use crate::{Genesis, ReplicaId};
-use pbft_files::address_mistake;
+use pbft_text::address_mistake;
 use serde::{Deserialize, Serialize};
 
 /// The longest host name, with a port.

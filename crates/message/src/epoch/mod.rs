@@ -5,7 +5,6 @@ mod chain;
 mod change;
 mod configuration;
 mod error;
-mod file;
 mod limits;
 mod operation;
 mod organisation;

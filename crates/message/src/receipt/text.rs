@@ -2,7 +2,7 @@
 
 use super::{InvalidReceipt, Receipt};
 use crate::codec;
-use pbft_files::armor;
+use pbft_text::armor;
 
 const LABEL: &str = "PBFT RECEIPT";
 const MAGIC: &[u8] = b"pbft receipt 1\n";

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use pbft_files::address_mistake;
+use pbft_text::address_mistake;
 use percent_encoding::percent_decode_str;
 use std::str::FromStr;
 use std::{fmt, io};
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn the_advice_for_a_wrong_url_survives_the_removal_of_passwords() {
         let error = "127.0.0.1:3128".parse::<Proxy>().unwrap_err();
-        let shown = pbft_files::located_mistake(7, 1, &format!("{error}, in `routes`"));
+        let shown = pbft_text::located_mistake(7, 1, &format!("{error}, in `routes`"));
         assert!(shown.ends_with("like http://HOST:PORT or http://USER:PASSWORD@HOST:PORT, in `routes`"), "{shown}");
     }
 }

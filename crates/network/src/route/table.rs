@@ -3,7 +3,7 @@
 //! The field comments are the source of `docs/reference/configuration.md`.
 
 use super::way::{Carrier, Route, host_of};
-use pbft_files::address_mistake;
+use pbft_text::address_mistake;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 

@@ -1,9 +1,9 @@
 //! The option `--service`, which takes the name of a built-in service or the command of a program.
 
-use crate::error::ServiceError;
-use crate::table::{SERVICES, names};
-use pbft_files::{CommandLine, ServiceConfig};
+use crate::built_in::error::ServiceError;
+use crate::built_in::table::{SERVICES, names};
 use pbft_message::ServiceParameters;
+use pbft_os::{CommandLine, ServiceConfig};
 use pbft_program::ProgramCommand;
 
 /// The service of a new cluster.

@@ -1,8 +1,7 @@
 //! The reasons why a service cannot be chosen or created.
 
-use crate::table::{UnknownService, listed_names};
-use pbft_files::{CommandLine, CommandLineError};
-use pbft_process::{CodedError, ExitCode};
+use crate::built_in::table::{UnknownService, listed_names};
+use pbft_os::{CodedError, CommandLine, CommandLineError, ExitCode};
 use pbft_program::ProgramError;
 use std::io;
 

@@ -1,9 +1,9 @@
 //! Creates the service that a genesis and a home's `[service]` table describe.
 
-use crate::error::ServiceError;
-use crate::table::constructor;
-use pbft_files::ServiceConfig;
+use crate::built_in::error::ServiceError;
+use crate::built_in::table::constructor;
 use pbft_message::ServiceParameters;
+use pbft_os::ServiceConfig;
 use pbft_program::{ProgramCommand, ProgramService};
 use pbft_protocol::service::Service;
 use std::path::{Path, PathBuf};

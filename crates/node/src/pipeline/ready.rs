@@ -5,8 +5,9 @@ use crate::setup::config::LimitsConfig;
 use crate::setup::keys::NEXT_KEY_FILES;
 use crate::setup::signer::{read_signing_key, try_signer_within};
 use crate::shared::roster::Roster;
-use pbft_crypto::{SecretKey, Signature, read_secret_key};
+use pbft_crypto::{SecretKey, Signature};
 use pbft_message::{ChangeError, ClusterAction, Genesis, Ready, Signer};
+use pbft_os::read_secret_key;
 use std::path::PathBuf;
 use std::time::Duration;
 

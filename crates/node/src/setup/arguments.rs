@@ -1,7 +1,7 @@
 //! The command line of `pbftd`. It is in the library so that `pbft` can generate man pages and completions from it.
 
 use clap::{Parser, Subcommand};
-use pbft_process::LogFormat;
+use pbft_os::LogFormat;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 

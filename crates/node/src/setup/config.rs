@@ -2,11 +2,12 @@
 //!
 //! The field comments of the `*Config` structs are the source of `docs/reference/configuration.md`.
 
-use pbft_files::{ServiceConfig, address_mistake, duration, is_host_and_port, size};
 use pbft_message::{Genesis, Parameters, ReplicaId};
 use pbft_network::{NetworkConfig, Routes, TcpConfig};
+use pbft_os::ServiceConfig;
 use pbft_protocol::agreement::{Limits, Timing};
 use pbft_storage::DEFAULT_CACHE_BYTES;
+use pbft_text::{address_mistake, duration, is_host_and_port, size};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -271,7 +272,7 @@ impl ReplicaConfig {
         if let Some(invalid) = malformed_address(&self.replicas) {
             let advice = address_mistake(invalid).filter(|_| invalid.contains("://"));
             let advice = advice.unwrap_or_else(|| "write it like \"alpha.example.org:7100\"".to_owned());
-            return Some(pbft_files::without_credentials(&format!("{invalid:?} in replicas is not host:port: {advice}")));
+            return Some(pbft_text::without_credentials(&format!("{invalid:?} in replicas is not host:port: {advice}")));
         }
         if timing.heartbeat.saturating_mul(2) >= timing.base_timeout || timing.heartbeat < Duration::from_millis(1) {
             return Some("timing.heartbeat must be at least 1 ms and less than half of timing.base_timeout".to_owned());

@@ -1,10 +1,9 @@
 //! The reasons why a home directory cannot be used.
 
-use pbft_crypto::KeyFileError;
-use pbft_files::ReadError;
 use pbft_message::{GenesisError, ReplicaId};
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode, KeyFileError};
 use pbft_storage::{CreateError, LockError};
+use pbft_text::ReadError;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

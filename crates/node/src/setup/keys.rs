@@ -2,8 +2,9 @@
 
 use crate::setup::home_error::HomeError;
 use crate::setup::signer::read_signing_key;
-use pbft_crypto::{PublicKey, SecretKey, key_path, read_secret_key};
+use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Genesis, ReplicaId};
+use pbft_os::{key_path, read_secret_key};
 use std::path::{Path, PathBuf};
 
 /// The files in `keys/` that hold the signing key and the transport key that a rotation will bring in.

@@ -3,8 +3,10 @@
 use crate::setup::home::Home;
 use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::{is_listed, reused_signing_key};
-use pbft_crypto::{PublicKey, key_path};
+use pbft_crypto::PublicKey;
 use pbft_message::{Chain, ReplicaId};
+use pbft_os::hand_offs;
+use pbft_os::key_path;
 use pbft_protocol::service::Service;
 use pbft_replica::{INITIAL_STATE_FILE, read_hand_offs, unpack_initial_state};
 use pbft_storage::{ChunkFiles, FileDisk, Identity};
@@ -17,8 +19,8 @@ impl Home {
 
     /// The chain in the home's `hand-offs` file.
     pub(crate) fn chain_in_file(&self) -> Result<Chain, HomeError> {
-        let path = self.path.join(Chain::FILE);
-        Chain::new(self.genesis.clone()).extend_from_file(&path).map_err(|error| read_error(&path, error))
+        let path = self.path.join(hand_offs::FILE);
+        hand_offs::read(&Chain::new(self.genesis.clone()), &path).map_err(|error| read_error(&path, error))
     }
 
     /// The longest chain that the `hand-offs` file and the journal prove. A journal that cannot be read adds nothing.

@@ -3,7 +3,7 @@
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
 use crate::setup::tcp;
-use pbft_files::process::{max_open_files, raise_max_open_files};
+use pbft_os::process::{max_open_files, raise_max_open_files};
 
 /// Each open file also takes about a kilobyte of the kernel's memory.
 const MAX_CHUNK_FILES: u64 = 8192;

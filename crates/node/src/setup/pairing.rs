@@ -5,7 +5,8 @@
 
 use crate::setup::home_error::{HomeError, read_error};
 use pbft_crypto::PublicKey;
-use pbft_files::{Kind, Limit, create_directory, read_text, sync_directory};
+use pbft_os::{Kind, create_directory, read_text, sync_directory};
+use pbft_text::Limit;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;

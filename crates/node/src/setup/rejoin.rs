@@ -3,8 +3,7 @@
 use crate::exit::recovery_exit_code;
 use crate::setup::home::{Home, random_secret};
 use crate::setup::home_error::HomeError;
-use pbft_files::create_directory;
-use pbft_process::ExitCode;
+use pbft_os::{ExitCode, create_directory};
 use pbft_replica::{RejoinError, RepairError, create_learner, import_restored_batches};
 use pbft_storage::{
     Disk, END_FILE, FileDisk, Identity, LockError, SEGMENT_SIZE, SnapshotError, SnapshotReader, Snapshots, is_segment, is_snapshot,

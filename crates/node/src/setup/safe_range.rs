@@ -3,7 +3,7 @@
 //! Such a `config.toml` is not refused, because earlier releases accepted it and a replica must start after an upgrade.
 
 use crate::setup::config::ReplicaConfig;
-use pbft_files::duration;
+use pbft_text::duration;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     fn config(settings: &str) -> ReplicaConfig {
-        pbft_files::parse_toml(&format!("replica = 0\nlisten = '127.0.0.1:7100'\nreplicas = []\n{settings}")).unwrap()
+        pbft_text::parse_toml(&format!("replica = 0\nlisten = '127.0.0.1:7100'\nreplicas = []\n{settings}")).unwrap()
     }
 
     #[test]

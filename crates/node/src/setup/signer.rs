@@ -1,10 +1,10 @@
 //! A signing key that an SSH agent holds, usually in an HSM. The key file then has only the public half.
 
 use crate::setup::signer_times::signer_times;
-use pbft_crypto::agent::{Agent, parse_public_key};
-use pbft_crypto::{Digest, KeyFileError, PublicKey, SecretKey, read_secret_key};
-use pbft_files::{Limit, decode_text, read_bytes};
-use pbft_process::{ExitCode, NonBlockingLog, escape};
+use pbft_crypto::{Digest, PublicKey, SecretKey};
+use pbft_os::agent::{Agent, parse_public_key};
+use pbft_os::{ExitCode, KeyFileError, NonBlockingLog, read_bytes, read_secret_key};
+use pbft_text::{Limit, decode_text, escape};
 use std::io;
 use std::path::Path;
 use std::time::{Duration, Instant};

@@ -2,8 +2,8 @@
 
 use crate::setup::home::Home;
 use crate::setup::home_error::HomeError;
-use pbft_files::process::{max_open_files, raise_max_open_files};
 use pbft_network::{Class, Endpoint, MAX_TCP_HANDSHAKES};
+use pbft_os::process::{max_open_files, raise_max_open_files};
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 

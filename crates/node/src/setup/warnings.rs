@@ -2,8 +2,8 @@
 
 use crate::setup::config::ReplicaConfig;
 use crate::setup::safe_range::make_safe;
-use pbft_files::{address_mistake, duration, size};
 use pbft_message::Genesis;
+use pbft_text::{address_mistake, duration, size};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     fn warnings(rest: &str) -> Vec<String> {
-        config_warnings(&pbft_files::parse_toml(&format!("replica = 0\nlisten = \"127.0.0.1:7100\"\n{rest}")).unwrap())
+        config_warnings(&pbft_text::parse_toml(&format!("replica = 0\nlisten = \"127.0.0.1:7100\"\n{rest}")).unwrap())
     }
 
     #[test]

@@ -60,7 +60,7 @@ mod tests {
         let mut clock = CpuClock::start();
         let laps = clock.lap() + clock.lap();
         assert!(before + laps <= thread_cpu());
-        assert!(thread_cpu() <= pbft_files::process::cpu_time());
+        assert!(thread_cpu() <= pbft_os::process::cpu_time());
     }
 
     #[test]

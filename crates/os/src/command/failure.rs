@@ -1,6 +1,6 @@
 //! The error type shared by all commands.
 
-use pbft_process::{CodedError, ExitCode};
+use crate::{CodedError, ExitCode};
 
 /// A failed command's exit code, error code and message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -1,6 +1,7 @@
 //! Reads the input that a command line names: a file, or standard input.
 
-use pbft_files::{Limit, ReadError, read_bytes, read_stream};
+use crate::{read_bytes, read_stream};
+use pbft_text::{Limit, ReadError};
 use std::io;
 use std::path::Path;
 

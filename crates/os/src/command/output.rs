@@ -3,10 +3,11 @@
 //! All text is escaped here, so that no key, value, name or path can send control sequences to a terminal. Line breaks pass,
 //! so a path in a message goes through [`escape_path`].
 
-use crate::failure::Failure;
+use crate::ExitCode;
+use crate::command::failure::Failure;
 use clap::ValueEnum;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use pbft_process::{ExitCode, escape, escape_json, escape_lines};
+use pbft_text::{escape, escape_json, escape_lines};
 use serde::Serialize;
 use std::io::{self, ErrorKind, IsTerminal, Write};
 use std::path::Path;

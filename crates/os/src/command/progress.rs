@@ -1,6 +1,6 @@
 //! Progress reporting on standard error for long-running commands.
 
-use crate::output::print_stderr;
+use crate::command::output::print_stderr;
 use indicatif::{ProgressBar, ProgressStyle};
 use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};

@@ -1,7 +1,7 @@
 //! Signal handling for the commands that run a local cluster in the foreground.
 
-use crate::failure::Failure;
-use pbft_process::{ExitCode, listen_for};
+use crate::command::failure::Failure;
+use crate::{ExitCode, listen_for};
 use procfs_core::FromRead;
 use procfs_core::process::Status;
 use std::io::IsTerminal;
@@ -28,7 +28,7 @@ pub fn exit_signal() -> Result<impl Future<Output = ExitCode>, Failure> {
             _ = interrupt.recv() => ExitCode::Interrupted,
         });
         tokio::time::sleep(STOP_TIMEOUT).await;
-        pbft_files::remove_temporaries();
+        crate::remove_temporaries();
         std::process::exit(i32::from(ExitCode::Interrupted as u8));
     });
     Ok(async { received.await.unwrap_or(ExitCode::Interrupted) })

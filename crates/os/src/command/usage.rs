@@ -1,8 +1,8 @@
 //! Reports command-line usage errors as text and, if requested, as JSON.
 
-use crate::output::{print_json, record_write_error};
+use crate::ExitCode;
+use crate::command::output::{print_json, record_write_error};
 use clap::error::{ContextKind, ContextValue, ErrorKind};
-use pbft_process::ExitCode;
 use std::io::{Write, stderr};
 
 /// Prints a clap error and returns the exit code. Also handles `--help` and `--version`, which clap returns as errors.

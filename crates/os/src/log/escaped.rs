@@ -1,6 +1,6 @@
 //! Escapes every field of a log line, so that text from users and peers can neither forge a line nor disguise one.
 
-use crate::escape::{escape, escape_json};
+use pbft_text::{escape, escape_json};
 use std::io::{self, Write};
 use tracing_subscriber::field::MakeExt;
 use tracing_subscriber::fmt::FormatFields;

@@ -2,7 +2,7 @@
 
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::ClientId;
-use pbft_process::escape;
+use pbft_text::escape;
 use std::collections::BTreeMap;
 
 /// Maximum number of calls in a file.

@@ -1,9 +1,9 @@
 //! Checks that a repository has a recent backup, and that every backup in it can be restored.
 
-use crate::error::Error;
-use crate::manifest::Description;
-use crate::object::Object;
-use crate::repository::{PARALLEL_TRANSFERS, Repository};
+use crate::backup::error::Error;
+use crate::backup::manifest::Description;
+use crate::backup::object::Object;
+use crate::backup::repository::{PARALLEL_TRANSFERS, Repository};
 use futures_util::{StreamExt, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

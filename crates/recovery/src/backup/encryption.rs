@@ -1,8 +1,9 @@
 //! Encrypts and decrypts files in the `age` format.
 
-use crate::error::Error;
+use crate::backup::error::Error;
 use age::{Decryptor, Encryptor, Identity, IdentityFile, pq, x25519};
-use pbft_files::{Limit, read_text};
+use pbft_os::read_text;
+use pbft_text::Limit;
 use std::io::{self, BufReader, Read, Write};
 use std::path::PathBuf;
 use std::str::FromStr;

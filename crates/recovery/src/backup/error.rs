@@ -1,10 +1,10 @@
 //! The errors of this library, and their codes.
 
-use crate::manifest::Description;
+use crate::backup::manifest::Description;
 use indicatif::HumanBytes;
-use pbft_files::duration;
-use pbft_files::paths::PathError;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::PathError;
+use pbft_os::{CodedError, ExitCode};
+use pbft_text::duration;
 use std::fs::TryLockError;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub enum Error {
     Path(#[from] PathError),
     /// The replica's backup cannot be saved, or is not valid.
     #[error(transparent)]
-    Save(#[from] pbft_recovery::Error),
+    Save(#[from] crate::Error),
     /// A text is not a recipient. It is not quoted, because it may be a secret key.
     #[error("a recipient is a public key that begins with age1, as age-keygen prints it")]
     Recipient,

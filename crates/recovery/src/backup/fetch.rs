@@ -1,15 +1,15 @@
 //! Turns a backup in a repository into a backup directory, which every command that takes a backup can read.
 
-use crate::encryption::Identities;
-use crate::error::Error;
-use crate::inventory::Inventory;
-use crate::manifest::{Description, Manifest};
-use crate::object::Object;
-use crate::repository::{PARALLEL_TRANSFERS, Repository};
+use crate::backup::encryption::Identities;
+use crate::backup::error::Error;
+use crate::backup::inventory::Inventory;
+use crate::backup::manifest::{Description, Manifest};
+use crate::backup::object::Object;
+use crate::backup::repository::{PARALLEL_TRANSFERS, Repository};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_crypto::Digest;
-use pbft_files::paths::{PathError, make_folder, rename, temporary_directory};
-use pbft_files::{Kind, TemporaryDirectory, parent_directory};
+use pbft_os::paths::{PathError, make_folder, rename, temporary_directory};
+use pbft_os::{Kind, TemporaryDirectory, parent_directory};
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
 use std::io::{self, Seek};

@@ -1,7 +1,7 @@
 //! The objects that a repository holds, and which of them can stand in for another.
 
-use crate::manifest::is_chunk;
-use crate::object::Object;
+use crate::backup::manifest::is_chunk;
+use crate::backup::object::Object;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

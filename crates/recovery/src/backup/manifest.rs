@@ -1,7 +1,7 @@
 //! The manifest of one backup. It is not encrypted, so that old backups can be removed without the key.
 
-use crate::object::Object;
-use pbft_ceremony::ClusterFile;
+use crate::backup::object::Object;
+use pbft_admin::ceremony::ClusterFile;
 use pbft_crypto::Digest;
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::{CHUNK_DIRECTORY, is_chunk_file};

@@ -1,8 +1,9 @@
 //! Reports the result of a backup in a file, which node_exporter's textfile collector serves to Prometheus.
 
-use crate::store::Stored;
-use pbft_files::paths::{PathError, write_file};
-use pbft_files::{Kind, Limit, read_text};
+use crate::backup::store::Stored;
+use pbft_os::paths::{PathError, write_file};
+use pbft_os::{Kind, read_text};
+use pbft_text::Limit;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

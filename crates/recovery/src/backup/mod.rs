@@ -8,10 +8,10 @@
 //! |---|---|
 //! | [`Staging`] | saves and verifies a local backup of a replica |
 //! | [`Repository`] | stores that backup and removes the expired ones; lists and checks backups |
-//! | [`Fetch`] | copies a backup out of a repository, for `pbft_recovery` to read |
+//! | [`Fetch`] | copies a backup out of a repository, for [`snapshot`](crate::snapshot) to read |
 //! | [`with_metrics`] | reports the result of a run to Prometheus |
 //!
-//! Nothing here prints or handles signals. See [`pbft_files::remove_temporaries`] for the decrypted files of an interrupted fetch.
+//! Nothing here prints or handles signals. See [`pbft_os::remove_temporaries`] for the decrypted files of an interrupted fetch.
 
 mod check;
 mod encryption;

@@ -2,17 +2,17 @@
 //!
 //! A manifest is written after its objects and deleted before them, so an interruption never leaves an incomplete backup.
 
-use crate::encryption::{Recipient, encrypt};
-use crate::error::{Defect, Error};
-use crate::inventory::Inventory;
-use crate::manifest::{self, Description, HOME_FILES, Manifest, is_chunk};
-use crate::object::{ChecksumWriter, Object};
-use crate::retention::Retention;
-use crate::storage::{Storage, as_url};
+use crate::backup::encryption::{Recipient, encrypt};
+use crate::backup::error::{Defect, Error};
+use crate::backup::inventory::Inventory;
+use crate::backup::manifest::{self, Description, HOME_FILES, Manifest, is_chunk};
+use crate::backup::object::{ChecksumWriter, Object};
+use crate::backup::retention::Retention;
+use crate::backup::storage::{Storage, as_url};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use pbft_crypto::Digest;
-use pbft_files::paths::PathError;
-use pbft_files::{parent_directory, sync_directory};
+use pbft_os::paths::PathError;
+use pbft_os::{parent_directory, sync_directory};
 use pbft_replica::BACKUP_FILE;
 use pbft_storage::CHUNK_DIRECTORY;
 use std::collections::BTreeSet;

@@ -1,6 +1,6 @@
 //! Decides which backups to remove.
 
-use crate::manifest::Description;
+use crate::backup::manifest::Description;
 use std::collections::BTreeSet;
 use std::time::UNIX_EPOCH;
 

@@ -1,12 +1,12 @@
 //! The local backup directory that a run brings up to date, verifies and uploads.
 
-use crate::error::Error;
+use crate::backup::error::Error;
+use crate::data::data_directory;
+use crate::snapshot::{Replica, save, verify};
 use pbft_crypto::Digest;
-use pbft_files::paths::{PathError, make_folder};
 use pbft_message::{Chain, Genesis};
+use pbft_os::paths::{PathError, make_folder};
 use pbft_protocol::service::Service;
-use pbft_recovery::data::data_directory;
-use pbft_recovery::snapshot::{Replica, save, verify};
 use pbft_storage::{CHUNK_DIRECTORY, is_segment, is_snapshot};
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -23,7 +23,7 @@ pub struct Staging {
     parent: File,
 }
 
-/// A verified backup in the staging directory, which [`Repository::store`](crate::Repository::store) can upload.
+/// A verified backup in the staging directory, which [`Repository::store`](crate::backup::Repository::store) can upload.
 #[derive(Debug)]
 pub struct Staged<'a> {
     pub(crate) directory: &'a Path,
@@ -50,7 +50,7 @@ impl Staging {
     pub fn update<'a, S: Service>(
         &'a self,
         replica: &Replica<'a>,
-        new_service: impl Fn(&Genesis) -> Result<S, pbft_recovery::Error>,
+        new_service: impl Fn(&Genesis) -> Result<S, crate::Error>,
         warn: &dyn Fn(&str),
     ) -> Result<Staged<'a>, Error> {
         let attempt = || self.stage(replica, &new_service, warn).inspect_err(|_| _ = fs::remove_dir_all(&self.directory));
@@ -66,7 +66,7 @@ impl Staging {
     fn stage<'a, S: Service>(
         &'a self,
         replica: &Replica<'a>,
-        new_service: impl Fn(&Genesis) -> Result<S, pbft_recovery::Error>,
+        new_service: impl Fn(&Genesis) -> Result<S, crate::Error>,
         warn: &dyn Fn(&str),
     ) -> Result<Staged<'a>, Error> {
         self.check_space(replica.home)?;

@@ -1,13 +1,13 @@
 //! Lists, reads, writes and deletes the files of a directory or an S3 bucket.
 
-use crate::error::{Defect, Error};
+use crate::backup::error::{Defect, Error};
 use futures_util::TryStreamExt;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::buffered::BufWriter;
 use object_store::local::LocalFileSystem;
 use object_store::prefix::PrefixStore;
 use object_store::{ClientConfigKey, ObjectStore, ObjectStoreExt, PutMode};
-use pbft_files::paths::PathError;
+use pbft_os::paths::PathError;
 use std::io::{Read, Write};
 use std::path::Path;
 use std::sync::Arc;

@@ -1,11 +1,11 @@
 //! Decides whether a staged backup is stored, and which backups it displaces.
 
-use crate::encryption::Recipient;
-use crate::error::Error;
-use crate::manifest::Description;
-use crate::repository::Repository;
-use crate::retention::Retention;
-use crate::staging::Staged;
+use crate::backup::encryption::Recipient;
+use crate::backup::error::Error;
+use crate::backup::manifest::Description;
+use crate::backup::repository::Repository;
+use crate::backup::retention::Retention;
+use crate::backup::staging::Staged;
 
 /// A current backup that was stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,8 +52,8 @@ impl Repository<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::error::Defect;
-    use crate::fetch::Fetch;
+    use crate::backup::error::Defect;
+    use crate::backup::fetch::Fetch;
     use pbft_crypto::Digest;
     use pbft_replica::BACKUP_FILE;
     use std::fs;

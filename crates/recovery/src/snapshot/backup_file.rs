@@ -56,7 +56,7 @@ fn folder_and_name(path: &Path) -> Result<(&Path, &str), Error> {
     }
     let name = path.file_name().and_then(|name| name.to_str());
     let name = name.ok_or_else(|| Error::FileName(path.to_owned()))?;
-    Ok((pbft_files::parent_directory(path), name))
+    Ok((pbft_os::parent_directory(path), name))
 }
 
 /// Opens a backup without verifying it.

@@ -3,8 +3,8 @@
 use super::backup_file::try_open;
 use crate::error::Error;
 use pbft_crypto::Digest;
-use pbft_files::paths::{PathError, make_folder};
-use pbft_files::{Kind, Output, is_stream, parent_directory};
+use pbft_os::paths::{PathError, make_folder};
+use pbft_os::{Kind, Output, is_stream, parent_directory};
 use pbft_replica::{BACKUP_FILE, Backup, BackupError, claimed_last_sequence};
 use pbft_storage::{CHUNK_DIRECTORY, Disk, DiskError, FileDisk, SnapshotError, is_segment};
 use std::fs;

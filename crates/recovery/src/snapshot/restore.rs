@@ -2,9 +2,9 @@
 
 use super::backup_file::{Extent, open};
 use crate::error::Error;
-use pbft_files::paths::make_folder;
 use pbft_message::Authenticator;
 use pbft_node::Home;
+use pbft_os::paths::make_folder;
 use pbft_replica::{RestoredInto, restore_backup, verify_backup};
 use pbft_storage::{FileDisk, Journal};
 use std::path::Path;

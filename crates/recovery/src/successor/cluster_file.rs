@@ -1,8 +1,8 @@
 //! The cluster file with which the organisations adopt a successor.
 
 use crate::error::Error;
-use pbft_ceremony::profile::Profile;
-use pbft_ceremony::{Addresses, Card, ClusterFile};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::ceremony::{Addresses, Card, ClusterFile};
 use pbft_message::{Chain, Genesis, ReplicaEntry};
 use std::path::Path;
 use std::sync::Arc;

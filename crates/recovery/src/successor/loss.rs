@@ -1,7 +1,7 @@
 //! Describes what a recovery may have lost, and what each source has contributed to that verdict.
 
-use pbft_process::escape;
 use pbft_replica::{Doubt, Loss};
+use pbft_text::escape;
 use serde::Serialize;
 use std::path::PathBuf;
 

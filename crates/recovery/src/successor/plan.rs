@@ -4,16 +4,17 @@ use super::cluster_file::{NewReplica, of_successor};
 use super::loss::{Source, describe_loss};
 use super::work_files::WorkFiles;
 use crate::error::Error;
-use pbft_ceremony::ClusterFile;
-use pbft_ceremony::draft::write_finalised;
-use pbft_ceremony::profile::Profile;
-use pbft_changes::{Proposal, Subject, reset_settings, restored_access};
+use pbft_admin::ceremony::ClusterFile;
+use pbft_admin::ceremony::draft::write_finalised;
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::changes::{Proposal, Subject, reset_settings, restored_access};
 use pbft_crypto::Digest;
-use pbft_files::{Limit, read_toml};
 use pbft_message::{Approval, Chain, ChangeError, ClientId, ClientRole, Genesis, Succession};
+use pbft_os::read_toml;
 use pbft_protocol::service::Service;
 use pbft_replica::{Loss, Salvaged, write_initial_state};
 use pbft_storage::FileDisk;
+use pbft_text::Limit;
 use std::path::{Path, PathBuf};
 
 /// The newest state that the sources of a recovery prove.
@@ -126,7 +127,7 @@ fn check_keys_are_new(replica: &NewReplica, chain: &Chain) -> Result<(), Error> 
     let refusal = ChangeError::KeyInUse(key);
     match &replica.card {
         Some(card) => Err(Error::OldCard { organisation: card.name.clone(), refusal }),
-        None => Err(pbft_changes::Error::Refused(refusal).into()),
+        None => Err(pbft_admin::changes::Error::Refused(refusal).into()),
     }
 }
 

@@ -7,7 +7,7 @@
 
 use super::plan::Recovered;
 use crate::error::Error;
-use pbft_diagnosis::postings::wall_clock;
+use pbft_admin::diagnosis::postings::wall_clock;
 use pbft_protocol::service::Service;
 use pbft_services::kv::KeyValueStore;
 use std::any::Any;

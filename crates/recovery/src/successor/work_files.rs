@@ -4,7 +4,7 @@
 
 use crate::data::chunk_files;
 use crate::error::Error;
-use pbft_files::paths::make_folder;
+use pbft_os::paths::make_folder;
 use pbft_replica::INITIAL_STATE_FILE;
 use pbft_storage::{CHUNK_DIRECTORY, ChunkFiles};
 use std::fs;

@@ -1,7 +1,7 @@
 //! The store's part of a genesis.
 
-use pbft_files::size;
 use pbft_message::Genesis;
+use pbft_text::size;
 
 /// The store's name in a genesis.
 pub const NAME: &str = "kv";

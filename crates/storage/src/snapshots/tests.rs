@@ -4,8 +4,8 @@
 
 use super::*;
 use crate::{FileDisk, MemoryDisk, Unsynced};
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_random::Rng;
 use proptest::prelude::*;
 
 fn identity(owner: u8) -> Identity {

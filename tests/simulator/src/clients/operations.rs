@@ -5,10 +5,10 @@ use crate::plan::Plan;
 use crate::plan::wide_area::LARGE_VALUE_BYTES;
 use crate::program::draw_operation;
 use crate::service::CLOCK_OPERATION;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{
     Authenticator, Blob, Blobs, ClientEntry, ClientId, ClientRole, MembershipOperation, Request, Signed, Timestamp,
 };
-use pbft_random::Rng;
 use pbft_services::kv::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
 
 /// The source of one client's operations.

@@ -23,7 +23,7 @@ use crate::run::Outcome;
 use arena::{Arena, Goal};
 use bounds::Bounds;
 use measure::WINDOW;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use schedule::Schedule;
 use std::cmp::Reverse;
 use std::time::Duration;

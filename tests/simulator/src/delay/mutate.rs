@@ -2,7 +2,7 @@
 
 use super::arena::{Arena, Goal};
 use super::schedule::{Audience, Content, HOSTILE_CLIENTS, Machines, Move, Rule, Schedule, TICKS_PER_TIMEOUT, Trigger};
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 
 const MAX_RULES: usize = 6;
 const MAX_MOVES: usize = 4;

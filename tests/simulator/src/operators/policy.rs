@@ -5,8 +5,8 @@ use crate::clients::Purpose;
 use crate::genesis::{ACCOUNTS, AUDITOR, STOLEN_KEY, client_entry};
 use crate::world::World;
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Approval, ClusterOperation, PolicyChange, codec};
-use pbft_random::Rng;
 use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit, Right};
 
 /// The accounts' quotas together must stay below that of the store.

@@ -4,8 +4,8 @@ use super::activities::{APPROVERS, Activities, SMALL_QUOTAS, Workload};
 use super::{NetworkConditions, Plan, ReplicaFault, TimeLie, wide_area};
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{DEFAULT_QUOTA_BYTES, FAST_PATH_PROTOCOL, NEWEST_PROTOCOL, SequenceNumber, ServiceSettings};
-use pbft_random::Rng;
 use pbft_services::kv::NEWEST_STORE_VERSION;
 use std::time::Duration;
 

@@ -14,10 +14,10 @@ pub use time_lie::{ClockReports, TimeLie};
 
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Parameters, SequenceNumber};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::{Limits, Timing};
-use pbft_random::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! A faulty replica's lies about the time.
 
+use pbft_crypto::seeded::Rng;
 use pbft_protocol::agreement::Timing;
-use pbft_random::Rng;
 
 /// A replica's handling of the time. The default is that of a correct one.
 #[derive(Clone, Copy, Debug, Default)]

@@ -3,10 +3,10 @@
 use super::{NetworkConditions, Plan};
 use crate::options::{Fault, Options};
 use pbft_byzantine::{Lie, Strategy};
+use pbft_crypto::seeded::Rng;
 use pbft_message::{LARGE_BODY_BYTES, Parameters};
 use pbft_protocol::Bandwidth;
 use pbft_protocol::agreement::{Limits, Timing};
-use pbft_random::Rng;
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! The random operations that clients send to the ledger.
 
 use crate::genesis::client_entry;
+use pbft_crypto::seeded::Rng;
 use pbft_message::call::read_only;
-use pbft_random::Rng;
 
 /// Draws an operation of a cluster with this many clients. A note has at least `padding` bytes.
 pub fn draw_operation(rng: &mut Rng, clients: u32, padding: usize) -> Vec<u8> {

@@ -11,9 +11,9 @@ use crate::plan::{APPROVERS, Activities, Plan};
 use crate::service::CLOCK_OPERATION;
 use crate::world::World;
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{ClientId, Epoch, PolicyChange, SequenceNumber, ServiceSettings, codec};
 use pbft_protocol::service::{ClockReading, Context};
-use pbft_random::Rng;
 use pbft_services::kv::{Action, Command, ImportPage, Invocation, KeyRange, NEWEST_STORE_VERSION, Put};
 
 const BATCHES: u64 = 150;

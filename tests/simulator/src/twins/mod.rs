@@ -19,9 +19,9 @@ use crate::world::World;
 use crate::world::event::Event;
 use crate::world::network::Network;
 use crate::world::process::Process;
+use pbft_crypto::seeded::Rng;
 use pbft_message::Parameters;
 use pbft_protocol::agreement::Limits;
-use pbft_random::Rng;
 use std::time::Duration;
 
 const CLIENTS: u32 = 2;

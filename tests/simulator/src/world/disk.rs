@@ -2,7 +2,7 @@
 
 use crate::options::Fault;
 use crate::world::disk_samples::{Change, Sample, Sampler};
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use pbft_storage::{Disk, DiskError, MemoryDisk, Unsynced, is_chunk_file};
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard};

@@ -1,6 +1,6 @@
 //! Copies a disk just after some of its changes, while they are not yet synced.
 
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use pbft_storage::{Disk, END_FILE, MemoryDisk, Unsynced, is_chunk_file, is_segment, is_snapshot};
 use std::collections::{BTreeMap, BTreeSet};
 

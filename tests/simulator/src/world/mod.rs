@@ -34,8 +34,8 @@ use crate::world::process::Process;
 use crate::world::trace::Trace;
 use event::Route;
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Authenticator, Chain, ClientId, Epoch, Message, ReplicaId, SequenceNumber, Timestamp, View};
-use pbft_random::Rng;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! A simulated network that delays, drops and duplicates messages and can be partitioned.
 
 use crate::plan::NetworkConditions;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

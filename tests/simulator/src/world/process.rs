@@ -8,13 +8,13 @@ use crate::world::disk::SharedDisk;
 use crate::world::frame::Frame;
 use crate::world::seat::Seat;
 use pbft_byzantine::{Context, Lie};
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{PublicKey, SecretKey};
 use pbft_message::{Authenticator, Board, Chain, ClientId, Epoch, ReplicaId, SequenceNumber, Signer, StableCertificate};
 use pbft_protocol::agreement::{Config, NonVotingReason, Replica, Unpersisted, verify_records};
 use pbft_protocol::execution::FrozenState;
 use pbft_protocol::service::Service;
 use pbft_protocol::{Now, Outbound};
-use pbft_random::Rng;
 use pbft_replica::{
     Attester, ExecutionStage, ExecutorCommand, Fetches, JournalWriter, Reads, Recovered, RecoveryError, ServiceQueries, Throttle,
     recover,

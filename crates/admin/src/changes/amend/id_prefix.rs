@@ -1,6 +1,6 @@
 //! Hexadecimal ids as people type them: in either case, in groups, or shortened.
 
-use crate::error::Error;
+use crate::changes::error::Error;
 use pbft_crypto::PublicKey;
 use pbft_message::ClientId;
 use std::fmt::Display;
@@ -59,7 +59,7 @@ impl FromStr for ClientArgument {
 mod tests {
     use super::*;
     use pbft_crypto::SecretKey;
-    use pbft_process::CodedError;
+    use pbft_os::CodedError;
 
     #[test]
     fn a_prefix_must_select_one_id() {

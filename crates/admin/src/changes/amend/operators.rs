@@ -2,8 +2,8 @@
 
 use super::id_prefix::{ClientArgument, find_by_prefix};
 use super::threshold::kept_threshold;
-use crate::error::Error;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::changes::error::Error;
 use pbft_message::{Amendment, ChangeError, ClientEntry, ClientId, Configuration};
 
 /// Fails if the cluster has no operators who could sign a change.

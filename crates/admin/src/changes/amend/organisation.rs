@@ -3,10 +3,10 @@
 use super::repeat::{Intent, newest_change};
 use super::target::announced_address;
 use super::threshold::kept_threshold;
-use crate::error::Error;
-use crate::explain::policy_text::edits_of;
-use crate::explain::signers::Signers;
-use pbft_ceremony::{Card, Names, Role};
+use crate::ceremony::{Card, Names, Role};
+use crate::changes::error::Error;
+use crate::changes::explain::policy_text::edits_of;
+use crate::changes::explain::signers::Signers;
 use pbft_crypto::PublicKey;
 use pbft_message::{
     Amendment, Chain, Change, ChangeError, ClientEntry, ClientId, JoiningReplica, MIN_REPLICAS, OrganisationChange, PolicyChange,

@@ -3,10 +3,10 @@
 //! The hand-offs list every change, so most repeats can be recognised from any home. The exception is a removal by id: ids move
 //! down, so the same words can also ask for the removal of the next replica.
 
-use crate::error::Error;
+use crate::changes::error::Error;
 use pbft_crypto::Digest;
-use pbft_files::{create_directory, sync_directory};
 use pbft_message::{Amendment, Chain, Change, Configuration, ReplicaId};
+use pbft_os::{create_directory, sync_directory};
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! Builds the amendments of the parameters and the quota.
 
-use crate::error::Error;
+use crate::changes::error::Error;
 use pbft_message::{Amendment, Configuration, Parameters};
 use pbft_services::null;
 use toml::{Table, Value};

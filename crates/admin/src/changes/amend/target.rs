@@ -2,8 +2,8 @@
 
 use super::id_prefix::{ClientArgument, MIN_KEY_DIGITS, find_by_prefix};
 use super::repeat::{Intent, Removals, newest_change};
-use crate::error::Error;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::changes::error::Error;
 use pbft_crypto::PublicKey;
 use pbft_message::{Address, Amendment, Chain, Change, Configuration, ReplicaEntry, ReplicaId};
 use std::str::FromStr;

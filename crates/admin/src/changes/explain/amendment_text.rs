@@ -1,7 +1,7 @@
 //! Says in one line what an amendment does, without the configuration to which it applied.
 
-use pbft_files::size;
 use pbft_message::{Address, Amendment, OrganisationChange};
+use pbft_text::size;
 
 /// An amendment in one line.
 pub fn amendment_text(amendment: &Amendment) -> String {

@@ -5,18 +5,18 @@ use super::client_text::edit_effects;
 use super::organisation::missing_card;
 use super::policy_text::{edit_text, edits_of};
 use super::policy_warnings::{for_signer, is_strict};
-use crate::error::Error;
-use crate::proposal::format::Subject;
-use pbft_ceremony::Names;
-use pbft_ceremony::service_options::{describe_settings, enforced_quota};
-use pbft_ceremony::summary::size_text;
+use crate::ceremony::Names;
+use crate::ceremony::service_options::{describe_settings, enforced_quota};
+use crate::ceremony::summary::size_text;
+use crate::changes::error::Error;
+use crate::changes::proposal::format::Subject;
 use pbft_crypto::PublicKey;
-use pbft_files::size;
 use pbft_message::{
     Amendment, Chain, Change, ClientEdits, ClientId, Configuration, Genesis, ORGANISATIONS_PROTOCOL, OrganisationChange,
     Parameters, PolicyChange, ReplicaEntry, ReplicaId, ServiceParameters, Succession,
 };
 use pbft_services::kv::{ACCESS_STORE_VERSION, SEALING_STORE_VERSION, SealedFormat, is_store};
+use pbft_text::size;
 use serde::Serialize;
 use std::sync::Arc;
 

@@ -1,10 +1,10 @@
 //! Warns approvers of a change that lets a proven liar stay, or come back.
 
 use super::describe::Description;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::diagnosis::observer::{Observer, QUERY_TIMEOUT, accused};
 use pbft_client::Client;
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::observer::{Observer, QUERY_TIMEOUT, accused};
 use pbft_message::{Amendment, Configuration, ReplicaEntry, ReplicaId};
 use std::collections::BTreeSet;
 use std::time::Duration;

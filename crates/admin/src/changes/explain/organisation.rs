@@ -1,10 +1,10 @@
 //! Says what is left to do after an organisation has left or joined, because no change of the cluster can do it.
 
 use super::policy_text::edits_of;
-use pbft_ceremony::Names;
-use pbft_files::size;
+use crate::ceremony::Names;
 use pbft_message::{Amendment, Chain, Change, ClientEntry, ClientId, ClientStatus, Configuration, PolicyChange};
 use pbft_services::kv::{Account, AccountEdit, Interval, Policy, PolicyEdit, SealedRange, SecretId, Transition};
+use pbft_text::size;
 
 /// A smaller quota is only what rounding has left over.
 const USEFUL_QUOTA_BYTES: u64 = 1 << 10;

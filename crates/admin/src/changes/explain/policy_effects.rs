@@ -3,9 +3,9 @@
 //! It ignores the edits, because many different ones have the same effect. Keys belong to the accounts that may write them.
 
 use super::signers::{Consent, Signers};
-use pbft_files::size;
 use pbft_message::ClientId;
 use pbft_services::kv::{Account, AccountKey, DEFAULT_ACCOUNT, Guard, Interval, KeySet, Policy, Right, SealedRange};
+use pbft_text::size;
 
 /// A longer list of ranges is cut short.
 const MAX_LISTED_RANGES: usize = 4;

@@ -1,9 +1,9 @@
 //! Says in plain words what the edits of a policy do. Names are quoted, because a proposal may hold any text.
 
-use crate::error::Error;
-use pbft_files::size;
+use crate::changes::error::Error;
 use pbft_message::{PolicyChange, codec};
 use pbft_services::kv::{Account, AccountEdit, Guard, Policy, PolicyEdit, Right, SealedRange};
+use pbft_text::size;
 
 pub fn edits_of(change: &PolicyChange) -> Result<Vec<PolicyEdit>, Error> {
     codec::decode(&change.edits).map_err(|_| Error::DamagedEdits)

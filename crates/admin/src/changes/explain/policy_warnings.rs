@@ -2,7 +2,7 @@
 
 use super::policy_effects::effects_between;
 use super::signers::Signers;
-use pbft_ceremony::summary::first_policy;
+use crate::ceremony::summary::first_policy;
 use pbft_message::Configuration;
 use pbft_services::kv::{
     Account, AccountEdit, DEFAULT_ACCOUNT, Guard, Interval, Policy, PolicyEdit, REGISTER_STORE_VERSION, Right,

@@ -1,10 +1,10 @@
 //! A proposal as an operator reads it before signing.
 
 use super::describe::Description;
-use crate::error::Error;
-use crate::proposal::file::operators_of;
-use crate::proposal::format::{Proposal, Subject};
-use pbft_ceremony::{ClusterFile, Names};
+use crate::ceremony::{ClusterFile, Names};
+use crate::changes::error::Error;
+use crate::changes::proposal::file::operators_of;
+use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_crypto::Digest;
 use pbft_message::{Chain, ClientId};
 use serde::Serialize;

@@ -1,6 +1,6 @@
 //! Says whether the organisations behind accounts have signed a proposal.
 
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
 use pbft_message::ClientId;
 use pbft_services::kv::Account;
 use std::collections::BTreeSet;

@@ -1,14 +1,15 @@
 //! The proposal file: a change, a succession or a policy, its signatures, and the hand-offs that let an offline machine check it.
 
 use super::format::{Proposal, Subject, as_comment};
-use crate::amend::repeat::newest_change;
-use crate::error::Error;
-use crate::explain::client_text::edit_effects;
-use crate::explain::policy_text::{edit_text, edits_of};
+use crate::changes::amend::repeat::newest_change;
+use crate::changes::error::Error;
+use crate::changes::explain::client_text::edit_effects;
+use crate::changes::explain::policy_text::{edit_text, edits_of};
 use pbft_crypto::Digest;
-use pbft_files::paths::write_file;
-use pbft_files::{Kind, Limit, read_text};
 use pbft_message::{Approval, Chain, ChangeError, ClientEdits, ClientId, Configuration, Genesis, PolicyChange, PostedChange};
+use pbft_os::paths::write_file;
+use pbft_os::{Kind, read_text};
+use pbft_text::Limit;
 use std::path::{Path, PathBuf};
 
 const LIMIT: Limit = Limit { name: "a proposal", bytes: Limit::GENESIS.bytes };

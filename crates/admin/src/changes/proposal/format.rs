@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use pbft_crypto::Digest;
-use pbft_files::parse_toml;
 use pbft_message::{Approval, Chain, Change, Epoch, HandOff, PolicyChange, Succession, codec};
+use pbft_text::parse_toml;
 use serde::{Deserialize, Serialize};
 
 const HEADER: &str = "# pbft proposal. Read it with pbft proposal show; an edit voids its signatures. Comments are not signed.";

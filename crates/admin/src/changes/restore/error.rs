@@ -1,13 +1,13 @@
 //! The reasons why a replica gets no new home.
 
-use crate::error::Error;
-use pbft_ceremony::ClusterFileError;
-use pbft_ceremony::join::JoinError;
-use pbft_ceremony::keys::KeyError;
-use pbft_ceremony::rotation::RotationError;
-use pbft_files::paths::PathError;
+use crate::ceremony::ClusterFileError;
+use crate::ceremony::join::JoinError;
+use crate::ceremony::keys::KeyError;
+use crate::ceremony::rotation::RotationError;
+use crate::changes::error::Error;
 use pbft_message::ReplicaId;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::paths::PathError;
+use pbft_os::{CodedError, ExitCode};
 use std::path::PathBuf;
 
 /// The reason why a home was not created.

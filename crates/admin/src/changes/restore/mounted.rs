@@ -2,10 +2,10 @@
 
 use super::error::RestoreError;
 use super::notice::Notice;
-use pbft_ceremony::keys::{check_stopped, create_journal_for};
+use crate::ceremony::keys::{check_stopped, create_journal_for};
 use pbft_crypto::SecretKey;
-use pbft_files::paths::{PathError, copy_file, make_folder, rename, temporary_directory};
-use pbft_files::{Kind, TEMPORARY_PREFIX, parent_directory};
+use pbft_os::paths::{PathError, copy_file, make_folder, rename, temporary_directory};
+use pbft_os::{Kind, TEMPORARY_PREFIX, parent_directory};
 use procfs_core::{FromRead, MountEntry};
 use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;

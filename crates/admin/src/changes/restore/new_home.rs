@@ -3,24 +3,25 @@
 use super::error::RestoreError;
 use super::mounted::{self, ADMISSION_FILE};
 use super::notice::Notice;
-use crate::amend::repeat::Intent;
-use crate::error::Error;
-use crate::proposal::format::{Proposal, Subject};
-use pbft_ceremony::draft::finalised;
-use pbft_ceremony::home::STAGING_DIRECTORY;
-use pbft_ceremony::join::HomeFiles;
-use pbft_ceremony::keyring::Keyring;
-use pbft_ceremony::keys::{KeyError, create_journal_for, random_key, set_replica_aside, write_keys};
-use pbft_ceremony::rotation::NextSigningKey;
-use pbft_ceremony::settings::{listen_settings, settings};
-use pbft_ceremony::volume::is_unused_journal;
-use pbft_ceremony::{ClusterFile, InheritedRoutes, InvalidFile};
+use crate::ceremony::draft::finalised;
+use crate::ceremony::home::STAGING_DIRECTORY;
+use crate::ceremony::join::HomeFiles;
+use crate::ceremony::keyring::Keyring;
+use crate::ceremony::keys::{KeyError, create_journal_for, random_key, set_replica_aside, write_keys};
+use crate::ceremony::rotation::NextSigningKey;
+use crate::ceremony::settings::{listen_settings, settings};
+use crate::ceremony::volume::is_unused_journal;
+use crate::ceremony::{ClusterFile, InheritedRoutes, InvalidFile};
+use crate::changes::amend::repeat::Intent;
+use crate::changes::error::Error;
+use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_crypto::{Digest, SecretKey};
-use pbft_files::paths::{PathError, make_folder, rename, temporary_directory};
-use pbft_files::{Limit, parent_directory, read_toml};
 use pbft_message::{Address, Amendment, Chain, Change, ChangeError, ReplicaEntry, ReplicaId};
+use pbft_os::paths::{PathError, make_folder, rename, temporary_directory};
+use pbft_os::{hand_offs, parent_directory, read_toml};
 use pbft_replica::{INITIAL_STATE_FILE, read_hand_offs};
 use pbft_storage::FileDisk;
+use pbft_text::Limit;
 use std::ffi::OsStr;
 use std::io::ErrorKind;
 use std::path::Path;
@@ -34,7 +35,7 @@ const CONTENTS: [&str; 10] = [
     "genesis.toml",
     "replica.log",
     ClusterFile::FILE,
-    Chain::FILE,
+    hand_offs::FILE,
     ADMISSION_FILE,
     INITIAL_STATE_FILE,
     STAGING_DIRECTORY,

@@ -1,7 +1,7 @@
 //! The facts that the owner of a restored home should learn, also if a later step fails.
 
-use pbft_ceremony::{InheritedRoutes, InvalidFile, join};
-use pbft_files::ReadError;
+use crate::ceremony::{InheritedRoutes, InvalidFile, join};
+use pbft_text::ReadError;
 use std::path::PathBuf;
 
 /// An event during the creation of a home.

@@ -2,7 +2,7 @@
 
 use super::context::Session;
 use super::outcome::Posted;
-use crate::error::{ClusterError, Error};
+use crate::changes::error::{ClusterError, Error};
 use pbft_message::{Approval, ChangeError, PostedChange};
 
 /// The state of a change after an approval.

@@ -2,9 +2,9 @@
 
 use super::context::{Route, Session};
 use super::outcome::{Outcome, State};
-use crate::error::{ClusterError, Error};
-use crate::explain::describe::Description;
-use crate::proposal::format::{Proposal, Subject};
+use crate::changes::error::{ClusterError, Error};
+use crate::changes::explain::describe::Description;
+use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_message::{
     CLIENT_CHANGES_PROTOCOL, Chain, ClientEdits, ClientStatus, ClusterOperation, MembershipError, MembershipOperation,
     PolicyRefusal, codec,

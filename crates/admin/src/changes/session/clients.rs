@@ -2,8 +2,8 @@
 
 use super::context::Session;
 use super::submit::submit_action;
-use crate::amend::id_prefix::{ClientArgument, find_by_prefix};
-use crate::error::{ClusterError, Error};
+use crate::changes::amend::id_prefix::{ClientArgument, find_by_prefix};
+use crate::changes::error::{ClusterError, Error};
 use pbft_message::{
     Change, ChangeError, ClientEntry, ClientId, ClientRole, ClientStatus, ClusterAction, ClusterOperation, MembershipError,
     MembershipOperation, MembershipResult, codec,

@@ -1,10 +1,10 @@
 //! The connection, the key and the callbacks that the steps of a change share.
 
-use crate::amend::repeat::Removals;
-use crate::error::ClusterError;
-use crate::explain::describe::Description;
-use pbft_ceremony::Names;
-use pbft_ceremony::keyring::Keyring;
+use crate::ceremony::Names;
+use crate::ceremony::keyring::Keyring;
+use crate::changes::amend::repeat::Removals;
+use crate::changes::error::ClusterError;
+use crate::changes::explain::describe::Description;
 use pbft_client::Client;
 use pbft_crypto::Digest;
 use pbft_kv::Store;

@@ -1,9 +1,9 @@
 //! Decides whether a failed approval of a policy's change is an error, or came after the change took effect (R28).
 
 use super::outcome::Outcome;
-use crate::error::ClusterError;
+use crate::changes::error::ClusterError;
 use pbft_client::ClientErrorKind;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 
 /// The error of an approval. It is private, so that no caller can report it without [`Self::unless_registered`].
 #[derive(Debug)]
@@ -46,8 +46,8 @@ impl FailedApproval {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::explain::describe::Description;
-    use crate::session::outcome::{State, Version};
+    use crate::changes::explain::describe::Description;
+    use crate::changes::session::outcome::{State, Version};
     use pbft_client::ClientError;
     use pbft_message::Timestamp;
     use std::future::ready;

@@ -1,8 +1,8 @@
 //! Checks what a change of the policy does to the protection that the policy does not show: passwords, and the clients' roles and keys (R28).
 
 use super::context::Session;
-use crate::explain::policy_warnings::{UNKNOWN_LOGINS, is_strict};
-use pbft_diagnosis::observer::Observer;
+use crate::changes::explain::policy_warnings::{UNKNOWN_LOGINS, is_strict};
+use crate::diagnosis::observer::Observer;
 use pbft_message::{ClientId, ClientRole, ClientStatus, Configuration};
 use pbft_services::kv::{Account, AccountEdit, AccountId, AccountStatus, Move, PolicyEdit, Transition};
 use std::collections::{BTreeMap, BTreeSet};

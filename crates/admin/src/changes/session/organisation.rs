@@ -3,12 +3,12 @@
 use super::context::Session;
 use super::current_policy::CurrentPolicy;
 use super::secret_reuse::past_edits;
-use crate::amend::organisation::{OrganisationRequest, Planner};
-use crate::amend::repeat::Intent;
-use crate::error::ClusterError;
-use pbft_ceremony::summary::first_policy;
+use crate::ceremony::summary::first_policy;
+use crate::changes::amend::organisation::{OrganisationRequest, Planner};
+use crate::changes::amend::repeat::Intent;
+use crate::changes::error::ClusterError;
+use crate::diagnosis::clients::authorised_among;
 use pbft_client::ClientError;
-use pbft_diagnosis::clients::authorised_among;
 use pbft_message::{Amendment, Chain, Configuration, OrganisationChange};
 use pbft_services::kv::{Policy, PolicyPast, REGISTER_STORE_VERSION};
 

@@ -1,9 +1,9 @@
 //! The result of proposing, approving or submitting a change.
 
-use crate::error::Error;
-use crate::explain::describe::Description;
-use crate::proposal::format::Subject;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::changes::error::Error;
+use crate::changes::explain::describe::Description;
+use crate::changes::proposal::format::Subject;
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Change};
 use serde::Serialize;

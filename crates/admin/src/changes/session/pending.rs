@@ -2,16 +2,16 @@
 
 use super::context::Session;
 use super::current_policy::CurrentPolicy;
-use crate::amend::repeat::newest_change;
-use crate::error::{ClusterError, Error};
-use crate::explain::describe::Description;
-use crate::explain::liars::Liars;
-use crate::explain::organisation::client_warnings;
-use crate::explain::review::Review;
-use crate::explain::signers::Signers;
-use crate::proposal::file::operators_of;
-use crate::proposal::format::{Proposal, Subject};
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::changes::amend::repeat::newest_change;
+use crate::changes::error::{ClusterError, Error};
+use crate::changes::explain::describe::Description;
+use crate::changes::explain::liars::Liars;
+use crate::changes::explain::organisation::client_warnings;
+use crate::changes::explain::review::Review;
+use crate::changes::explain::signers::Signers;
+use crate::changes::proposal::file::operators_of;
+use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_crypto::Digest;
 use pbft_message::{Chain, Change, ClientEdits, ClientId, ClientStatus, PendingChange, PostedChange, Revisions};
 use std::collections::BTreeMap;

@@ -6,12 +6,12 @@ use super::current_policy::{CurrentPolicy, PolicyRequest};
 use super::failed_approval::FailedApproval;
 use super::outcome::{Outcome, State};
 use super::secret_reuse::past_seals;
-use crate::error::{ClusterError, Error};
-use crate::explain::describe::Description;
-use crate::explain::policy_text::{edit_text, edits_of};
-use crate::explain::signers::Signers;
-use crate::proposal::file::operators_of;
-use crate::proposal::format::Proposal;
+use crate::changes::error::{ClusterError, Error};
+use crate::changes::explain::describe::Description;
+use crate::changes::explain::policy_text::{edit_text, edits_of};
+use crate::changes::explain::signers::Signers;
+use crate::changes::proposal::file::operators_of;
+use crate::changes::proposal::format::Proposal;
 use pbft_crypto::Digest;
 use pbft_kv::SEALING_DELAY;
 use pbft_message::{Approval, ClientEdits, PolicyChange, PolicyRefusal, PostedChange};
@@ -160,12 +160,12 @@ async fn wait_for_seals(edits: &[PolicyEdit]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::amend::repeat::Removals;
-    use pbft_ceremony::Names;
-    use pbft_ceremony::keyring::KeyFiles;
+    use crate::ceremony::Names;
+    use crate::ceremony::keyring::KeyFiles;
+    use crate::changes::amend::repeat::Removals;
+    use crate::diagnosis::doctor::fixture::healthy;
     use pbft_client::{Client, ClientConfig, ClientError};
     use pbft_crypto::SecretKey;
-    use pbft_diagnosis::doctor::fixture::healthy;
     use pbft_message::ServiceSettings;
     use std::net::UdpSocket;
     use std::sync::Arc;

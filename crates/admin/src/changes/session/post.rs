@@ -1,8 +1,8 @@
 //! Posts proposals at the replicas, and collects those of the other operators (R36).
 
 use super::context::Session;
-use crate::error::{ClusterError, Error};
-use pbft_diagnosis::postings::{Postings, wall_clock};
+use crate::changes::error::{ClusterError, Error};
+use crate::diagnosis::postings::{Postings, wall_clock};
 use pbft_message::{Approval, ChangeError, Configuration, PostedChange, Posting, codec};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

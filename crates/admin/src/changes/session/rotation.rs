@@ -2,8 +2,8 @@
 
 use super::context::Session;
 use super::submit::MadeBy;
-use crate::error::{ClusterError, Error};
-use pbft_ceremony::rotation::is_next_key;
+use crate::ceremony::rotation::is_next_key;
+use crate::changes::error::{ClusterError, Error};
 use pbft_client::ClientErrorKind;
 use pbft_message::{ClientEntry, MembershipError, MembershipOperation};
 

@@ -1,8 +1,8 @@
 //! Refuses to seal a range with a secret that others may hold for another purpose, and finds the secrets that must change (R38).
 
-use crate::error::Error;
-use crate::explain::organisation::exposed_secrets;
-use pbft_ceremony::summary::first_policy;
+use crate::ceremony::summary::first_policy;
+use crate::changes::error::Error;
+use crate::changes::explain::organisation::exposed_secrets;
 use pbft_kv::Store;
 use pbft_services::kv::{ApprovedAction, PolicyEdit, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, SealedRange};
 

@@ -1,11 +1,11 @@
 //! Submits a signed change: collects READY from the replicas, orders the change, and waits for the new epoch.
 
-use crate::amend::repeat::newest_change;
-use crate::error::{ClusterError, Error};
+use crate::changes::amend::repeat::newest_change;
+use crate::changes::error::{ClusterError, Error};
+use crate::diagnosis::doctor::observation::name_replicas;
+use crate::diagnosis::voters::able_voters;
 use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Signature, SignedDigest, verify};
-use pbft_diagnosis::doctor::observation::name_replicas;
-use pbft_diagnosis::voters::able_voters;
 use pbft_message::{
     Amendment, ChangeError, ClusterAction, ClusterOperation, Configuration, Epoch, ReplicaId, SignatureList, SignedChange,
 };
@@ -229,8 +229,8 @@ async fn order(client: &Client, action: ClusterAction, ready: SignatureList, tim
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::diagnosis::doctor::fixture::healthy;
     use pbft_client::ClientError;
-    use pbft_diagnosis::doctor::fixture::healthy;
 
     #[test]
     fn r22_only_the_holder_of_the_new_keys_can_object_to_its_replacement() {

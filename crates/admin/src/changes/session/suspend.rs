@@ -4,8 +4,8 @@
 
 use super::context::Session;
 use super::current_policy::{CurrentPolicy, require_store};
-use crate::error::{ClusterError, Error};
-use crate::explain::policy_warnings::is_strict;
+use crate::changes::error::{ClusterError, Error};
+use crate::changes::explain::policy_warnings::is_strict;
 use pbft_client::Client;
 use pbft_message::{ClientId, ClusterOperation};
 use pbft_services::kv::{Account, REGISTER_STORE_VERSION};

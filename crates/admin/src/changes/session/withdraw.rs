@@ -3,9 +3,9 @@
 use super::context::Session;
 use super::outcome::Posted;
 use super::pending::Pending;
-use crate::error::{ClusterError, Error};
-use crate::proposal::file::operators_of;
-use crate::proposal::format::{Proposal, Subject};
+use crate::changes::error::{ClusterError, Error};
+use crate::changes::proposal::file::operators_of;
+use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_crypto::Digest;
 use pbft_message::{ChangeError, ClientId, ClusterOperation, PostedChange, SequenceNumber, WithdrawalError, codec};
 use std::path::Path;

@@ -1,9 +1,9 @@
 //! Reports an organisation whose lying replica was evicted, but which can still sign changes or use the data (R17, R22).
 
 use super::finding::Finding;
-use crate::clients::authorised_among;
-use crate::observer::Observer;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
+use crate::diagnosis::clients::authorised_among;
+use crate::diagnosis::observer::Observer;
 use pbft_message::{ClientId, Configuration};
 use pbft_services::kv::AccountStatus;
 use std::collections::BTreeSet;

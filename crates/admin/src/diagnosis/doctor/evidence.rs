@@ -2,8 +2,8 @@
 
 use super::finding::{Finding, Severity};
 use super::observation::Observation;
-use crate::evidence::describe_kind;
-use crate::observer::EarlierLiar;
+use crate::diagnosis::evidence::describe_kind;
+use crate::diagnosis::observer::EarlierLiar;
 
 /// The code of the note about a key that has lied and left.
 pub const EARLIER_LIAR: &str = "EarlierLiar";

@@ -1,6 +1,6 @@
 //! The types that `pbft doctor` reports: findings and their severities.
 
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
 use pbft_message::{Genesis, ReplicaId};
 use serde::Serialize;
 

@@ -29,11 +29,11 @@ mod voting;
 pub use fast_path::FastPathUse;
 pub use finding::{Diagnosis, Finding, Severity};
 
-use crate::observer::{Observer, QUERY_TIMEOUT};
-use crate::postings::wall_clock;
+use crate::ceremony::Names;
+use crate::ceremony::service_options::enforced_quota;
+use crate::diagnosis::observer::{Observer, QUERY_TIMEOUT};
+use crate::diagnosis::postings::wall_clock;
 use observation::Observation;
-use pbft_ceremony::Names;
-use pbft_ceremony::service_options::enforced_quota;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -172,7 +172,7 @@ fn findings(observed: &Observation) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::observer::EarlierLiar;
+    use crate::diagnosis::observer::EarlierLiar;
     use fixture::{codes, healthy, without};
     use pbft_message::{BatchDigests, Epoch, EvidenceKind, ReplicaId, SequenceNumber, View};
     use pbft_network::DialProblem;

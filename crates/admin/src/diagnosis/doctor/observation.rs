@@ -1,7 +1,7 @@
 //! The input to `pbft doctor`'s checks, and helpers for reading replica reports.
 
 use super::paths::Path;
-use crate::observer::{EarlierLiar, MAX_SILENCE_MS, accused};
+use crate::diagnosis::observer::{EarlierLiar, MAX_SILENCE_MS, accused};
 use pbft_crypto::Digest;
 use pbft_message::{
     BatchDigests, Epoch, Genesis, Lie, LinkReport, MAX_EPOCH, PeerReport, ReplicaId, ReplicaReport, SequenceNumber, TimeoutReport,
@@ -261,7 +261,7 @@ pub(crate) fn unready_message(report: &ReplicaReport) -> String {
     report.condition.unready.as_ref().map(|(_, words)| words.escape_debug().to_string()).unwrap_or_default()
 }
 
-/// Whether a replica reports that it signs votes. Before taking a vote away, use [`able_voters`](crate::voters::able_voters) instead.
+/// Whether a replica reports that it signs votes. Before taking a vote away, use [`able_voters`](crate::diagnosis::voters::able_voters) instead.
 pub fn is_voting(report: &ReplicaReport) -> bool {
     report.condition.silence.is_none() && !["starting", "disk_full", "still"].contains(&unready_reason(report))
 }

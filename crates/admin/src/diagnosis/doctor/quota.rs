@@ -2,7 +2,7 @@
 
 use super::finding::Finding;
 use super::observation::Observation;
-use pbft_files::size;
+use pbft_text::size;
 
 /// The percentage of the quota from which the store is filling up.
 pub(super) const WARNING_PERCENT: u64 = 80;

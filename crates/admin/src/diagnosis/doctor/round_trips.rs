@@ -2,10 +2,10 @@
 
 use super::finding::{Finding, Severity};
 use super::observation::{Observation, name_replicas};
-use pbft_ceremony::profile::{Profile, Tuning};
-use pbft_files::{duration, size};
+use crate::ceremony::profile::{Profile, Tuning};
 use pbft_message::{LinkReport, ReplicaId};
 use pbft_network::NetworkConfig;
+use pbft_text::{duration, size};
 use std::time::Duration;
 
 /// Round trips that the base timeout must cover: two to order a relayed request, and three to recover from a lost packet.

@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Severity};
 use super::observation::Observation;
-use crate::observer::RaisedTimeout;
+use crate::diagnosis::observer::RaisedTimeout;
 use pbft_message::{ReplicaId, TimeoutCause, TimeoutReport};
 
 const GENERAL_REMEDY: &str = "check its log";
@@ -71,8 +71,8 @@ const fn remedy(cause: &TimeoutCause) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::{codes, healthy, timeout_report};
-    use crate::doctor::{Diagnosis, findings};
+    use crate::diagnosis::doctor::fixture::{codes, healthy, timeout_report};
+    use crate::diagnosis::doctor::{Diagnosis, findings};
     use TimeoutCause::{BusyCpu, SlowDisk, SlowLinks, SlowSigner, ViewChanges};
 
     fn diagnosis(timeout: u64, causes: &[TimeoutCause]) -> Diagnosis {

@@ -3,7 +3,7 @@
 use super::batches::{SPLIT_ADVICE, has_split};
 use super::finding::Finding;
 use super::observation::{FORK_ADVICE, Observation, non_voting_reason, unready_message, unready_reason};
-use crate::observer::NOT_VOTING;
+use crate::diagnosis::observer::NOT_VOTING;
 use pbft_message::ReplicaReport;
 
 pub fn find(observed: &Observation) -> Vec<Finding> {

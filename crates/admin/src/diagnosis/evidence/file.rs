@@ -3,9 +3,10 @@
 
 use super::proof::Proof;
 use pbft_crypto::Digest;
-use pbft_files::paths::{PathError, make_folder, write_file};
-use pbft_files::{Kind, Limit, ReadError, armor, decode_text, is_stream, read_bytes};
 use pbft_message::{Chain, ChainError, Epoch, Evidence, Genesis, HandOff, Invalid, codec};
+use pbft_os::paths::{PathError, make_folder, write_file};
+use pbft_os::{Kind, is_stream, read_bytes};
+use pbft_text::{Limit, ReadError, armor, decode_text};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -229,7 +230,7 @@ mod tests {
     fn r17_evidence_is_verified_with_the_genesis_alone() {
         let proof = verify("a", &file_of("a", [1, 2])).unwrap();
         let expected = "replica 1 signed two pre-prepares with different digests, for view 5, sequence number 9";
-        assert_eq!(proof.describe(&pbft_ceremony::Names::default()), expected);
+        assert_eq!(proof.describe(&crate::ceremony::Names::default()), expected);
         assert_eq!(proof.accused_key(), Some(key(2).public()));
 
         let [a, b] = ["a", "b"].map(|name| genesis(name).cluster_id());

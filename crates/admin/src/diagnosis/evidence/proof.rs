@@ -1,6 +1,6 @@
 //! Evidence together with the epoch in which it is valid.
 
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
 use pbft_crypto::PublicKey;
 use pbft_message::{Authenticator, Chain, Epoch, Evidence, EvidenceKind, Invalid};
 

@@ -2,7 +2,7 @@
 
 use pbft_client::ClientError;
 use pbft_message::ReplicaId;
-use pbft_process::{CodedError, ExitCode};
+use pbft_os::{CodedError, ExitCode};
 use std::net::SocketAddr;
 use tokio::task::JoinError;
 

@@ -104,7 +104,7 @@ pub type Reports = BTreeMap<ReplicaId, ReplicaReport>;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::without;
+    use crate::diagnosis::doctor::fixture::without;
     use pbft_message::{FastPathReport, LinkReport, ReplicaId, SequenceNumber, TimeoutReport, View};
     use pbft_node::PeerStatus;
 

@@ -9,8 +9,8 @@ pub(crate) use local_replica::MAX_SILENCE_MS;
 pub use local_replica::{LocalReplica, NOT_VOTING, Reports};
 pub use raised_timeout::{RaisedTimeout, RaisedTimeouts};
 
-use crate::evidence::Proof;
-use crate::postings::Postings;
+use crate::diagnosis::evidence::Proof;
+use crate::diagnosis::postings::Postings;
 use pbft_client::{Client, ClientErrorKind};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::call::{LANDLOCK_QUESTION, USED_BYTES_QUESTION};

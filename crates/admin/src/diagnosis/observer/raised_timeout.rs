@@ -75,7 +75,7 @@ fn cause_json(cause: &TimeoutCause) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::doctor::fixture::timeout_report;
+    use crate::diagnosis::doctor::fixture::timeout_report;
 
     const CAUSES: [TimeoutCause; 2] = [TimeoutCause::SlowDisk(700), TimeoutCause::ViewChanges(1)];
 

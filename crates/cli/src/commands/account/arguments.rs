@@ -2,7 +2,7 @@
 
 use crate::commands::client::read_entry;
 use crate::commands::range_argument::parse_range;
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{AccountEdit, Interval, Right};
 use std::path::PathBuf;
 

@@ -2,16 +2,16 @@
 
 use crate::commands::kv::{guard_json, interval_json, require_store, sealed_range_json, store_failure};
 use crate::session::with_session;
-use pbft_ceremony::Names;
-use pbft_changes::{guard_text, sealed_text};
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_table, print_text};
-use pbft_files::size;
+use pbft_admin::ceremony::Names;
+use pbft_admin::changes::{guard_text, sealed_text};
+use pbft_client::command::client_home::ClientOptions;
 use pbft_kv::Store;
 use pbft_message::ClientId;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_table, print_text};
 use pbft_services::kv::{Account, AccountUsage, DEFAULT_ACCOUNT, Guard, KeySet, Policy, PolicyReport, Right};
+use pbft_text::size;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 

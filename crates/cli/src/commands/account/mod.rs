@@ -8,13 +8,13 @@ mod suspend;
 
 use super::range_argument::RangeArgument;
 use arguments::{Keys, Rights};
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
+use pbft_client::command::client_home::ClientOptions;
 use pbft_crypto::PublicKey;
-use pbft_files::size;
 use pbft_message::{ClientId, MAX_NAME_BYTES};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{AccountEdit, Guard, Interval, PolicyEdit, SealedRange, SecretId};
+use pbft_text::size;
 use propose::PolicyOptions;
 
 /// Give each organisation its own keys, ranges and quota.

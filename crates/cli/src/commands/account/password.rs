@@ -1,16 +1,16 @@
 //! `pbft account reset-password`: sets a password without a login.
 
 use crate::commands::kv::{require_data_access, store_failure};
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
-use pbft_command::input::read_input;
-use pbft_command::output::{escape_path, print_text};
-use pbft_files::{Limit, decode_text};
+use pbft_client::command::client_home::ClientOptions;
 use pbft_gateway::hash_password;
-use pbft_gateway_program::SecretOption;
+use pbft_gateway::program::SecretOption;
 use pbft_kv::Store;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::read_input;
+use pbft_os::command::output::{escape_path, print_text};
 use pbft_services::kv::{AuthCommand, Login, ROOT, UserCommand};
+use pbft_text::{Limit, decode_text};
 use serde_json::json;
 use std::path::Path;
 

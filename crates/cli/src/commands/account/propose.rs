@@ -3,11 +3,11 @@
 use crate::outcome::report;
 use crate::propose::route;
 use crate::session::with_session;
-use pbft_changes::{CurrentPolicy, Outcome, PolicyRequest};
-use pbft_command::client_home::{ClientOptions, known_chain};
-use pbft_command::failure::Failure;
-use pbft_options::home_names;
-use pbft_process::ExitCode;
+use pbft_admin::changes::{CurrentPolicy, Outcome, PolicyRequest};
+use pbft_admin::options::home_names;
+use pbft_client::command::client_home::{ClientOptions, known_chain};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::PolicyEdit;
 use std::path::PathBuf;
 

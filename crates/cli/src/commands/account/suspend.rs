@@ -1,12 +1,12 @@
 //! `pbft account suspend`: shuts out a stolen client key without the other organisations (R28).
 
 use crate::session::with_session;
-use pbft_ceremony::Names;
-use pbft_command::client_home::ClientOptions;
-use pbft_command::output::print_text;
+use pbft_admin::ceremony::Names;
+use pbft_client::command::client_home::ClientOptions;
 use pbft_crypto::PublicKey;
 use pbft_message::ClientId;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::output::print_text;
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -2,11 +2,12 @@
 
 use crate::commands::fetch_options::{FetchOptions, run_fetch};
 use humantime_serde::re::humantime::format_rfc3339_seconds;
-use pbft_backup::{Description, Repository};
-use pbft_command::client_home::{parse_time, run_until_interrupted};
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, escape_path, print_table, print_text, print_warning};
-use pbft_process::ExitCode;
+use pbft_client::command::client_home::run_until_interrupted;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, escape_path, print_table, print_text, print_warning};
+use pbft_recovery::backup::{Description, Repository};
+use pbft_text::duration::parse_time;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;

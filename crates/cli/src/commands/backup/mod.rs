@@ -3,7 +3,7 @@
 mod inspect;
 mod run;
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 /// Keep scheduled backups in a directory or in S3-compatible storage.
 ///

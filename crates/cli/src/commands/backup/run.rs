@@ -2,12 +2,12 @@
 
 use crate::commands::snapshot::{replica_in, service_of};
 use indicatif::HumanBytes;
-use pbft_backup::{Description, Recipient, Repository, Retention, Staging, Stored, with_metrics};
-use pbft_ceremony::home::STAGING_DIRECTORY;
-use pbft_command::client_home::run_until_interrupted;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text, print_warning};
-use pbft_process::ExitCode;
+use pbft_admin::ceremony::home::STAGING_DIRECTORY;
+use pbft_client::command::client_home::run_until_interrupted;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, print_text, print_warning};
+use pbft_recovery::backup::{Description, Recipient, Repository, Retention, Staging, Stored, with_metrics};
 use serde::Serialize;
 use std::net::ToSocketAddrs;
 use std::path::PathBuf;

@@ -2,17 +2,16 @@
 
 use super::summary;
 use crate::keyring::caller_error;
-use pbft_ceremony::ClusterFile;
-use pbft_ceremony::adoption::{Adopter, Adoption, ApprovedSuccessor, homes_in, owner_warnings};
-use pbft_ceremony::summary::Summary;
-use pbft_changes::Proposal;
-use pbft_command::client_home::local_chain;
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, FormatOption, escape_path, print_text, print_warning};
-use pbft_command::signing_key::SigningKey;
-use pbft_files::{ServiceConfig, parent_directory};
+use pbft_admin::ceremony::ClusterFile;
+use pbft_admin::ceremony::adoption::{Adopter, Adoption, ApprovedSuccessor, homes_in, owner_warnings};
+use pbft_admin::ceremony::summary::Summary;
+use pbft_admin::changes::Proposal;
+use pbft_client::command::client_home::local_chain;
+use pbft_client::command::signing_key::SigningKey;
 use pbft_message::Chain;
-use pbft_process::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, FormatOption, escape_path, print_text, print_warning};
+use pbft_os::{ExitCode, ServiceConfig, parent_directory};
 use serde::Serialize;
 use std::io::{IsTerminal, stdin};
 use std::path::{Path, PathBuf};
@@ -77,13 +76,13 @@ impl Adopt {
     /// The program that `--service` names, if it runs the cluster's service.
     fn program(&self, file: &ClusterFile) -> Result<Option<ServiceConfig>, Failure> {
         let Some(text) = &self.service else { return Ok(None) };
-        let (choice, wanted) = (pbft_built_in::choose(text)?, &file.genesis().service);
+        let (choice, wanted) = (pbft_node::built_in::choose(text)?, &file.genesis().service);
         if choice.parameters.name != wanted.name {
             let message = format!("--service runs the service {:?}, but the cluster has {:?}", choice.parameters.name, wanted.name);
             return Err(Failure::configuration(message));
         }
         if choice.parameters.program && !wanted.program {
-            return Err(pbft_built_in::ServiceError::NotAProgram(wanted.name.clone()).into());
+            return Err(pbft_node::built_in::ServiceError::NotAProgram(wanted.name.clone()).into());
         }
         Ok(wanted.program.then_some(choice.config))
     }

@@ -2,16 +2,16 @@
 
 use super::summary;
 use crate::commands::join::current_cluster_file;
-use pbft_ceremony::combine::{Access, Cards, Founding};
-use pbft_ceremony::profile::Profile;
-use pbft_ceremony::{Card, CardError, ClusterFile, parse_name};
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
-use pbft_command::output::{FormatOption, escape_path, print_text};
-use pbft_files::decode_text;
-use pbft_options::{ServiceArguments, profile_parser};
-use pbft_process::ExitCode;
+use pbft_admin::ceremony::combine::{Access, Cards, Founding};
+use pbft_admin::ceremony::profile::Profile;
+use pbft_admin::ceremony::{Card, CardError, ClusterFile, parse_name};
+use pbft_admin::options::{ServiceArguments, profile_parser};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_os::command::output::{FormatOption, escape_path, print_text};
 use pbft_services::kv;
+use pbft_text::decode_text;
 use std::path::{Path, PathBuf};
 
 /// Combine the organisations' cards into a cluster file, which each of them then adopts.
@@ -51,7 +51,7 @@ pub struct Combine {
     #[arg(long)]
     test_network: bool,
     #[arg(long, value_name = "NAME|COMMAND", default_value = kv::NAME)]
-    #[arg(help = format!("{} The file gets only the service's name", pbft_built_in::choice_help()))]
+    #[arg(help = format!("{} The file gets only the service's name", pbft_node::built_in::choice_help()))]
     service: String,
     #[command(flatten)]
     service_options: ServiceArguments,
@@ -87,7 +87,7 @@ impl Combine {
     }
 
     fn founding(&self) -> Result<Founding, Failure> {
-        let service = pbft_built_in::choose(&self.service)?.parameters;
+        let service = pbft_node::built_in::choose(&self.service)?.parameters;
         let is_store = service.name == kv::NAME;
         if !is_store && (self.accounts || self.founder_accounts) {
             let message = format!("accounts apply only to the key-value store (kv), not to {:?}", service.name);

@@ -5,9 +5,9 @@ mod card;
 mod combine;
 mod summary;
 
-use pbft_ceremony::ClusterFile;
-use pbft_command::output::FormatOption;
-use pbft_process::ExitCode;
+use pbft_admin::ceremony::ClusterFile;
+use pbft_os::ExitCode;
+use pbft_os::command::output::FormatOption;
 use std::path::PathBuf;
 
 /// Found or join a cluster together with other organisations.

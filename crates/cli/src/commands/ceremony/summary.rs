@@ -1,9 +1,9 @@
 //! Prints the summary of a cluster file.
 
-use pbft_ceremony::summary::{Member, Summary};
-use pbft_ceremony::{ClusterFile, Role};
-use pbft_command::output::{print_table, print_text, print_warning};
-use pbft_process::escape;
+use pbft_admin::ceremony::summary::{Member, Summary};
+use pbft_admin::ceremony::{ClusterFile, Role};
+use pbft_os::command::output::{print_table, print_text, print_warning};
+use pbft_text::escape;
 use serde::Serialize;
 
 const WORDS_PER_LINE: usize = 6;
@@ -17,7 +17,7 @@ pub struct Output {
 
 impl Output {
     pub fn of(file: &ClusterFile) -> Self {
-        Self { ok: true, summary: Summary::of(file, &Vec::from_iter(pbft_built_in::names())) }
+        Self { ok: true, summary: Summary::of(file, &Vec::from_iter(pbft_node::built_in::names())) }
     }
 
     pub fn print(&self) {

@@ -1,8 +1,8 @@
 //! Shows the two conflicting messages of a proof side by side.
 
-use pbft_command::output::print_table;
 use pbft_crypto::Digest;
 use pbft_message::{Evidence, NewView, ReplicaId, SequenceNumber, Signed, View, ViewChange, codec};
+use pbft_os::command::output::print_table;
 use serde::Serialize;
 
 /// Longer values are cut, so that the table fits in 100 columns. They are compared in full.

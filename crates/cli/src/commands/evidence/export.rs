@@ -1,15 +1,14 @@
 //! `pbft evidence export`: fetches one proof from the cluster and writes it to a file.
 
 use super::list::collect;
-use pbft_changes::find_by_prefix;
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr, print_text};
+use pbft_admin::changes::find_by_prefix;
+use pbft_admin::diagnosis::evidence::{Proof, file};
+use pbft_admin::options::home_names;
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_crypto::Digest;
-use pbft_diagnosis::evidence::{Proof, file};
-use pbft_files::is_stream;
-use pbft_options::home_names;
-use pbft_process::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{escape_path, print_stderr, print_text};
+use pbft_os::{ExitCode, is_stream};
 use serde::Serialize;
 use std::path::PathBuf;
 

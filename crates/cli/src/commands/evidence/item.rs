@@ -1,10 +1,10 @@
 //! One row of the evidence listings of `pbft evidence list` and `pbft audit`.
 
-use pbft_ceremony::{Names, with_name};
-use pbft_command::output::{escape_path, print_table, print_text};
+use pbft_admin::ceremony::{Names, with_name};
+use pbft_admin::diagnosis::evidence::{Proof, describe_kind};
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::evidence::{Proof, describe_kind};
 use pbft_message::EvidenceKind;
+use pbft_os::command::output::{escape_path, print_table, print_text};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::PathBuf;

@@ -1,15 +1,15 @@
 //! `pbft evidence list`: fetches and verifies the replicas' evidence, and saves it to files.
 
 use super::item::{Item, print_items};
-use pbft_ceremony::Names;
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_stderr, print_text};
+use pbft_admin::ceremony::Names;
+use pbft_admin::diagnosis::evidence::{self, Proof, file, one_per_offence};
+use pbft_admin::options::home_names;
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::evidence::{self, Proof, file, one_per_offence};
 use pbft_message::{Chain, ClientId, Configuration, MIN_REPLICAS};
-use pbft_options::home_names;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_stderr, print_text};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 

@@ -8,7 +8,7 @@ mod verify;
 
 pub use item::{Item, print_items};
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 /// List, export and verify proofs that a replica misbehaved.
 #[derive(clap::Args)]

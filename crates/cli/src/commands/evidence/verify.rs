@@ -1,17 +1,17 @@
 //! `pbft evidence verify`: checks an evidence file offline against a genesis.
 
 use super::comparison::Comparison;
-use pbft_ceremony::Names;
-use pbft_command::client_home::find_genesis;
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
-use pbft_command::output::{FormatOption, by_ok, print_text};
+use pbft_admin::ceremony::Names;
+use pbft_admin::diagnosis::evidence::file;
+use pbft_admin::options::find_names;
+use pbft_client::command::client_home::find_genesis;
 use pbft_crypto::{Digest, PublicKey};
-use pbft_diagnosis::evidence::file;
-use pbft_files::ReadError;
 use pbft_message::Genesis;
-use pbft_options::find_names;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_os::command::output::{FormatOption, by_ok, print_text};
+use pbft_text::ReadError;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -2,14 +2,14 @@
 
 use super::output::{Output, print};
 use crate::public_keys::KeysFile;
-use pbft_ceremony::Role;
-use pbft_ceremony::draft::{DraftError, Finalisation, Finalised, add_member};
-use pbft_command::failure::Failure;
-use pbft_command::input::input_name;
-use pbft_command::output::{FormatOption, escape_path, print_text, print_warning};
+use pbft_admin::ceremony::Role;
+use pbft_admin::ceremony::draft::{DraftError, Finalisation, Finalised, add_member};
+use pbft_admin::options::{ServiceArguments, role_parser};
 use pbft_message::Genesis;
-use pbft_options::{ServiceArguments, role_parser};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::input_name;
+use pbft_os::command::output::{FormatOption, escape_path, print_text, print_warning};
 use serde::Serialize;
 use std::path::PathBuf;
 
@@ -82,7 +82,7 @@ impl Finalise {
 
     fn finalise(&self) -> Result<Genesis, Failure> {
         let choices = Finalisation { accounts: self.accounts, open: self.open, service_options: self.service_options.into() };
-        let services = Vec::from_iter(pbft_built_in::names());
+        let services = Vec::from_iter(pbft_node::built_in::names());
         let Finalised { genesis, former_id, warnings } = choices.finalise(&self.draft, &self.genesis, &services)?;
         if let Some(former_id) = former_id {
             print_warning(&format!(

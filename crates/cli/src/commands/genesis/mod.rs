@@ -4,9 +4,9 @@ mod build;
 mod output;
 
 use output::{Output, print};
-use pbft_command::client_home::find_genesis;
-use pbft_command::output::FormatOption;
-use pbft_process::ExitCode;
+use pbft_client::command::client_home::find_genesis;
+use pbft_os::ExitCode;
+use pbft_os::command::output::FormatOption;
 use std::path::PathBuf;
 
 /// Create a genesis from the participants' public keys, or inspect one.

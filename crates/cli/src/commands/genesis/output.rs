@@ -1,9 +1,9 @@
 //! Prints what a genesis defines.
 
-use pbft_ceremony::service_options::{describe_settings, enforced_quota};
-use pbft_command::output::{print_table, print_text};
+use pbft_admin::ceremony::service_options::{describe_settings, enforced_quota};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_message::{ClientEntry, Genesis, ReplicaEntry};
+use pbft_os::command::output::{print_table, print_text};
 use serde::Serialize;
 
 #[derive(Serialize)]

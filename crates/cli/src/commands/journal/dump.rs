@@ -1,9 +1,9 @@
 //! `pbft journal dump`: prints a journal's records as JSON lines.
 
 use super::record;
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, record_write_error};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, record_write_error};
 use pbft_recovery::journal::read;
 use std::io::{BufWriter, Write};
 use std::path::PathBuf;

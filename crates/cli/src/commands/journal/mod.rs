@@ -4,7 +4,7 @@ mod dump;
 mod record;
 mod verify;
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 /// Verify or print the journal of a stopped replica, without changing it.
 #[derive(clap::Args)]

@@ -1,9 +1,9 @@
 //! `pbft journal verify`: checks a journal for damage and summarises it.
 
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, by_ok, print_text};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, by_ok, print_text};
 use pbft_recovery::journal::{Damage, Report, verify};
 use pbft_storage::{Inspection, TornTail};
 use serde::Serialize;

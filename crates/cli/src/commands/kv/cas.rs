@@ -4,9 +4,9 @@ use super::errors::{ErrorBody, MISMATCH, unexpected};
 use super::input::{bytes, value_bytes};
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, line};
-use pbft_command::failure::Failure;
-use pbft_command::output::{by_ok, print_stderr, print_text};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{by_ok, print_stderr, print_text};
 use pbft_services::kv::{Entry, Expected, KvResult, Operation};
 use serde::Serialize;
 

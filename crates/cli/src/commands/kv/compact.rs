@@ -1,8 +1,8 @@
 //! `pbft compact`: discards the history before a revision.
 
 use super::connection::{StoreOptions, with_store};
-use pbft_command::output::print_text;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::output::print_text;
 use pbft_services::kv::Command;
 use serde_json::json;
 

@@ -3,10 +3,10 @@
 use super::connection::{Signals, exit_code, failure, lost};
 use super::receipt_file::{ReceiptFile, ReceiptOption};
 use super::text::{KeyJson, lease_hex};
-use pbft_command::failure::Failure;
-use pbft_command::output::print_warning;
 use pbft_kv::{Error, Lease, Lock, Loss, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_warning;
 use pbft_services::kv::{Command, KeyRange, Range, Sort, SortField, StoreError};
 use serde::Serialize;
 use std::time::Duration;

@@ -7,11 +7,11 @@ use super::keys::Keys;
 use super::request::{Position, RequestOptions};
 use super::stream::Lines;
 use super::text::EntryJson;
-use pbft_command::failure::Failure;
-use pbft_command::output::{by_ok, print_stderr};
-use pbft_command::store_access::has_commands;
+use pbft_kv::store_access::has_commands;
 use pbft_message::RequestRefusal;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{by_ok, print_stderr};
 use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, StepResult};
 use serde::Serialize;
 

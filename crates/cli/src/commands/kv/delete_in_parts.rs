@@ -1,10 +1,10 @@
 //! `pbft delete --in-parts`: removes a range of any size, in many revisions.
 
 use super::connection::{StoreOptions, with_store};
-use pbft_command::output::print_text;
 use pbft_kv::{Error, Store};
 use pbft_message::Blob;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::output::print_text;
 use pbft_services::kv::{Action, ActionResult, Command, Interval, KeyRange, Range, RangeEnd, Refusal, ResponseBody};
 use serde::Serialize;
 

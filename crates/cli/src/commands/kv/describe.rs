@@ -4,7 +4,7 @@ use super::errors::error_message;
 use super::register_text::entry_lines;
 use super::registered_versions::{OlderVersion, versions_before};
 use super::text::{author_text, cause_text, lease_hex, quote};
-use pbft_ceremony::Names;
+use pbft_admin::ceremony::Names;
 use pbft_services::kv::{
     Action, ActionResult, Command, Compare, Condition, Entry, Expected, Invocation, JointState, JointWrite, KeyVersion, KvResult,
     Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField,

@@ -4,11 +4,11 @@ use super::connection::{Signals, until_signal, with_signals};
 use super::contender::{HolderJson, LeaseOptions, give_up, hold};
 use super::stream::Lines;
 use super::text::EntryJson;
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::Format;
+use pbft_client::command::client_home::ClientOptions;
 use pbft_kv::{Election, Error, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::Format;
 use pbft_services::kv::StoreError;
 use serde_json::json;
 

@@ -1,7 +1,7 @@
 //! The failures that the key-value commands share.
 
-use pbft_command::failure::Failure;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::KvError;
 use serde::Serialize;
 

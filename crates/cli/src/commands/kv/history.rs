@@ -6,10 +6,10 @@ use super::describe::version_text;
 use super::input::bytes;
 use super::printer::Printer;
 use super::registered_versions::{OlderVersion, versions_before};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_stderr};
 use pbft_kv::{Error, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_stderr};
 use pbft_services::kv::{PURGE_STORE_VERSION, REGISTER_STORE_VERSION, RegisterQuery, RegisterScope, TimedHistory};
 use serde_json::json;
 

@@ -3,10 +3,10 @@
 use super::errors::usage;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
-use pbft_files::{Limit, ReadError, decode_text};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_text::{Limit, ReadError, decode_text};
 use std::path::Path;
 
 /// The largest value, and the largest request, that any genesis allows.

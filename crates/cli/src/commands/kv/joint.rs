@@ -8,15 +8,15 @@ use super::register_text::entry_json;
 use super::text::{author_text, lease_hex, parse_lease};
 use super::txn::parse_joint;
 use futures_util::{StreamExt, stream};
-use pbft_changes::guard_text;
-use pbft_command::client_home::parse_time;
-use pbft_command::output::{by_ok, print_text, print_warning};
+use pbft_admin::changes::guard_text;
 use pbft_crypto::Digest;
 use pbft_kv::{Error, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::output::{by_ok, print_text, print_warning};
 use pbft_services::kv::{
     ApprovedAction, JointError, JointState, JointWrite, LeaseId, REGISTER_STORE_VERSION, RegisterEntry, StoreError,
 };
+use pbft_text::duration::parse_time;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,7 +1,7 @@
 //! The arguments that select a key or a range of keys, as etcdctl spells them.
 
 use super::input::bytes;
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{KeyRange, RangeEnd};
 
 /// A key or a range of keys.

@@ -3,10 +3,10 @@
 use super::connection::{StoreOptions, until_signal, with_store};
 use super::stream::Lines;
 use super::text::{KeyJson, lease_hex, parse_lease, word};
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, print_text, print_warning};
 use pbft_kv::{Error, Lease, Loss, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, print_text, print_warning};
 use pbft_services::kv::{Command, LeaseId, LeaseInfo, MIN_TTL, ResponseBody, StoreError};
 use serde_json::{Value, json};
 

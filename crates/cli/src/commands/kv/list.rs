@@ -5,8 +5,8 @@ use super::printer::Printer;
 use super::stream::Lines;
 use super::text::EntryJson;
 use clap::ValueEnum;
-use pbft_command::failure::Failure;
 use pbft_kv::{Error, Store};
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{KeyRange, Range, RangeResult, SecretId, Sort, SortField};
 use serde_json::{Value, json};
 

@@ -1,7 +1,7 @@
 //! Lays out a table of any length in bounded memory.
 
 use comfy_table::{ColumnConstraint, Row, Width};
-use pbft_command::output::table;
+use pbft_os::command::output::table;
 
 /// The rows that are laid out together.
 const BLOCK_ROWS: usize = 2_000;

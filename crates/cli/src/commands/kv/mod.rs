@@ -52,7 +52,7 @@ pub use input::{bytes as argument_bytes, input_failure, read_bytes_from_stdin};
 pub use joint::JointCommand;
 pub use lease::LeaseCommand;
 pub use lock::Lock;
-pub use pbft_command::store_access::{require_data_access, require_store};
+pub use pbft_kv::store_access::{require_data_access, require_store};
 pub use purge::{Purge, PurgeReport};
 pub use put::Put;
 pub use range::Range;

@@ -1,10 +1,11 @@
 //! Prints a listing of any length in bounded memory, as text or as one JSON document.
 
 use super::stream::Lines;
-use pbft_command::client_home::run_until_interrupted;
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, failure_json, record_write_error};
-use pbft_process::{ExitCode, escape_json, escape_lines};
+use pbft_client::command::client_home::run_until_interrupted;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, failure_json, record_write_error};
+use pbft_text::{escape_json, escape_lines};
 use serde::Serialize;
 use serde_json::Value;
 use std::mem::take;

@@ -2,12 +2,12 @@
 
 use super::{quote, require_data_access, store_failure};
 use crate::commands::range_argument::{is_plain_name, parse_range};
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_text, print_warning};
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_kv::{Error, Purged, Store};
 use pbft_message::{ReplicaId, SequenceNumber};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_text, print_warning};
 use pbft_services::kv::{Interval, KeyRange, StoreError};
 use serde::Serialize;
 

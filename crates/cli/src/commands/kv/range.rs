@@ -8,11 +8,11 @@ use super::printer::Printer;
 use super::receipt_file::ReceiptFile;
 use super::request::{Position, RequestOptions};
 use super::text::{EntryJson, cells};
-use pbft_command::client_home::Cluster;
-use pbft_command::failure::Failure;
-use pbft_command::store_access::has_commands;
+use pbft_client::command::client_home::Cluster;
+use pbft_kv::store_access::has_commands;
 use pbft_kv::{Error, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{self, Entry, KeyRange, KvResult, Operation, RangeEnd, RangeResult, StepResult};
 use serde_json::{Value, json};
 

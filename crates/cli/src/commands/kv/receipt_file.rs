@@ -1,12 +1,12 @@
 //! The `--receipt` option of the key-value commands, and the file that it writes.
 
+use pbft_client::command::client_home::client_failure;
 use pbft_client::{Client, Receipt, ReceiptError};
-use pbft_command::client_home::client_failure;
-use pbft_command::failure::Failure;
-use pbft_files::paths::PathError;
-use pbft_files::{Kind, Limit, Output};
 use pbft_kv::Store;
-use pbft_process::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::paths::PathError;
+use pbft_os::{ExitCode, Kind, Output};
+use pbft_text::Limit;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};

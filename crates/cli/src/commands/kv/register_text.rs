@@ -1,8 +1,8 @@
 //! Formats the entries of the register as text and as JSON.
 
 use super::text::{KeyJson, author_text, quote, time_text};
-use pbft_ceremony::{Names, with_name};
-use pbft_changes::{amendment_text, edit_text};
+use pbft_admin::ceremony::{Names, with_name};
+use pbft_admin::changes::{amendment_text, edit_text};
 use pbft_message::{AccessEvent, Change, ClientId, HandOff};
 use pbft_services::kv::{ApprovedAction, ChangedKey, JointRecord, RecordedVersion, RegisterEntry};
 use serde_json::{Value, json};

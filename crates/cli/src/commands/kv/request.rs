@@ -3,13 +3,13 @@
 use super::connection;
 use super::errors::{error_message, error_name, unexpected};
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
+use pbft_client::command::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use pbft_client::{Accepted, ClientError, ReceiptError};
-use pbft_command::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
-use pbft_command::failure::Failure;
-use pbft_command::store_access::{require_data_access, require_no_operator};
+use pbft_kv::store_access::{require_data_access, require_no_operator};
 use pbft_kv::{Retries, Store};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::{
     Action, ActionResult, Command, KvResult, Operation, Refusal, Response, ResponseBody, Setback, Step, StoreError, is_store,
 };

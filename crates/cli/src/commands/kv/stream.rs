@@ -1,9 +1,9 @@
 //! Output of the commands that print piece by piece: listings, events and renewals.
 
 use super::text::line;
-use pbft_command::output::record_write_error;
-use pbft_process::escape_json;
+use pbft_os::command::output::record_write_error;
 use pbft_services::kv::Entry;
+use pbft_text::escape_json;
 use serde_json::Value;
 use std::io::{IsTerminal, Write, stdout};
 use tokio::task::spawn_blocking;

@@ -3,8 +3,8 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use humantime_serde::re::humantime::format_rfc3339_micros;
-use pbft_process::escape;
 use pbft_services::kv::{Author, Entry, LeaseId, SecretId, StepResult};
+use pbft_text::escape;
 use serde::Serialize;
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -6,10 +6,10 @@ use super::input::{bytes, read_text};
 use super::request::{Position, RequestOptions};
 use super::text::{StepJson, step_line};
 use crate::json::{not_null, objects, parse_json};
-use pbft_command::failure::Failure;
-use pbft_command::output::{by_ok, print_stderr, print_text};
 use pbft_message::Blob;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{by_ok, print_stderr, print_text};
 use pbft_services::kv::{
     Action, Compare, Condition, JointError, KeyRange, KvResult, Operand, Operation, Put, RangeEnd, Relation, Step, StepResult,
     Target, Transaction,

@@ -1,11 +1,11 @@
 //! The arguments that name a replica and its addresses.
 
 use crate::public_keys::KeysFile;
-use pbft_ceremony::{Card, Role, parse_name};
-use pbft_changes::{Error, MIN_KEY_DIGITS, Target, announced_address};
-use pbft_command::failure::Failure;
-use pbft_files::address_mistake;
+use pbft_admin::ceremony::{Card, Role, parse_name};
+use pbft_admin::changes::{Error, MIN_KEY_DIGITS, Target, announced_address};
 use pbft_message::{Address, Configuration, ReplicaEntry, ReplicaId};
+use pbft_os::command::failure::Failure;
+use pbft_text::address_mistake;
 use std::path::Path;
 
 /// The help of an argument that names a replica.

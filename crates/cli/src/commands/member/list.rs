@@ -1,16 +1,18 @@
 //! `pbft member list` and `export`: show the current configuration, and write the hand-offs that prove it.
 
-use pbft_ceremony::service_options::{describe_settings, enforced_quota};
-use pbft_ceremony::{Names, with_name};
-use pbft_command::client_home::{local_chain, warn_of_stale_chain};
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_table, print_text};
+use pbft_admin::ceremony::service_options::{describe_settings, enforced_quota};
+use pbft_admin::ceremony::{Names, with_name};
+use pbft_admin::diagnosis::observer::Observer;
+use pbft_admin::options::{ObserverOptions, home_names, observer_failure};
+use pbft_client::command::client_home::{local_chain, warn_of_stale_chain};
 use pbft_crypto::{Digest, PublicKey};
-use pbft_diagnosis::observer::Observer;
-use pbft_files::paths::PathError;
 use pbft_message::{Chain, ClientId, Parameters};
-use pbft_options::{ObserverOptions, home_names, observer_failure};
-use pbft_process::{ExitCode, escape};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{escape_path, print_table, print_text};
+use pbft_os::hand_offs;
+use pbft_os::paths::PathError;
+use pbft_text::escape;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 
@@ -93,8 +95,8 @@ impl Export {
         let exported = self.options.run(async |observer| {
             let (current, chain) = (catch_up(&observer, &self.options.client.home).await?, observer.chain());
             // A chain that may be stale must not replace a longer one.
-            let chain = chain.extend_from_file(&self.file).ok().filter(|_| !current).unwrap_or(chain);
-            chain.write_file(&self.file).map_err(|error| PathError::write(&self.file, error))?;
+            let chain = hand_offs::read(&chain, &self.file).ok().filter(|_| !current).unwrap_or(chain);
+            hand_offs::write(&chain, &self.file).map_err(|error| PathError::write(&self.file, error))?;
             Ok((Exported { ok: true, epoch: chain.epoch().0, current, file: self.file.clone() }, ExitCode::Yes))
         });
         let show = |done: &Exported| print_text(&format!("{}: the hand-offs up to epoch {}", escape_path(&done.file), done.epoch));

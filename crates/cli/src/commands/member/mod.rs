@@ -9,11 +9,11 @@ pub use arguments::parse_address;
 use crate::propose::ProposeOptions;
 use crate::public_keys::KeysFile;
 use arguments::{Place, parse_replica, replica_help};
-use pbft_ceremony::Role;
-use pbft_changes::Target;
-use pbft_command::failure::Failure;
+use pbft_admin::ceremony::Role;
+use pbft_admin::changes::Target;
 use pbft_message::Amendment;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::path::PathBuf;
 
 /// List, add, remove and replace replicas while the cluster runs.

@@ -5,18 +5,17 @@ use crate::commands::join::{self, current_cluster_file, print_set_aside};
 use crate::keyring::AnyKeys;
 use crate::propose::ProposeOptions;
 use crate::replica_key::NextReplicaKey;
-use pbft_ceremony::{ClusterFile, Names};
-use pbft_changes::restore::{NewHome, Notice};
-use pbft_changes::{Error, Intent, Target};
-use pbft_command::client_home::known_chain;
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr, print_warning};
-use pbft_command::signing_key::SigningKey;
+use pbft_admin::ceremony::{ClusterFile, Names};
+use pbft_admin::changes::restore::{NewHome, Notice};
+use pbft_admin::changes::{Error, Intent, Target};
+use pbft_admin::diagnosis::doctor::observation::is_voting;
+use pbft_client::command::client_home::known_chain;
+use pbft_client::command::signing_key::SigningKey;
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::doctor::observation::is_voting;
-use pbft_files::parent_directory;
 use pbft_message::{ChangeError, ClientId, ReplicaId};
-use pbft_process::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{escape_path, print_stderr, print_warning};
+use pbft_os::{ExitCode, parent_directory};
 use std::path::{Path, PathBuf};
 
 /// Bring back your replica after it has lost its disk or its journal.

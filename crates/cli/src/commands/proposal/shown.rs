@@ -2,10 +2,10 @@
 
 use crate::outcome::print_description;
 use humantime_serde::re::humantime::format_rfc3339_seconds;
-use pbft_ceremony::Names;
-use pbft_changes::Review;
-use pbft_command::output::print_text;
-use pbft_process::escape;
+use pbft_admin::ceremony::Names;
+use pbft_admin::changes::Review;
+use pbft_os::command::output::print_text;
+use pbft_text::escape;
 use serde::Serialize;
 use std::time::{Duration, UNIX_EPOCH};
 

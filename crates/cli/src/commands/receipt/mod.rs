@@ -6,7 +6,7 @@ mod verify;
 pub use trust::{Trust, TrustOptions};
 pub use verify::{decode as decode_receipts, sealed_values_of};
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 /// Verify proofs that a request was executed.
 #[derive(clap::Args)]

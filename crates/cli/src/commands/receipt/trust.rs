@@ -1,9 +1,9 @@
 //! Decides whose signatures on a receipt or backup count, from the genesis and from the hand-offs that a home knows.
 
-use pbft_command::client_home::{find_genesis, local_chain};
-use pbft_command::failure::Failure;
-use pbft_files::parent_directory;
+use pbft_client::command::client_home::{find_genesis, local_chain};
 use pbft_message::{Chain, Epoch, InvalidReceipt, Receipt, Verified};
+use pbft_os::command::failure::Failure;
+use pbft_os::parent_directory;
 use pbft_services::kv::is_store;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -1,10 +1,10 @@
 //! The client's home in which a command finds the secrets.
 
 use crate::commands::kv::seal_failure;
-use pbft_command::failure::Failure;
-use pbft_command::output::FormatOption;
 use pbft_kv::Secret;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::FormatOption;
 use pbft_services::kv::SecretId;
 use std::path::{Path, PathBuf};
 

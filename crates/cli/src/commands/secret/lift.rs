@@ -2,11 +2,11 @@
 
 use crate::commands::kv::{interval_json, require_store, store_failure};
 use crate::commands::range_argument::RangeArgument;
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::print_text;
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_kv::Store;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_text;
 use pbft_services::kv::{Interval, KeySet};
 use serde_json::{Value, json};
 

@@ -1,11 +1,11 @@
 //! `pbft secret list`: compares the policy's sealed ranges with the secrets in a home, and with those that their values need.
 
 use crate::commands::kv::{require_data_access, require_store, sealed_range_json, store_failure};
-use pbft_changes::{overdue_secrets, past_seals};
-use pbft_command::client_home::ClientOptions;
-use pbft_command::output::{print_table, print_text, print_warning};
+use pbft_admin::changes::{overdue_secrets, past_seals};
+use pbft_client::command::client_home::ClientOptions;
 use pbft_kv::{Census, Error, Secret, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::output::{print_table, print_text, print_warning};
 use pbft_services::kv::{Interval, KeySet, REGISTER_STORE_VERSION, SealedRange, SealedRanges, SecretId, StoreError};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};

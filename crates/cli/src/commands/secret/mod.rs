@@ -9,11 +9,11 @@ mod share;
 
 use super::kv::seal_failure;
 use home::{HomeOptions, check_client_home};
-use pbft_command::client_home::ClientOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::{escape_path, print_stderr, print_text};
+use pbft_client::command::client_home::ClientOptions;
 use pbft_kv::Secret;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{escape_path, print_stderr, print_text};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

@@ -2,11 +2,11 @@
 
 use crate::commands::kv::{PurgeReport, quote, require_data_access, store_failure};
 use crate::commands::range_argument::RangeArgument;
-use pbft_command::client_home::{ClientOptions, Cluster};
-use pbft_command::failure::Failure;
-use pbft_command::output::{by_ok, print_text, print_warning};
+use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_kv::{Error, Store};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{by_ok, print_text, print_warning};
 use pbft_services::kv::{Interval, KeySet, SealedRange};
 use serde::Serialize;
 

@@ -3,12 +3,12 @@
 use super::home::{HomeOptions, held_secret};
 use crate::commands::kv::{RECEIPT_LIMIT, argument_bytes, quote, seal_failure};
 use crate::commands::receipt::{TrustOptions, decode_receipts, sealed_values_of};
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
-use pbft_command::output::{print_stderr, print_text};
 use pbft_kv::SealError;
 use pbft_message::Blob;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_os::command::output::{print_stderr, print_text};
 use pbft_services::kv::{SealedFormat, SecretId};
 use serde::Serialize;
 use std::path::PathBuf;

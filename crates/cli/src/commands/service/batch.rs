@@ -1,10 +1,10 @@
 //! `pbft service batch`: prints what one replica's program computed for a batch.
 
-use pbft_command::failure::Failure;
-use pbft_command::output::{Format, escape_path, print_text};
 use pbft_message::call::{as_read_only, refusal_text};
 use pbft_message::{Outcome, SequenceNumber, Transcript};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{Format, escape_path, print_text};
 use std::path::PathBuf;
 
 /// Print the calls, results and writes of a batch, as one replica's program computed them.

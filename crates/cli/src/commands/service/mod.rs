@@ -3,7 +3,7 @@
 mod batch;
 mod test;
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 /// Find the mistakes in a service program.
 #[derive(clap::Args)]

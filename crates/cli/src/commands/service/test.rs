@@ -1,15 +1,15 @@
 //! `pbft service test`: checks a service program without a cluster.
 
 use crate::commands::kv::input_failure;
-use pbft_command::client_home::parse_time;
-use pbft_command::failure::Failure;
-use pbft_command::input::{input_name, read_input};
-use pbft_command::output::{FormatOption, by_ok, print_text};
-use pbft_files::{CommandLine, Limit, decode_text, size};
-use pbft_process::{ExitCode, escape};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::input::{input_name, read_input};
+use pbft_os::command::output::{FormatOption, by_ok, print_text};
+use pbft_os::{CommandLine, ExitCode};
 use pbft_program::ProgramCommand;
 use pbft_program::lines::CallResult;
 use pbft_program::trial::{self, Outcome, Report, Script};
+use pbft_text::duration::parse_time;
+use pbft_text::{Limit, decode_text, escape, size};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 

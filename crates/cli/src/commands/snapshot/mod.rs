@@ -7,7 +7,7 @@ mod verify;
 
 pub use save::{replica_in, service_of};
 
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 
 /// Save, verify and restore backups of a replica's state.
 #[derive(clap::Args)]

@@ -1,10 +1,10 @@
 //! `pbft snapshot restore`: installs a verified snapshot in a stopped replica's data directory.
 
 use crate::commands::fetch_options::FetchOptions;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text};
 use pbft_node::Home;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, print_text};
 use pbft_recovery::snapshot::{Extent, Restored, restore};
 use serde::Serialize;
 use std::path::PathBuf;

@@ -2,11 +2,11 @@
 
 use crate::commands::fetch_options::FetchOptions;
 use crate::commands::receipt::Trust;
-use pbft_command::failure::Failure;
-use pbft_command::output::{FormatOption, print_text};
 use pbft_crypto::Digest;
 use pbft_message::Epoch;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{FormatOption, print_text};
 use pbft_recovery::snapshot::{Extent, Verified, verify};
 use serde::Serialize;
 use std::path::PathBuf;

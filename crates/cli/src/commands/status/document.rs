@@ -1,12 +1,12 @@
 //! The JSON output of `pbft status`.
 
-use pbft_ceremony::Names;
+use pbft_admin::ceremony::Names;
+use pbft_admin::diagnosis::observer::{NOT_VOTING, RaisedTimeout};
+use pbft_admin::diagnosis::status::{Problem, Status};
+use pbft_admin::options::rotation_note;
 use pbft_crypto::Digest;
-use pbft_diagnosis::observer::{NOT_VOTING, RaisedTimeout};
-use pbft_diagnosis::status::{Problem, Status};
 use pbft_message::{Chain, Genesis, ReplicaId, ReplicaReport};
-use pbft_options::rotation_note;
-use pbft_process::CodedError;
+use pbft_os::CodedError;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -157,7 +157,7 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_diagnosis::doctor::fixture::healthy;
+    use pbft_admin::diagnosis::doctor::fixture::healthy;
 
     #[test]
     fn a_replica_status_serialises_with_its_json_keys() {

@@ -4,13 +4,14 @@ mod document;
 
 use comfy_table::{Cell, Color};
 use document::{ReplicaStatus, StatusDocument};
-use pbft_ceremony::with_name;
-use pbft_command::failure::Failure;
-use pbft_command::output::{print_stderr, print_table, print_text};
-use pbft_diagnosis::observer::{NOT_VOTING, Observer};
-use pbft_diagnosis::status;
-use pbft_options::{ObserverOptions, home_names, observer_failure, seen_by_note};
-use pbft_process::{ExitCode, escape};
+use pbft_admin::ceremony::with_name;
+use pbft_admin::diagnosis::observer::{NOT_VOTING, Observer};
+use pbft_admin::diagnosis::status;
+use pbft_admin::options::{ObserverOptions, home_names, observer_failure, seen_by_note};
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{print_stderr, print_table, print_text};
+use pbft_text::escape;
 
 /// Show the status of every replica.
 ///

@@ -1,10 +1,10 @@
 //! Draws the `pbft top` screen.
 
 use super::history::History;
-use pbft_diagnosis::observer::accused;
+use pbft_admin::diagnosis::observer::accused;
+use pbft_admin::options::{rotation_note, seen_by_note};
 use pbft_message::{Genesis, ReplicaReport};
-use pbft_options::{rotation_note, seen_by_note};
-use pbft_process::escape;
+use pbft_text::escape;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Style, Stylize};
@@ -135,7 +135,7 @@ fn notices(genesis: &Genesis, history: &History) -> Vec<Line<'static>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_diagnosis::doctor::fixture::healthy;
+    use pbft_admin::diagnosis::doctor::fixture::healthy;
     use pbft_message::{EvidenceKind, ReplicaId, View};
     use ratatui::Terminal;
     use ratatui::backend::TestBackend;

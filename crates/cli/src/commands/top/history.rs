@@ -65,7 +65,7 @@ fn push_sample(values: &mut VecDeque<u64>, value: u64) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_diagnosis::doctor::fixture::healthy;
+    use pbft_admin::diagnosis::doctor::fixture::healthy;
 
     #[test]
     fn rates_are_the_median_over_replicas_per_sampling_interval() {

@@ -4,11 +4,11 @@ mod draw;
 mod history;
 
 use history::History;
-use pbft_command::failure::Failure;
-use pbft_command::output::Format;
-use pbft_diagnosis::observer::{Observer, Reports};
-use pbft_options::ObserverOptions;
-use pbft_process::ExitCode;
+use pbft_admin::diagnosis::observer::{Observer, Reports};
+use pbft_admin::options::ObserverOptions;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::Format;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
 use std::cell::RefCell;
 use std::convert::Infallible;
@@ -32,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 #[command(after_help = "Examples:\n  pbft top --home net/client-0\n  pbft top --interval 2s")]
 pub struct Top {
     /// Refresh interval.
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = pbft_command::client_home::parse_time)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = pbft_text::duration::parse_time)]
     interval: Duration,
     #[command(flatten)]
     options: ObserverOptions,

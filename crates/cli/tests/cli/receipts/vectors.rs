@@ -8,6 +8,7 @@ use pbft_message::{
     HandOff, JoiningReplica, ORGANISATIONS_PROTOCOL, OrganisationChange, Parameters, Receipt, ReplicaEntry, ReplicaId, Request,
     SequenceNumber, SignedChange, Signer, StableCertificate, Timestamp, View, codec, sign_request,
 };
+use pbft_os::hand_offs;
 use pbft_samples::first_genesis;
 use pbft_services::kv::{Entry, KvResult, Operation, StepResult};
 use std::collections::BTreeMap;
@@ -220,7 +221,7 @@ fn vectors() -> BTreeMap<String, String> {
     forged.iter().for_each(|(name, receipt)| add(&format!("forged-{name}"), receipt.to_text()));
 
     let put = first.put().to_text();
-    let block = |header: &[u8], body: &[u8]| pbft_files::armor::encode("PBFT RECEIPT", &[header, body].concat());
+    let block = |header: &[u8], body: &[u8]| pbft_text::armor::encode("PBFT RECEIPT", &[header, body].concat());
     let body = codec::encode(&first.put());
     add("valid-quoted-in-mail", format!("Hello,\n> {}\n", put.replace('\n', "\n> ")));
     add("valid-two-blocks", put.repeat(2));
@@ -332,7 +333,7 @@ fn r27_a_home_refuses_receipts_that_its_retired_keys_could_have_forged() {
         fs::create_dir(shell.path(name)).unwrap();
         shell.write(&format!("{name}/genesis.toml"), toml::to_string(&genesis()).unwrap());
         let chain = Chain::new(Arc::new(genesis())).extend(&cluster.hand_offs).unwrap();
-        chain.write_file(&shell.path(name).join(Chain::FILE)).unwrap();
+        hand_offs::write(&chain, &shell.path(name).join(hand_offs::FILE)).unwrap();
     }
     let retired = "signed in epoch 0, but at least epoch 1 is required, because keys that are now retired";
     for (arguments, refusal) in [

@@ -4,11 +4,12 @@ mod openssh;
 
 pub use openssh::OpenSshKey;
 
-use crate::failure::Failure;
-use crate::output::print_warning;
-use pbft_client::ExternalSigner;
-use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, key_path, read_secret_key};
+use crate::ExternalSigner;
+use pbft_crypto::{Digest, PublicKey, SecretKey, Signature};
 use pbft_message::{Approval, ClientId};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::print_warning;
+use pbft_os::{key_path, read_secret_key};
 use std::path::Path;
 
 /// The contents of a home's `keys/signing.key`.

@@ -1,11 +1,11 @@
 //! Reads Ed25519 keys in OpenSSH's formats, and signs with them through the agent or with their passphrase.
 
-use crate::failure::Failure;
-use crate::output::escape_path;
-use pbft_crypto::agent::Agent;
-use pbft_crypto::{Digest, PublicKey, SecretKey, Signature, check_key_permissions};
-use pbft_files::{Limit, read_text};
-use pbft_process::ExitCode;
+use pbft_crypto::{Digest, PublicKey, SecretKey, Signature};
+use pbft_os::agent::Agent;
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::escape_path;
+use pbft_os::{ExitCode, check_key_permissions, read_text};
+use pbft_text::Limit;
 use ssh_key::public::KeyData;
 use ssh_key::{Algorithm, PrivateKey};
 use std::collections::BTreeMap;

@@ -1,15 +1,15 @@
 //! Measures how fast a restarted replica catches up, against one plain QUIC stream over the same link.
 
 use super::puts::{MEGABYTE, put_series};
-use crate::figures::{ratio, rounded};
-use crate::metrics::Metrics;
-use crate::quic;
-use crate::target::Target;
+use crate::bench::figures::{ratio, rounded};
+use crate::bench::metrics::Metrics;
+use crate::bench::quic;
+use crate::bench::target::Target;
+use crate::testnet::cluster::start_replica;
+use crate::{Cluster, ClusterStatus, Link, Links, QUERY_TIMEOUT, wait_until};
 use pbft_client::Client;
-use pbft_command::failure::Failure;
-use pbft_localnet::{Cluster, ClusterStatus, Link, Links, QUERY_TIMEOUT, wait_until};
 use pbft_message::{ReplicaId, SequenceNumber};
-use pbft_testnet::cluster::start_replica;
+use pbft_os::command::failure::Failure;
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

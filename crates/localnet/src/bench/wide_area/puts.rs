@@ -1,12 +1,12 @@
 //! Measures the latency of small puts, and the time and traffic of large ones, one put at a time.
 
-use crate::figures::{ratio, rounded};
-use crate::operations::{Format, Operations};
-use crate::target::Target;
-use crate::traffic::Traffic;
+use crate::bench::figures::{ratio, rounded};
+use crate::bench::operations::{Format, Operations};
+use crate::bench::target::Target;
+use crate::bench::traffic::Traffic;
+use crate::{Link, wait_until};
 use pbft_client::Client;
-use pbft_command::failure::Failure;
-use pbft_localnet::{Link, wait_until};
+use pbft_os::command::failure::Failure;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 

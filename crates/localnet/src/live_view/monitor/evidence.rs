@@ -1,11 +1,11 @@
 //! The verified evidence that the page shows and offers for download.
 
-use crate::hub::Hub;
-use crate::now;
-use crate::summary::Summary;
-use pbft_ceremony::Names;
+use crate::live_view::hub::Hub;
+use crate::live_view::now;
+use crate::live_view::summary::Summary;
+use pbft_admin::ceremony::Names;
+use pbft_admin::diagnosis::evidence::{Proof, file};
 use pbft_crypto::PublicKey;
-use pbft_diagnosis::evidence::{Proof, file};
 use pbft_message::{Chain, Configuration, Epoch, Evidence, Lie, ReplicaId, Statement};
 use serde::Serialize;
 use std::collections::BTreeSet;

@@ -11,11 +11,10 @@ pub use supervisor::{KnownStrategy, Local, LocalReplica, ProcessState, Superviso
 use super::hub::Hub;
 use super::{now, shorten};
 use evidence::Proofs;
-use pbft_ceremony::Names;
+use pbft_admin::ceremony::Names;
+use pbft_admin::diagnosis::doctor::{Diagnosis, Finding, diagnose};
+use pbft_admin::diagnosis::observer::{Observer, Reports};
 use pbft_client::Client;
-use pbft_diagnosis::doctor::diagnose;
-use pbft_diagnosis::doctor::{Diagnosis, Finding};
-use pbft_diagnosis::observer::{Observer, Reports};
 use pbft_message::{Chain, Epoch, View};
 use serde_json::json;
 use std::cell::RefCell;

@@ -3,11 +3,11 @@
 use super::evidence::Proofs;
 use super::supervisor::{Local, ProcessState};
 use super::throughput::vouched;
-use crate::{now, shorten};
-use pbft_ceremony::Names;
-use pbft_diagnosis::doctor::Finding;
-use pbft_diagnosis::doctor::observation::{is_fetching_state, is_voting, non_voting_reason};
-use pbft_diagnosis::observer::Reports;
+use crate::live_view::{now, shorten};
+use pbft_admin::ceremony::Names;
+use pbft_admin::diagnosis::doctor::Finding;
+use pbft_admin::diagnosis::doctor::observation::{is_fetching_state, is_voting, non_voting_reason};
+use pbft_admin::diagnosis::observer::Reports;
 use pbft_message::{Chain, ReplicaReport};
 use serde_json::{Value, json};
 

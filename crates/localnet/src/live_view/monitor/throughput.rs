@@ -1,6 +1,6 @@
 //! Measures throughput from the replicas' counters, such that f faulty replicas cannot inflate it.
 
-use pbft_diagnosis::observer::Reports;
+use pbft_admin::diagnosis::observer::Reports;
 use pbft_message::ReplicaId;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
@@ -59,7 +59,7 @@ impl Throughput {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_diagnosis::doctor::fixture::without;
+    use pbft_admin::diagnosis::doctor::fixture::without;
 
     #[test]
     fn one_liar_neither_raises_nor_lowers_the_rate() {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use serde_json::Value;
 
 /// Performs the action in a request's body, and returns the document to answer with.

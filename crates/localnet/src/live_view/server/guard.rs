@@ -2,7 +2,7 @@
 
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
-use pbft_command::failure::Failure;
+use pbft_os::command::failure::Failure;
 use std::hint::black_box;
 use std::net::{Ipv4Addr, Ipv6Addr};
 

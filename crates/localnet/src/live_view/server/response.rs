@@ -1,6 +1,6 @@
 //! Builds responses, each with the headers that confine the page.
 
-use crate::escape_strings;
+use crate::live_view::escape_strings;
 use bytes::Bytes;
 use http_body_util::combinators::BoxBody;
 use http_body_util::{BodyExt, Full};

@@ -2,7 +2,7 @@
 
 use super::connection::Connection;
 use super::response::{Response, error, with_body};
-use crate::hub::{Hub, MAX_STREAMS, Subscription};
+use crate::live_view::hub::{Hub, MAX_STREAMS, Subscription};
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::StatusCode;

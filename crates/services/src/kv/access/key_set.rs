@@ -193,7 +193,7 @@ impl FromIterator<Interval> for KeySet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_random::Rng;
+    use pbft_crypto::seeded::Rng;
     use std::collections::BTreeSet;
 
     /// An interval of one-byte keys, which may be empty, and those keys. Key 12 stands for all above it.

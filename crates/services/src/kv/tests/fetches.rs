@@ -4,9 +4,9 @@ use super::context;
 use super::version_2::{Fixture, delete, parameters, transaction};
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
+use pbft_crypto::seeded::Rng;
 use pbft_message::codec;
 use pbft_protocol::service::{FetchStep, Queries, Quota, Service};
-use pbft_random::Rng;
 
 pub fn tiny(version: u32) -> Fixture {
     let mut store = KeyValueStore::with_sizes(&parameters(), Sizes::TINY);

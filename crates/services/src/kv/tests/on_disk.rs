@@ -5,9 +5,9 @@ use super::{chunks, context};
 use crate::kv::*;
 use pbft_chunkmap::{Bytes, Chunk, ChunkStore, Error, Sizes, StoredChunk};
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::Blobs;
 use pbft_protocol::service::{Clock, ClockReading, OnDisk, Queries, Reads, Service};
-use pbft_random::Rng;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 

@@ -3,9 +3,9 @@
 use super::fetches::{fetch, keys, page, tiny, write};
 use super::version_2::{Fixture, text, transaction};
 use crate::kv::*;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{MAX_FETCH_BYTES, codec};
 use pbft_protocol::service::{FetchStep, Queries};
-use pbft_random::Rng;
 
 pub fn question(prefix: &str, revision: u64) -> WatchQuestion {
     let selection = Selection::of([(Interval::prefix(prefix), true)]);

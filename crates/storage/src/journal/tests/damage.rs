@@ -1,7 +1,7 @@
 //! Tests that corruption of acknowledged data is refused with its file and offset (R15, R16).
 
 use super::*;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use proptest::prelude::*;
 
 #[test]

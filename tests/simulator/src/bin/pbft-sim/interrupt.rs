@@ -1,7 +1,7 @@
 //! Ctrl-C handling for `pbft-sim`.
 
-use pbft_command::failure::Failure;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 

@@ -12,15 +12,15 @@ use delay::Search;
 use interrupt::Interrupt;
 use panic_hook::PanicCapture;
 use pbft_byzantine::{Lie, Strategy, UnknownStrategy};
-use pbft_command::client_home::parse_time;
-use pbft_command::failure::Failure;
-use pbft_command::output::{self, Format, FormatOption, print_text};
-use pbft_command::usage;
-use pbft_process::{ExitCode, parse_command_line};
+use pbft_os::command::failure::Failure;
+use pbft_os::command::output::{self, Format, FormatOption, print_text};
+use pbft_os::command::usage;
+use pbft_os::{ExitCode, parse_command_line};
 use pbft_simulator::{
     Extent, Fault, Options, Outcome, Summary, UnknownFault, run, run_accounts, run_all, run_membership, run_program, run_store,
     run_twins, search_delay,
 };
+use pbft_text::duration::parse_time;
 use progress::SeedProgress;
 use report::Report;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! Progress display for `pbft-sim`.
 
-use pbft_command::progress::Progress;
+use pbft_os::command::progress::Progress;
 use pbft_simulator::{Extent, Summary};
 use std::sync::atomic::{AtomicUsize, Ordering};
 

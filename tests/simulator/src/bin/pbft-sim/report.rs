@@ -1,7 +1,7 @@
 //! The final summary of a `pbft-sim` run.
 
 use crate::delay::Search;
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
 use pbft_simulator::{Summary, Violation};
 use serde::Serialize;
 use std::fmt;

@@ -1,8 +1,8 @@
 //! The file that `pbft-sim --trace` writes.
 
-use pbft_command::failure::Failure;
-use pbft_files::paths::PathError;
-use pbft_files::{Kind, Output};
+use pbft_os::command::failure::Failure;
+use pbft_os::paths::PathError;
+use pbft_os::{Kind, Output};
 use pbft_simulator::Outcome;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;

@@ -3,9 +3,9 @@
 use super::Checker;
 use super::view_changes::proposals_after;
 use crate::checks::invariant::Invariant;
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{Digest, Signature};
 use pbft_message::{NewViewPlan, PreparedCertificate, ReplicaId, SequenceNumber, View, ViewChange};
-use pbft_random::Rng;
 
 const VIEWS: u64 = 4;
 const SEQUENCE_NUMBERS: u64 = 32;

@@ -1,6 +1,6 @@
 //! Random reads, writes, transactions, compactions and renewals on a few keys, so that the gateways conflict.
 
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 use pbft_services::kv::{Action, Command, Condition, KeyRange, LeaseId, Operand, Put, Range, RangeEnd, Relation, Transaction};
 use std::time::Duration;
 

@@ -3,8 +3,8 @@
 //! It renews at irregular intervals, sometimes too late, and may die at any step. It then starts again with a new lease.
 
 use super::commands::SentCommand;
+use pbft_crypto::seeded::Rng;
 use pbft_message::Blob;
-use pbft_random::Rng;
 use pbft_services::kv::{
     Action, ActionResult, Command, KeyRange, LeaseId, Put, Response, ResponseBody, RetryPolicy, Setback, Standing, StoreError,
     Ticket,

@@ -6,8 +6,8 @@ use super::watch::{FIRST_CHANGE, is_same};
 use crate::checks::store::Model;
 use crate::checks::{Invariant, Situation};
 use crate::world::World;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{ClientMessage, ReplicaId};
-use pbft_random::Rng;
 use pbft_services::kv::{
     Agreement, Event, Interval, PageAssembler, Revision, RightsVersion, Selection, Wait, WatchAnswer, WatchPage, WatchQuestion,
     WatchTally,

@@ -3,8 +3,8 @@
 use crate::checks::store::Model;
 use crate::checks::store::access::{Access, FOUNDERS_KEYS};
 use pbft_crypto::Digest;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Blob, ClientId};
-use pbft_random::Rng;
 use pbft_services::kv::{
     Action, AuthCommand, Command, Condition, KeyRange, LeaseId, Login, Operand, Permission, Put, Range, RangeEnd, RegisterCursor,
     RegisterQuery, RegisterScope, Relation, RoleCommand, Transaction, UserCommand,

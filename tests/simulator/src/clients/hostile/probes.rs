@@ -6,9 +6,9 @@ use crate::checks::{Invariant, Situation};
 use crate::genesis::client_entry;
 use crate::world::World;
 use crate::world::process::Running;
+use pbft_crypto::seeded::Rng;
 use pbft_message::{Blobs, ClientEntry, Read, codec};
 use pbft_protocol::service::FetchStep;
-use pbft_random::Rng;
 use pbft_replica::{ArrivedRead, Reads};
 use pbft_services::kv::{
     Action, Command, Cursor, EventPage, FetchQuestion, Interval, Invocation, KeyRange, Operation, Query, Range, RightsVersion,

@@ -3,10 +3,10 @@
 #![allow(clippy::arithmetic_side_effects)]
 
 use super::*;
-use crate::explain::organisation::{client_warnings, exposed_secrets, follow_ups};
-use crate::explain::policy_text::newcomer_edit_text;
-use crate::proposal::format::{Proposal, Subject};
-use pbft_ceremony::{CardError, PublicKeys};
+use crate::ceremony::{CardError, PublicKeys};
+use crate::changes::explain::organisation::{client_warnings, exposed_secrets, follow_ups};
+use crate::changes::explain::policy_text::newcomer_edit_text;
+use crate::changes::proposal::format::{Proposal, Subject};
 use pbft_crypto::SecretKey;
 use pbft_message::{CLIENT_CHANGES_PROTOCOL, ClientRole, ClientStatus, Genesis, ORGANISATIONS_PROTOCOL, ServiceSettings};
 use pbft_samples::first_genesis;

@@ -1,7 +1,7 @@
 //! Tests the effects that approvers are told of, for each way of taking something over.
 
 use super::*;
-use pbft_ceremony::Names;
+use crate::ceremony::Names;
 use pbft_crypto::SecretKey;
 use pbft_message::ClientEntry;
 use pbft_services::kv::{AccountEdit, PolicyEdit};

@@ -1,9 +1,9 @@
 //! Asks the cluster whether the keys for which a secret is to be encrypted belong to an authorised client.
 
-use pbft_command::client_home::Cluster;
-use pbft_command::failure::Failure;
+use pbft_client::command::client_home::Cluster;
 use pbft_message::{ClientEntry, ClientQuestion, ClientStatus};
-use pbft_process::ExitCode;
+use pbft_os::ExitCode;
+use pbft_os::command::failure::Failure;
 use pbft_services::kv::Command;
 use tokio::time::timeout;
 

@@ -6,9 +6,9 @@ use crate::kv::tests::version_2::{Fixture, SECOND, delete, parameters, transacti
 use crate::kv::tests::{chunks, context};
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
+use pbft_crypto::seeded::Rng;
 use pbft_message::codec;
 use pbft_protocol::service::{AccessControl, Service};
-use pbft_random::Rng;
 
 fn first_step(keys: KeyRange, spared: Option<u8>) -> Purge {
     Purge { keys, spared: spared.map(|secret| SecretId([secret; 16])), from: None }

@@ -5,7 +5,7 @@ use super::recorder::entry;
 use crate::kv::tests::version_2::delete;
 use crate::kv::*;
 use pbft_crypto::Digest;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 
 pub fn edit(account: &str, edit: AccountEdit) -> PolicyEdit {
     PolicyEdit::Account(account.to_owned(), edit)

@@ -1,7 +1,7 @@
 //! Random reads and writes, which every store with commands accepts.
 
 use crate::kv::*;
-use pbft_random::Rng;
+use pbft_crypto::seeded::Rng;
 
 pub fn key(rng: &mut Rng) -> Vec<u8> {
     (0..rng.pick(&[1, 2, 2, 3, 3, 3])).map(|_| rng.pick(&[0, b'a', b'b', b'c', b'd', 254, 255])).collect()

@@ -3,10 +3,10 @@
 use super::data::operation;
 use crate::kv::tests::chunks;
 use crate::kv::*;
+use pbft_crypto::seeded::Rng;
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::{ClientId, SequenceNumber, ServiceParameters};
 use pbft_protocol::service::{Clock, Context, Queries, Quota, Service};
-use pbft_random::Rng;
 use std::collections::BTreeSet;
 
 /// The digest that this test computes when it is run in release 0.1.1.

@@ -5,8 +5,8 @@ use super::{accounts, data};
 use crate::kv::tests::version_2::SECOND;
 use crate::kv::*;
 use pbft_chunkmap::Sizes;
+use pbft_crypto::seeded::Rng;
 use pbft_message::Amendment;
-use pbft_random::Rng;
 
 /// The forms that `data::operation` lacks.
 fn conditional_write(rng: &mut Rng, revision: u64) -> Vec<u8> {
