@@ -33,7 +33,7 @@ fn testnet_sets_the_version_and_the_quota() {
         let shown = testnet(options).unwrap();
         assert_eq!((settings(&shown), &shown["name"]), (expected, &json!("testnet")), "{options}");
     }
-    for (options, expected) in [("--service kv", 3), ("--protocol-version 1", 1)] {
+    for (options, expected) in [("--service kv", 4), ("--protocol-version 1", 1)] {
         assert_eq!(testnet(options).unwrap()["protocol_version"], expected, "{options}");
     }
     for options in

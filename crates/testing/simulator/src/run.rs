@@ -158,7 +158,7 @@ mod tests {
     use pbft_storage::FetchedChunks;
 
     /// Default seeds that together reach every situation but those below. The example `situations` prints a new list.
-    const COVERING_SEEDS: &[u64] = &[1124, 1145, 1150, 1169, 1190, 1192, 1244, 4556];
+    const COVERING_SEEDS: &[u64] = &[1123, 1124, 1129, 1145, 1150, 1173, 1190, 1201, 1233, 1293, 1297];
     /// This has a test of its own.
     const RAREST: Situation = Situation::TransferRemovalFails;
     /// These are frequent only among changes of the membership.
@@ -200,7 +200,7 @@ mod tests {
 
     #[test]
     fn r22_the_invariants_hold_in_the_risky_moments_of_a_change() {
-        expect_reached(Workload::Membership, &[14, 67, 70, 93], &DURING_CHANGES);
+        expect_reached(Workload::Membership, &[67, 70, 93, 97], &DURING_CHANGES);
     }
 
     #[test]
@@ -232,7 +232,7 @@ mod tests {
 
     #[test]
     fn a_program_gives_the_results_of_sequential_calls_despite_a_liar_crashes_and_a_state_transfer() {
-        for seed in [31, 51] {
+        for seed in [87, 90] {
             let outcome = run_program(seed, true);
             assert_eq!(outcome.violation, None, "seed {seed}");
             for event in ["strategy:", "crashes", "installed the state"] {

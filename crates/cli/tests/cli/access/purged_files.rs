@@ -83,7 +83,7 @@ fn r39_a_purged_value_leaves_every_home_of_a_quiet_cluster_and_the_rest_survives
 #[ignore = "a long scenario"]
 fn r39_neither_a_state_transfer_nor_a_running_backup_nor_further_writes_keep_a_purged_value() {
     let mut network = Network::start(None);
-    network.succeed(&format!("change parameters checkpoint_interval=8 log_window=16 {AS_OPERATOR}"));
+    network.succeed(&format!("change parameters checkpoint_interval=16 log_window=64 {AS_OPERATOR}"));
     network.restart_with_short_journals();
     write_and_delete(&network);
     back_up(&network, 1);
