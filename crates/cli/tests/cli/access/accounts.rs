@@ -51,16 +51,16 @@ fn r28_an_account_reaches_nothing_of_another_although_a_replica_lies() {
 fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
     let network = Network::start(None);
     let [_, victim, _] = ["second", "victim", "thief"].map(|name| new_client(&network, name));
-    network.succeed(&format!("operator add second.toml --threshold 2 {AS_OPERATOR}"));
-    // Before there is a policy, one operator registers the victim's signing key with its own transport key.
+    // While it is alone, one operator registers the victim's signing key with its own transport key.
     let stolen = json!({ "signing_key": victim, "transport_key": network.succeed("key show --home thief")["transport_key"] });
     fs::write(network.folder().join("stolen.json"), stolen.to_string()).unwrap();
     network.succeed(&format!("client add stolen.json {AS_OPERATOR}"));
+    network.succeed(&format!("operator add second.toml --threshold 2 {AS_OPERATOR}"));
 
     assert_eq!(network.succeed(&format!("account create alpha --key victim.toml --read-write a/ {AS_OPERATOR}"))["applied"], false);
     assert_eq!(network.succeed("account revoke default --all")["proposal"], "policy-1.toml");
     let signed = network.succeed(&format!("proposal sign policy-1.toml {AS_OPERATOR}"));
-    assert_eq!(signed["effects"][6], r#"- Let "alpha" write the keys that begin with "a"."#);
+    assert_eq!(signed["effects"][6], r#"- Let "alpha" write the keys that begin with "a/"."#);
     assert_eq!(network.line("account grant alpha --compact").code, 6, "nothing is added to a signed proposal");
     network.refuse("proposal submit policy-1.toml", "TooFewSignatures");
     network.succeed("proposal sign policy-1.toml --home second");
@@ -71,8 +71,8 @@ fn r28_one_of_two_operators_changes_neither_the_policy_nor_the_clients() {
     for line in ["add thief.toml", "rotate stolen.json", "rotate own.toml", &format!("revoke {victim}")] {
         network.refuse(&format!("client {line} {AS_OPERATOR}"), "PermissionDenied");
     }
-    network.succeed("put a 1 --home victim");
-    network.refuse("get a", "PermissionDenied");
+    network.succeed("put a/1 1 --home victim");
+    network.refuse("get a/1", "PermissionDenied");
 
     network.succeed(&format!("account revoke alpha --key {victim}"));
     [AS_OPERATOR, "--home second"].iter().for_each(|home| _ = network.succeed(&format!("proposal sign policy-2.toml {home}")));
@@ -151,7 +151,7 @@ fn r28_the_operators_together_readmit_a_client_that_one_has_revoked_and_no_reque
         network.redirect(&format!("key show --home {home}"), "victim.toml");
         network.succeed(&format!("account grant default --key victim.toml {AS_OPERATOR}"));
     }
-    network.refuse(&format!("client add victim.toml {AS_OPERATOR}"), "Revoked");
+    network.refuse(&format!("client add victim.toml {AS_OPERATOR}"), "PermissionDenied");
     let submit = |file: &str| {
         [AS_OPERATOR, "--home second"].iter().for_each(|home| _ = network.succeed(&format!("proposal sign {file} {home}")));
         network.line(&format!("proposal submit {file} {AS_OPERATOR}")).code
