@@ -108,7 +108,7 @@ pub fn check(home: &Home, service: Box<dyn Service>, service_warnings: Vec<Strin
     let of_ports = try_ports(&home, &listening_settings(&home, &roster), process)?;
     time_signers(&home, waiting_keys.as_ref().map(|[signing, _]| signing), &newest)?;
 
-    let mut warnings = file_warnings(&home, &newest, doubtful_settings, service_warnings)?;
+    let mut warnings = file_warnings(&home, &newest, doubtful_settings, service_warnings);
     if is_removed {
         warnings.push("this replica is not a member of the newest epoch, so it will stop soon after its start".to_owned());
     }
@@ -203,20 +203,15 @@ fn time_signers(home: &Home, waiting_key: Option<&SecretKey>, chain: &Chain) -> 
 }
 
 /// Completes the warnings about `config.toml` and the genesis, and names the file in each.
-fn file_warnings(
-    home: &Home,
-    chain: &Chain,
-    mut of_config: Vec<String>,
-    of_service: Vec<String>,
-) -> Result<Vec<String>, HomeError> {
-    let routes = home.routes()?;
-    of_config.extend(unused_routes(&routes, &home.config.replicas, chain));
-    of_config.extend(overruled_address(&routes, home, chain));
+fn file_warnings(home: &Home, chain: &Chain, mut of_config: Vec<String>, of_service: Vec<String>) -> Vec<String> {
+    let routes = &home.config.routes;
+    of_config.extend(unused_routes(routes, &home.config.replicas, chain));
+    of_config.extend(overruled_address(routes, home, chain));
     let of_genesis = [genesis_warnings(&home.genesis), of_service].concat();
     let mut warnings = Vec::new();
     for (name, found) in [("config.toml", of_config), ("genesis.toml", of_genesis)] {
         let file = home.path.join(name);
         warnings.extend(found.into_iter().map(|warning| format!("{}: {warning}", file.display())));
     }
-    Ok(warnings)
+    warnings
 }

@@ -50,7 +50,7 @@ impl Foreground {
             watch_stdin(stop.clone())?;
         }
         let parameters = home.genesis.service.clone();
-        let config = home.service()?;
+        let config = home.service();
         let homes = [home.path.clone()];
         try_run_with(home, || crate::built_in::service(&parameters, &config, &homes), outbound, stop)
             .await

@@ -59,7 +59,7 @@ pub use pbft_os::{ExitCode, LogFormat, start_logging, stop_on_signals};
 pub use pipeline::snapshot::STAGING_DIRECTORY;
 pub use pipeline::transcripts::read_transcripts;
 pub use setup::arguments;
-pub use setup::config::{LimitsConfig, ReplicaConfig, StorageConfig, TimingConfig};
+pub use setup::config::{LimitsConfig, PrimaryConfig, ReplicaConfig, StorageConfig, TimingConfig};
 pub use setup::home::{Home, initialise_data, is_development_key};
 pub use setup::home_error::HomeError;
 pub use setup::keys::NEXT_KEY_FILES;

@@ -66,7 +66,7 @@ fn print_warnings(warnings: &[String]) {
 
 fn check(arguments: &HomeArguments) -> Outcome {
     let home = load(arguments)?;
-    let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
+    let config = home.service();
     let service = pbft_node::built_in::service(&home.genesis.service, &config, std::slice::from_ref(&home.path));
     let service = service.map_err(|error| (error.to_string(), ExitCode::Configuration))?;
     if let Some(command) = &config.command {
@@ -132,7 +132,7 @@ fn start(arguments: &HomeArguments, as_learner: bool, log_format: LogFormat) -> 
     let outcome = block_on(async {
         let stop = stop_on_signals().map_err(io_error)?;
         let home = prepare(arguments, as_learner)?;
-        let config = home.service().map_err(|error| (error.to_string(), error.exit_code()))?;
+        let config = home.service();
         let parameters = home.genesis.service.clone();
         let homes = [home.path.clone()];
         let new_service = || pbft_node::built_in::service(&parameters, &config, &homes);

@@ -57,7 +57,7 @@ pub enum Ended {
 pub async fn run_with_keys(run: Run, stop: &CancellationToken) -> Result<Ended, RunError> {
     let Run { home, chain, identity, service, outbound, damaged_chunks } = run;
     let clock = Clock::start();
-    let bandwidth = Bandwidth::new(home.network()?.min_bandwidth);
+    let bandwidth = Bandwidth::new(home.config.network.min_bandwidth);
     // Lock the data directory first, so that a second start reports the lock and not a port in use.
     let disk = FileDisk::open(&home.data()).map_err(HomeError::Lock)?;
     disk.set_open_chunk_files(open_files::for_chunks(&home)?);

@@ -78,9 +78,8 @@ pub fn recover_replica<D: Disk, S: Service>(inputs: RecoveryInputs<'_, D>, servi
         Err(Failure::Data(error)) => return Err(RunError::from_recovery(home.data(), error)),
     };
     log_findings(&recovered);
-    let cache_bytes = home.storage()?.cache_bytes;
     if let Some(files) = recovered.snapshots.chunk_files() {
-        files.set_cache_bytes(cache_bytes);
+        files.set_cache_bytes(home.config.storage.cache_bytes);
     }
     check_limits(home, recovered.replica.chain())?;
     let unsupported = |reason| HomeError::Config { path: home.path.clone(), reason };

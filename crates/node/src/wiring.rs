@@ -85,7 +85,7 @@ impl Wiring<'_> {
             replica.handle_diverged(clock.now(), sequence);
         }
         replica.set_min_bandwidth(bandwidth);
-        if home.primary()?.decline {
+        if home.config.primary.decline {
             replica.decline_to_lead();
         }
 

@@ -6,7 +6,9 @@ use pbft_node::ReplicaConfig;
 
 pub fn run(data: &[u8]) {
     let Ok(text) = std::str::from_utf8(data) else { return };
-    if let Ok(config) = toml::from_str::<ReplicaConfig>(text) {
+    if let Ok(mut config) = toml::from_str::<ReplicaConfig>(text) {
+        // Routes are not written back.
+        config.routes = Default::default();
         let problem = config.problem(&cluster().genesis);
         let again: ReplicaConfig = toml::from_str(&toml::to_string(&config).expect("serialises")).expect("parses again");
         assert_eq!(again, config);

@@ -269,7 +269,7 @@ impl Network {
     pub fn configure(&self, replica: usize, change: impl FnOnce(&mut ReplicaConfig)) {
         let mut config = self.config(replica);
         change(&mut config);
-        // The file has further tables, such as a program's command.
+        // The routes are not written back.
         let file = self.home(replica).join("config.toml");
         let mut tables: toml::Table = fs::read_to_string(&file).unwrap().parse().unwrap();
         tables.extend(toml::Table::try_from(config).unwrap());

@@ -44,7 +44,7 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
     if let Some(wanted) = &options.service
         && let Some(home) = loaded.first()
     {
-        let command = home.service()?.command;
+        let command = home.service().command;
         let found = command.as_ref().map_or_else(|| genesis.service.name.clone(), ToString::to_string);
         let is_same = command.map_or(*wanted == found, |command| wanted.parse() == Ok(command));
         if !is_same {
@@ -53,7 +53,7 @@ pub fn reopen(folder: &Path, options: &Devnet) -> Result<Option<Cluster>, Failur
         }
     }
     if let Some(tuning) = options.profile.map(Profile::tuning)
-        && !loaded.iter().all(|home| home.config.timing == tuning.timing && home.network().ok() == Some(tuning.network))
+        && !loaded.iter().all(|home| home.config.timing == tuning.timing && home.config.network == tuning.network)
     {
         return Err(refuse(
             "with other settings in [timing] or [network]: omit --profile to restart it, or choose another directory".to_owned(),

@@ -132,7 +132,7 @@ mod tests {
             let folder = tempfile::tempdir().unwrap();
             let Network { replicas, clients, .. } = network(folder.path(), profile);
             let home = Home::load(&replicas[3]).unwrap();
-            assert_eq!(Tuning { network: home.network().unwrap(), timing: home.config.timing }, profile.tuning());
+            assert_eq!(Tuning { network: home.config.network, timing: home.config.timing }, profile.tuning());
             assert_eq!(ClientHome::load(&clients[0]).unwrap().network, profile.tuning().network);
             for home in [&replicas[3], &clients[0]] {
                 let text = fs::read_to_string(home.join("config.toml")).unwrap();

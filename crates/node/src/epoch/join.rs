@@ -99,7 +99,7 @@ fn dial_all(home: &Home, chain: &Chain, endpoint: &Endpoint, directory: &Directo
     let keys = || chain.head().amended().transport_keys().map(|(_, key)| key);
     directory.replace(keys().map(|key| (key, Class::Replica)));
     let addresses = chain.head().addresses().iter().map(|address| address.for_replicas(&home.config.replicas));
-    let routes = home.routes()?;
+    let routes = &home.config.routes;
     let dial = |key, address: &String| endpoint.dial_route(key, routes.to(address), Turn::First).map_err(RunError::from);
     keys().zip(addresses).filter_map(|(key, address)| Some(dial(key, address?))).collect()
 }

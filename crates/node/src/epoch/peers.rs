@@ -9,7 +9,7 @@ use crate::setup::transport::settings;
 use crate::shared::roster::Roster;
 use pbft_crypto::PublicKey;
 use pbft_message::Address;
-use pbft_network::{Class, Dial, Endpoint, Routes, Settings, Turn};
+use pbft_network::{Class, Dial, Endpoint, Settings, Turn};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,14 +40,13 @@ pub struct Peers {
     home: Arc<Home>,
     endpoint: Endpoint,
     roster: Arc<Roster>,
-    routes: Routes,
     dials: BTreeMap<PublicKey, Dial>,
 }
 
 impl Peers {
     /// Starts connecting to the replicas of an epoch.
     pub fn connect(home: Arc<Home>, endpoint: Endpoint, roster: Arc<Roster>) -> Result<Self, RunError> {
-        let mut peers = Self { routes: home.routes()?, home, endpoint, roster, dials: BTreeMap::new() };
+        let mut peers = Self { home, endpoint, roster, dials: BTreeMap::new() };
         peers.dial_new()?;
         Ok(peers)
     }
@@ -83,9 +82,9 @@ impl Peers {
             let Some(listed) = chain.head().addresses().get(replica.0 as usize) else { continue };
             let Some(address) = listed.for_replicas(configured) else { continue };
             let turn = if self.roster.own < *replica { Turn::First } else { Turn::Second };
-            self.dials.insert(*key, self.endpoint.dial_route(*key, self.routes.to(address), turn)?);
+            self.dials.insert(*key, self.endpoint.dial_route(*key, self.home.config.routes.to(address), turn)?);
         }
-        for warning in unused_routes(&self.routes, configured, chain) {
+        for warning in unused_routes(&self.home.config.routes, configured, chain) {
             tracing::warn!(event = "doubtful_setting", "{warning}");
         }
         Ok(())

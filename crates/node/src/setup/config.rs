@@ -16,10 +16,9 @@ use std::time::Duration;
 /// Lowest state transfer rate, in bytes a second. Below it, a response takes longer than the requester waits.
 const MIN_TRANSFER_RATE: u64 = 1 << 20;
 
-/// A replica's `config.toml`: local settings, which are not part of the genesis. The file's `[network]`, `[storage]`,
-/// `[primary]`, `[service]`, `[tcp]` and `[[routes]]` tables are accepted but not held here; [`Home`](crate::Home) reads them.
+/// A replica's `config.toml`: local settings, which are not part of the genesis.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "ConfigFile")]
+#[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct ReplicaConfig {
     /// This replica's ID: its index in the genesis. Ignored if the replica's keys are not in the genesis.
@@ -38,42 +37,34 @@ pub struct ReplicaConfig {
     /// and `[[routes]]` can override any.
     pub replicas: Vec<String>,
     /// Timeouts and intervals.
+    #[serde(default)]
     pub timing: TimingConfig,
     /// Limits on memory, rates and connections.
+    #[serde(default)]
     pub limits: LimitsConfig,
+    /// Assumptions about the links to the other replicas.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub network: NetworkConfig,
+    /// Memory for a state that is kept on disk.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub storage: StorageConfig,
+    /// This replica's turns as the primary.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub primary: PrimaryConfig,
+    /// The program that this replica starts, if the service is one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub service: ServiceConfig,
+    /// Ports for peers whose networks block UDP.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tcp: TcpConfig,
+    /// Other ways to reach the members.
+    // They are never written back, because a route may hold a proxy's password.
+    #[serde(default, skip_serializing)]
+    pub routes: Routes,
 }
 
-/// Every setting that the file may hold. `#[serde(flatten)]` would lose the positions of mistakes and accept unknown settings.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ConfigFile {
-    replica: ReplicaId,
-    listen: SocketAddr,
-    listen_clients: Option<SocketAddr>,
-    http: Option<SocketAddr>,
-    replicas: Vec<String>,
-    #[serde(default)]
-    timing: TimingConfig,
-    #[serde(default)]
-    limits: LimitsConfig,
-    #[serde(default, rename = "network")]
-    _network: NetworkConfig,
-    #[serde(default, rename = "storage")]
-    _storage: StorageConfig,
-    #[serde(default, rename = "primary")]
-    _primary: PrimaryConfig,
-    #[serde(default, rename = "service")]
-    _service: ServiceConfig,
-    #[serde(default, rename = "tcp")]
-    _tcp: TcpConfig,
-    #[serde(default, rename = "routes")]
-    _routes: Routes,
-}
-
-impl From<ConfigFile> for ReplicaConfig {
-    fn from(ConfigFile { replica, listen, listen_clients, http, replicas, timing, limits, .. }: ConfigFile) -> Self {
-        Self { replica, listen, listen_clients, http, replicas, timing, limits }
-    }
+fn is_default<T: Default + PartialEq>(table: &T) -> bool {
+    *table == T::default()
 }
 
 /// Timeouts and intervals. The defaults suit a single site; `docs/operate/wide-area.md` has those for distant sites.
@@ -235,11 +226,23 @@ impl LimitsConfig {
 }
 
 impl ReplicaConfig {
-    /// The settings of a replica with the default timing and limits. `replicas` has the address of every replica of the genesis.
+    /// The settings of a replica with every default. `replicas` has the address of every replica of the genesis.
     pub fn new(replica: ReplicaId, listen: SocketAddr, replicas: Vec<String>) -> Self {
-        let timing = TimingConfig::default();
-        let limits = LimitsConfig::default();
-        Self { replica, listen, listen_clients: None, http: None, replicas, timing, limits }
+        Self {
+            replica,
+            listen,
+            listen_clients: None,
+            http: None,
+            replicas,
+            timing: TimingConfig::default(),
+            limits: LimitsConfig::default(),
+            network: NetworkConfig::default(),
+            storage: StorageConfig::default(),
+            primary: PrimaryConfig::default(),
+            service: ServiceConfig::default(),
+            tcp: TcpConfig::default(),
+            routes: Routes::default(),
+        }
     }
 
     /// The address of the HTTP monitoring endpoints.

@@ -1,16 +1,14 @@
 //! Loading, checking and initialising a replica's home directory.
 
-use crate::setup::config::{PrimaryConfig, ReplicaConfig, StorageConfig};
+use crate::setup::config::ReplicaConfig;
 use crate::setup::home_error::{HomeError, read_error};
 use crate::setup::keys::read_keys;
 use crate::setup::pairing::check_pairing;
 use pbft_crypto::{Digest, PublicKey, SecretKey};
 use pbft_message::Genesis;
-use pbft_network::{NetworkConfig, Routes, TcpConfig};
 use pbft_os::{Overrides, ServiceConfig, create_directory, read_text, read_toml};
 use pbft_storage::{END_FILE, FileDisk, Identity, Journal, SEGMENT_SIZE, is_segment, is_snapshot};
 use pbft_text::{Limit, parse_toml};
-use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
@@ -28,28 +26,6 @@ pub struct Home {
     pub signing_key: SecretKey,
     /// Authenticates connections.
     pub transport_key: SecretKey,
-}
-
-/// The tables of `config.toml` that [`ReplicaConfig`] does not hold.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct ExtraTables {
-    network: NetworkConfig,
-    storage: StorageConfig,
-    primary: PrimaryConfig,
-    service: ServiceConfig,
-    tcp: TcpConfig,
-    routes: Routes,
-}
-
-impl ExtraTables {
-    fn read(home: &Path) -> Result<Self, HomeError> {
-        let path = home.join("config.toml");
-        if !path.exists() {
-            return Ok(Self::default());
-        }
-        read_text(&path, Limit::CONFIG).and_then(|text| overrides().parse(&text)).map_err(|error| read_error(&path, error))
-    }
 }
 
 impl Home {
@@ -80,37 +56,11 @@ impl Home {
         overrides().parse(&text).map_err(invalid)
     }
 
-    /// Reads the `[network]` table of `config.toml`. A home that a program built without that file has the defaults.
-    pub fn network(&self) -> Result<NetworkConfig, HomeError> {
-        self.extra_tables().map(|tables| tables.network)
-    }
-
-    /// Reads the `[storage]` table of `config.toml`, in the same way.
-    pub(crate) fn storage(&self) -> Result<StorageConfig, HomeError> {
-        self.extra_tables().map(|tables| tables.storage)
-    }
-
-    pub(crate) fn primary(&self) -> Result<PrimaryConfig, HomeError> {
-        self.extra_tables().map(|tables| tables.primary)
-    }
-
-    pub(crate) fn tcp(&self) -> Result<TcpConfig, HomeError> {
-        self.extra_tables().map(|tables| tables.tcp)
-    }
-
-    pub(crate) fn routes(&self) -> Result<Routes, HomeError> {
-        self.extra_tables().map(|tables| tables.routes)
-    }
-
-    /// Reads the `[service]` table of `config.toml`. The result always has a directory, which starts from the home.
-    pub fn service(&self) -> Result<ServiceConfig, HomeError> {
-        let ServiceConfig { command, directory } = self.extra_tables()?.service;
+    /// The `[service]` table of `config.toml`. The result always has a directory, which starts from the home.
+    pub fn service(&self) -> ServiceConfig {
+        let ServiceConfig { command, directory } = self.config.service.clone();
         let directory = directory.map_or_else(|| self.path.clone(), |directory| self.path.join(directory));
-        Ok(ServiceConfig { command, directory: Some(directory) })
-    }
-
-    fn extra_tables(&self) -> Result<ExtraTables, HomeError> {
-        ExtraTables::read(&self.path)
+        ServiceConfig { command, directory: Some(directory) }
     }
 
     /// The directory that holds the journal and the snapshots.

@@ -27,7 +27,7 @@ pub fn listen(home: &Home, endpoint: &Endpoint, has_client_port: bool) -> Result
 
 /// The ports to open, if the settings allow it.
 pub fn ports(home: &Home, has_client_port: bool) -> Result<Vec<Port>, HomeError> {
-    let tcp = home.tcp()?;
+    let tcp = home.config.tcp;
     let only = (has_client_port || tcp.listen_clients.is_some()).then_some(Class::Replica);
     let main = tcp.listen.map(|address| Port { setting: "tcp.listen", address, only });
     let for_clients = tcp.listen_clients.map(|address| Port { setting: "tcp.listen_clients", address, only: Some(Class::Client) });

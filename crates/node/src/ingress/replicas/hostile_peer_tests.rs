@@ -11,7 +11,7 @@ use crate::pipeline::access_list::AccessList;
 use crate::pipeline::core_runner::CoreRunner;
 use crate::pipeline::followers::Followers;
 use crate::pipeline::sender::{MessageSender, SenderParts};
-use crate::setup::config::{LimitsConfig, ReplicaConfig, TimingConfig};
+use crate::setup::config::ReplicaConfig;
 use crate::setup::home::Home;
 use crate::shared::core_status::{CoreStatus, ReplicaStatus};
 use crate::shared::executor_state::ExecutorState;
@@ -94,15 +94,7 @@ impl Fixture {
         let roster = Roster::new(pbft_message::Chain::new(genesis.clone()), secret(7).public(), replica);
         let publishers = Publishers::new(roster.clone(), clock);
         let readers = Readers::new(&publishers);
-        let config = ReplicaConfig {
-            replica,
-            listen: endpoint.local_address().unwrap(),
-            listen_clients: None,
-            http: None,
-            replicas: vec![],
-            timing: TimingConfig::default(),
-            limits: LimitsConfig::default(),
-        };
+        let config = ReplicaConfig::new(replica, endpoint.local_address().unwrap(), vec![]);
         let (path, signing_key, transport_key) = (PathBuf::new(), secret(7), secret(8));
         let home = Home { path, config, genesis: genesis.clone(), signing_key, transport_key };
         let inspector = Arc::new(Inspector::new(&home, readers.clone(), DiskMonitor::default(), clock, 0));
