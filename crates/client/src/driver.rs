@@ -22,7 +22,7 @@ use crate::{Accepted, ClientError, ExternalSigner};
 use commands::Queued;
 use pace::Pace;
 use pbft_crypto::PublicKey;
-use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, Hello, RELAY_WIRE, ReplicaId, ReplicaMessage, Timestamp, codec};
+use pbft_message::{Blob, Chain, ClientId, ClientMessage, Epoch, ReplicaId, ReplicaMessage, Timestamp, codec};
 use pbft_network::{ConnectionId, Endpoint, Inbound, Lane};
 use pbft_protocol::session::{Coalescer, RequestError, Session, SubmitError};
 use relay_state::Relays;
@@ -62,8 +62,6 @@ struct Connection {
     epoch: Epoch,
     /// The time that the replica claims to need for a sync.
     sync_time: Duration,
-    /// Whether its wire version has relayed queries. An older replica would close the connection.
-    can_relay: bool,
 }
 
 pub(crate) struct Driver {
@@ -433,10 +431,9 @@ impl Driver {
 
     fn on_inbound(&mut self, inbound: Inbound) {
         match inbound {
-            Inbound::Up { peer, connection, hello } => {
+            Inbound::Up { peer, connection, .. } => {
                 let Some(replica) = self.members.id_of(&peer) else { return };
-                let can_relay = codec::decode::<Hello>(&hello).is_ok_and(|hello| hello.wire_max >= RELAY_WIRE);
-                let connection = Connection { id: connection, epoch: Epoch(0), sync_time: Duration::ZERO, can_relay };
+                let connection = Connection { id: connection, epoch: Epoch(0), sync_time: Duration::ZERO };
                 self.on_up(replica, peer, connection);
             }
             Inbound::Down { peer, connection, reason } => {

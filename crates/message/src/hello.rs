@@ -92,10 +92,10 @@ mod tests {
             |wire_min, wire_max| Hello { wire_min, wire_max, ..Hello::new(Digest::ZERO, Role::Client) }.check(Digest::ZERO);
         assert_eq!(checked(first, last), Ok(()));
         assert_eq!(checked(last, last + 1), Ok(()), "a newer build that supports our version");
-        assert_eq!(checked(1, 8), Ok(()), "release 0.1.4");
+        assert_eq!(checked(8, 9), Ok(()), "release 0.1.5");
         let newer = HelloRefused::NoCommonVersion { min: last + 1, max: last + 2 };
         assert_eq!(checked(last + 1, last + 2), Err(newer));
-        assert_eq!(checked(1, 7), Err(HelloRefused::NoCommonVersion { min: 1, max: 7 }), "release 0.1.3");
+        assert_eq!(checked(1, 8), Err(HelloRefused::NoCommonVersion { min: 1, max: 8 }), "release 0.1.4");
         let (theirs, ours) = (Digest::of("theirs", &[]), Digest::ZERO);
         assert_eq!(Hello::new(theirs, Role::Client).check(ours), Err(HelloRefused::OtherCluster { theirs, ours }));
     }

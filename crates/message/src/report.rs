@@ -187,7 +187,7 @@ pub enum TimeoutCause {
     BusyCpu(u64),
     /// A recent round trip to a quorum took this long.
     SlowLinks(u64),
-    /// A signature by the replica's external signer takes this long. Wire version 9 adds it.
+    /// A signature by the replica's external signer takes this long.
     SlowSigner(u64),
 }
 

@@ -3,11 +3,7 @@
 use std::ops::RangeInclusive;
 
 /// The wire versions that this build supports. Two peers use their highest common version, which allows rolling upgrades.
-pub const WIRE_VERSIONS: RangeInclusive<u16> = 8..=if cfg!(pbft_next_wire) { 10 } else { 9 };
-/// The wire version that adds PACE, and tells clients of each view (R10).
-pub const ROTATION_WIRE: u16 = 9;
-/// The wire version in which replicas relay queries (R19).
-pub const RELAY_WIRE: u16 = 9;
+pub const WIRE_VERSIONS: RangeInclusive<u16> = 9..=if cfg!(pbft_next_wire) { 10 } else { 9 };
 
 /// The protocol version that adds the fast path (R31).
 pub const FAST_PATH_PROTOCOL: u16 = 2;

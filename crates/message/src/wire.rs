@@ -2,8 +2,8 @@
 
 use crate::{
     Batch, Blob, Chain, Checkpoint, Commit, CommitCertificate, Descriptor, Evidence, FetchState, HandOff, InvalidBatch,
-    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, Pace, PrePrepare, Prepare, RELAY_WIRE, ROTATION_WIRE, RecoveryResponse, Relay,
-    Request, Signed, StableCertificate, StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
+    LARGE_BODY_BYTES, NULL_DIGEST, NewView, Notice, Pace, PrePrepare, Prepare, RecoveryResponse, Relay, Request, Signed,
+    StableCertificate, StateReply, Status, Verified, View, ViewChange, WIRE_VERSIONS, batch_digest,
 };
 use pbft_crypto::{Digest, Signature};
 use serde::{Deserialize, Serialize};
@@ -96,8 +96,6 @@ impl Message {
         match self {
             #[cfg(pbft_next_wire)]
             Self::Note => 10,
-            Self::Pace(_) => ROTATION_WIRE,
-            Self::Relay(_) => RELAY_WIRE,
             _ => *WIRE_VERSIONS.start(),
         }
     }

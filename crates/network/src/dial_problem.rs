@@ -30,7 +30,7 @@ pub enum DialProblem {
 
 impl DialProblem {
     /// The remedy for [`Version`](Self::Version).
-    pub const VERSION_ADVICE: &str = "Upgrade the older program. If replicas run a release before 0.1.4, stop the whole cluster and \
+    pub const VERSION_ADVICE: &str = "Upgrade the older program. If replicas run a release before 0.1.5, stop the whole cluster and \
                                       start it on the new build";
 
     /// A stable, machine-readable name.

@@ -118,30 +118,24 @@ async fn r10_a_busy_cluster_rotates_through_all_primaries_unnoticed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn r02_a_client_is_told_of_each_view_unless_its_wire_version_is_8() {
+async fn r02_a_client_is_told_of_each_view() {
     let mut network = Network::started(&plan_with_timeout(NEVER)).await;
     let (observer, id) = (network.client(OBSERVER), replica(3));
     wait_until_ready(&network).await;
-    let connect = async |network: &Network, wire_max| {
+    let connect = async |network: &Network| {
         let peer = RawPeer::connect(&network.client_keys(0).transport, network.address(id)).await.unwrap();
-        let votes = peer.send_hello(Hello { wire_max, ..Hello::new(network.genesis.cluster_id(), Role::Client) }).await;
+        let votes = peer.send_hello(Hello::new(network.genesis.cluster_id(), Role::Client)).await;
         let mut frames = peer.accept_vote_lane().await;
         let _hello = frames.next().await;
         (peer, votes, frames)
     };
-    let (early, early_old) = (connect(&network, 9).await, connect(&network, 8).await);
+    let early = connect(&network).await;
     assert_eq!(network.stop(replica(0)), Some(0));
     wait_for_view_above(&network, &observer, id, View(0)).await;
     let view = report_of(&network, &observer, id).await.view;
-    let (late, late_old) = (connect(&network, 9).await, connect(&network, 8).await);
+    let late = connect(&network).await;
 
     for (_peer, _votes, mut frames) in [early, late] {
         assert_eq!(codec::decode::<ReplicaMessage>(&frames.next().await).unwrap(), ReplicaMessage::View(view));
-    }
-    let request = ClientMessage::Request(signed(&network, &Keys::generate().unwrap(), 7, vec![get_command("key")]));
-    for (_peer, mut votes, mut frames) in [early_old, late_old] {
-        votes.write_all(&frame(&codec::encode(&request))).await.unwrap();
-        let first: ReplicaMessage = codec::decode(&frames.next().await).unwrap();
-        assert!(matches!(first, ReplicaMessage::Refused { .. }), "{first:?}");
     }
 }

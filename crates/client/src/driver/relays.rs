@@ -32,8 +32,7 @@ impl Driver {
     /// One of f + 1 relays is correct. It may have no connection to the replica either, so a repetition chooses anew.
     fn choose_relays(&self, to: &PublicKey, count: usize) -> Vec<PublicKey> {
         let now = self.now();
-        let able = self.connections.iter().filter(|(_, connection)| connection.can_relay);
-        let mut relays: Vec<PublicKey> = able.map(|(key, _)| *key).collect();
+        let mut relays: Vec<PublicKey> = self.connections.keys().copied().collect();
         relays.sort_by_key(|relay| self.relays.secret.hash_one((now, to, relay)));
         relays.truncate(count);
         relays

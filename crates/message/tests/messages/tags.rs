@@ -1,4 +1,4 @@
-//! Pins the tags of wire versions 8 and 9. A variant's tag is its position, so a new variant goes last, and an unused one keeps its place.
+//! Pins the tags of wire version 9. A variant's tag is its position, so a new variant goes last, and an unused one keeps its place.
 
 use pbft_message::{ClientMessage, FetchState, Message, Notice, ReplicaMessage, StateReply};
 use serde::Deserialize;

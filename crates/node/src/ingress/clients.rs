@@ -66,8 +66,8 @@ impl ClientIngress {
                     self.relays.disconnected(&peer, now);
                     continue;
                 }
-                Inbound::Up { connection, hello, .. } => {
-                    self.followers.add(connection, &hello);
+                Inbound::Up { connection, .. } => {
+                    self.followers.add(connection);
                     continue;
                 }
             };
@@ -174,14 +174,7 @@ impl ClientIngress {
             }
             ClientMessage::Links { query } => self.queries.links(&path, query),
             ClientMessage::FastPath { query } => self.queries.fast_path(&path, query),
-            ClientMessage::Timeout { query } => {
-                let knows_all_causes = match &path {
-                    ReturnPath::Connection(connection) => self.followers.has_rotation_wire(*connection),
-                    // An older client cannot have a query relayed.
-                    ReturnPath::Relay { .. } => true,
-                };
-                self.queries.timeout(&path, query, knows_all_causes);
-            }
+            ClientMessage::Timeout { query } => self.queries.timeout(&path, query),
             ClientMessage::Addresses { query } => return self.queries.addresses(&path, query),
             ClientMessage::Evidence { query } => return self.queries.evidence(&path, query),
             ClientMessage::PastEvidence { query } => return self.queries.past_evidence(&path, query),

@@ -6,7 +6,7 @@ use crate::shared::held_evidence::HeldEvidence;
 use crate::shared::postings::Postings;
 use crate::shared::publisher::Publisher;
 use crate::telemetry::inspector::Inspector;
-use pbft_message::{Epoch, ReplicaMessage, TimeoutCause, codec};
+use pbft_message::{Epoch, ReplicaMessage, codec};
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -37,9 +37,8 @@ impl Queries {
     }
 
     /// Sends this replica's timeout report. A client that does not know all causes would close the connection at a new one.
-    pub fn timeout(&self, path: &ReturnPath, query: u64, knows_all_causes: bool) {
-        let mut report = self.inspector.timeout_report();
-        report.causes.retain(|cause| knows_all_causes || !matches!(cause, TimeoutCause::SlowSigner(_)));
+    pub fn timeout(&self, path: &ReturnPath, query: u64) {
+        let report = self.inspector.timeout_report();
         self.sender.answer_along(path, &ReplicaMessage::Timeout { query, report });
     }
 

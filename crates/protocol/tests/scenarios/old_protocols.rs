@@ -29,7 +29,7 @@ fn r10_before_version_3_a_busy_primary_stays_and_no_message_is_new() {
         assert_eq!(cluster.count_sent(|_, to, message| to == 1 && message.name() == "heartbeat"), 151);
         cluster.crash(0);
         cluster.run_until(510, |cluster| cluster.entered(1..4, 1));
-        assert_eq!(cluster.count_sent(|_, _, message| message.wire_version() > 8), 0);
+        assert_eq!(cluster.count_sent(|_, _, message| matches!(message, Message::Pace(_) | Message::Relay(_))), 0);
     }
 }
 

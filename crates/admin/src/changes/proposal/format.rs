@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 const HEADER: &str = "# pbft proposal. Read it with pbft proposal show; an edit voids its signatures. Comments are not signed.";
 const FIRST_FORMAT: u32 = 1;
-/// Adds changes of the policy. Other subjects keep the first format, so that operators with an earlier release can sign them.
-const POLICY_FORMAT: u32 = 2;
+/// The format that is written. It adds changes of the policy.
+const NEWEST_FORMAT: u32 = 2;
 /// Base64 digits in a line, few enough to survive mail.
 const LINE_DIGITS: usize = 72;
 
@@ -118,7 +118,7 @@ impl Proposal {
         let version: Version = parse_toml(text).map_err(|error| FormatError::Syntax(error.to_string()))?;
         match version.format {
             None => return Err(FormatError::OtherDocument),
-            Some(format) if !(FIRST_FORMAT.into()..=POLICY_FORMAT.into()).contains(&format) => {
+            Some(format) if !(FIRST_FORMAT.into()..=NEWEST_FORMAT.into()).contains(&format) => {
                 return Err(FormatError::UnknownFormat(format));
             }
             Some(_) => {}
@@ -135,8 +135,7 @@ impl Proposal {
         let digits = STANDARD.encode(codec::encode(&self.hand_offs));
         let lines: Vec<_> = digits.as_bytes().chunks(LINE_DIGITS).map(String::from_utf8_lossy).collect();
         let (subject, signatures) = (self.subject.clone(), self.approvals.clone());
-        let format = if matches!(subject, Subject::Policy(_)) { POLICY_FORMAT } else { FIRST_FORMAT };
-        let document = Document { format, hand_offs: lines.join("\n"), subject, signatures };
+        let document = Document { format: NEWEST_FORMAT, hand_offs: lines.join("\n"), subject, signatures };
         let warnings: String = self.warnings.iter().map(|warning| as_comment(warning, [WARNING, CONTINUED])).collect();
         Ok(format!("{HEADER}\n{warnings}{}", toml::to_string_pretty(&document)?))
     }

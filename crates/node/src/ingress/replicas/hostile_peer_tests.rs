@@ -407,7 +407,7 @@ async fn a_replica_without_a_common_wire_version_is_refused() {
     let fixture = Fixture::new().await;
     let Ingress { epoch, context, .. } = fixture.ingress;
     let handshake = ReplicaHandshake::new(secret(8).public(), &genesis(), epoch, context.status, context.refusals);
-    for (wire_max, is_accepted) in [(7, false), (8, true)] {
+    for (wire_max, is_accepted) in [(8, false), (9, true)] {
         let (peer, role) = (secret(2).public(), Role::Replica { replica: ReplicaId(0), status: None });
         let hello = codec::encode(&Hello { wire_min: 1, wire_max, ..Hello::new(fixture.domain.cluster, role) });
         assert_eq!(handshake.accept_greeting(&peer, Class::Replica, &hello).is_ok(), is_accepted);
