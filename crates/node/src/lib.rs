@@ -70,6 +70,7 @@ pub use setup::runtime::block_on;
 #[doc(hidden)]
 pub use setup::signer::{read_signing_key, try_signer};
 pub use setup::warnings::genesis_warnings;
+pub use telemetry::accept::{AcceptLimits, Authorisation};
 pub use telemetry::healthcheck::{PageLimits, fetch_page, fetch_status, healthcheck};
 pub use telemetry::http::HttpError;
 pub use telemetry::local_report::{LocalReport, PeerStatus, local_report};

@@ -36,7 +36,7 @@ impl Queries {
         self.sender.answer_along(path, &ReplicaMessage::FastPath { query, report: self.inspector.fast_path_report() });
     }
 
-    /// Sends this replica's timeout report. A client that does not know all causes would close the connection at a new one.
+    /// Sends this replica's timeout report.
     pub fn timeout(&self, path: &ReturnPath, query: u64) {
         let report = self.inspector.timeout_report();
         self.sender.answer_along(path, &ReplicaMessage::Timeout { query, report });

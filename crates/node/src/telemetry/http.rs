@@ -1,5 +1,6 @@
 //! The HTTP server for `/metrics`, `/healthz`, `/readyz`, `/status`, `/report` and `/poll`.
 
+use crate::telemetry::accept::AcceptLimits;
 use crate::telemetry::inspector::Inspector;
 use crate::telemetry::{local_report, metrics, poll_page, status_page};
 use http_body_util::Full;
@@ -10,25 +11,20 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use pbft_network::listen_tcp;
-use pbft_protocol::Bucket;
-use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep, timeout};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::time::timeout;
 
-/// Maximum number of open connections. A new one evicts the oldest, so idle connections cannot lock others out.
-const MAX_CONNECTIONS: usize = 16;
+/// Each connection carries one request, so the rate bounds the CPU time spent on HTTP. The burst lets a command read a few pages
+/// without waiting for each.
+const LIMITS: AcceptLimits =
+    AcceptLimits { connections: 16, interval: Duration::from_millis(10), burst: Duration::from_millis(60) };
 /// Length of the kernel's accept queue.
 const BACKLOG: u16 = 64;
-/// Minimum mean interval between accepts. Each connection carries one request, so this bounds the CPU time spent on HTTP.
-const ACCEPT_INTERVAL: Duration = Duration::from_millis(10);
-/// Connections may come this far ahead of that rate, so that a command that reads a few pages does not wait for each.
-const ACCEPT_BURST: Duration = Duration::from_millis(60);
 /// Time allowed for receiving a request and sending its response.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum size of the request line and headers.
@@ -70,30 +66,7 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, HttpError> {
 
 /// Serves requests forever. All endpoints are read-only, and connections are limited in number, rate, duration and request size.
 pub async fn serve(listener: TcpListener, inspector: Arc<Inspector>) {
-    let mut connections = VecDeque::new();
-    let mut accepts = Bucket::default();
-    let started = Instant::now();
-    loop {
-        let accepted = listener.accept().await;
-        while let Err(wait) = take_turn(&mut accepts, started.elapsed()) {
-            sleep(wait).await;
-        }
-        // An accept error concerns a single connection or a temporary shortage.
-        let Ok((stream, _)) = accepted else { continue };
-        connections.retain(|connection: &AbortOnDropHandle<_>| !connection.is_finished());
-        if connections.len() >= MAX_CONNECTIONS {
-            connections.pop_front();
-        }
-        connections.push_back(AbortOnDropHandle::new(tokio::spawn(timeout(
-            REQUEST_TIMEOUT,
-            handle_connection(stream, inspector.clone()),
-        ))));
-    }
-}
-
-/// Counts a connection, or returns the time until it may be served.
-fn take_turn(accepts: &mut Bucket, now: Duration) -> Result<(), Duration> {
-    accepts.take(ACCEPT_INTERVAL, ACCEPT_BURST, now)
+    LIMITS.accept(listener, |stream, _| handle_connection(stream, inspector.clone())).await;
 }
 
 /// Serves one request. Errors are the client's problem and are ignored.
@@ -105,7 +78,7 @@ async fn handle_connection(stream: TcpStream, inspector: Arc<Inspector>) {
         .header_read_timeout(REQUEST_TIMEOUT)
         .max_headers(MAX_REQUEST_HEADERS)
         .max_buf_size(MAX_REQUEST_BYTES);
-    let _ = server.keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
+    let _ = timeout(REQUEST_TIMEOUT, server.keep_alive(false).serve_connection(TokioIo::new(stream), service)).await;
 }
 
 async fn handle_request(request: Request<Incoming>, inspector: Arc<Inspector>) -> Result<Response<Full<Bytes>>, Infallible> {
@@ -153,11 +126,13 @@ fn response(status: StatusCode, content_type: &'static str, body: String) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_protocol::Bucket;
 
     #[test]
     fn six_connections_are_served_at_once_and_then_one_in_ten_milliseconds() {
         let mut accepts = Bucket::default();
-        let mut served = |millis| (0..100).take_while(|_| take_turn(&mut accepts, Duration::from_millis(millis)).is_ok()).count();
+        let mut served =
+            |millis| (0..100).take_while(|_| LIMITS.take_turn(&mut accepts, Duration::from_millis(millis)).is_ok()).count();
         assert_eq!([0, 9, 10, 20, 5000].map(&mut served), [6, 0, 1, 1, 6]);
     }
 }

@@ -1,5 +1,6 @@
 //! Monitoring: metrics, the HTTP endpoints, readiness and logging.
 
+pub mod accept;
 mod condition;
 pub mod cpu;
 pub mod disk_monitor;

@@ -6,6 +6,7 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use pbft_node::Authorisation;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,20 +23,19 @@ const ANONYMOUS_LIFETIME: Duration = Duration::from_secs(10);
 /// Further time for one that has, unless it carries a stream.
 const AUTHORISED_LIFETIME: Duration = Duration::from_secs(170);
 
-#[derive(Default)]
 pub struct Connection {
-    authorised: AtomicBool,
+    authorisation: Authorisation,
     streaming: AtomicBool,
     close: CancellationToken,
 }
 
 impl Connection {
-    pub fn is_authorised(&self) -> bool {
-        self.authorised.load(Ordering::Relaxed)
+    pub fn new(authorisation: Authorisation) -> Self {
+        Self { authorisation, streaming: AtomicBool::default(), close: CancellationToken::new() }
     }
 
     pub fn authorise(&self) {
-        self.authorised.store(true, Ordering::Relaxed);
+        self.authorisation.grant();
     }
 
     /// Lifts the deadline. The connection then lasts until the peer closes it or the returned token is cancelled.
@@ -66,7 +66,7 @@ impl Connection {
 
     async fn expired(&self) {
         sleep(ANONYMOUS_LIFETIME).await;
-        if self.is_authorised() {
+        if self.authorisation.is_granted() {
             sleep(AUTHORISED_LIFETIME).await;
         }
         if self.streaming.load(Ordering::Relaxed) {

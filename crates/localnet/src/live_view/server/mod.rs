@@ -13,23 +13,20 @@ use super::hub::Hub;
 use connection::Connection;
 use guard::Token;
 use pbft_network::listen_tcp;
+use pbft_node::AcceptLimits;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use routes::Routes;
-use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio_util::task::AbortOnDropHandle;
 
 /// The number of connections that may wait to be accepted.
 const BACKLOG: u16 = 1024;
 pub const DEFAULT_PORT: u16 = 7080;
-/// Maximum number of open connections. A new one evicts the oldest that has not shown the token.
-const MAX_CONNECTIONS: usize = 64;
-/// Pause after a failed accept, which usually means that no file descriptor is free.
-const ACCEPT_RETRY: Duration = Duration::from_millis(50);
+/// A page opens many connections at once, so their rate is not limited.
+const LIMITS: AcceptLimits = AcceptLimits { connections: 64, interval: Duration::ZERO, burst: Duration::ZERO };
 
 /// An open port and its token.
 pub struct Server {
@@ -75,20 +72,11 @@ impl Server {
     /// Serves until it is dropped. Without `controls`, the view is read-only.
     pub async fn serve(self, hub: Arc<Hub>, controls: Option<Controls>) {
         let routes = Arc::new(Routes { token: self.token, hub, controls });
-        let mut open: VecDeque<(Arc<Connection>, AbortOnDropHandle<()>)> = VecDeque::new();
-        loop {
-            let Ok((socket, _)) = self.listener.accept().await else {
-                tokio::time::sleep(ACCEPT_RETRY).await;
-                continue;
-            };
-            open.retain(|(_, task)| !task.is_finished());
-            if open.len() >= MAX_CONNECTIONS {
-                let Some(oldest) = open.iter().position(|(connection, _)| !connection.is_authorised()) else { continue };
-                open.remove(oldest);
-            }
-            let (connection, routes) = (Arc::new(Connection::default()), routes.clone());
+        let serve = |socket, authorisation| {
+            let routes = routes.clone();
             let respond = move |request, connection| routes.clone().respond(request, connection);
-            open.push_back((connection.clone(), AbortOnDropHandle::new(tokio::spawn(connection.serve(socket, respond)))));
-        }
+            Arc::new(Connection::new(authorisation)).serve(socket, respond)
+        };
+        LIMITS.accept(self.listener, serve).await;
     }
 }
