@@ -2,13 +2,12 @@
 
 use crate::doctor::{DOCTOR, diagnosis, wait_for_no_findings};
 use crate::http::wait_until_ready;
-use crate::requests::signed;
 use crate::{NEVER, OBSERVER, plan_with_timeout, replica, report_of, view_changes, wait_for_view_above};
 use pbft_client::Client;
 use pbft_kv::{Lease, Store, Watch};
-use pbft_message::{ClientMessage, Hello, ReplicaMessage, Role, View, codec};
+use pbft_message::{Hello, ReplicaMessage, Role, View, codec};
 use pbft_services::kv::KeyRange;
-use pbft_tests::{Keys, MAX_WAIT, Network, Plan, RawPeer, eventually_within, frame, get_command};
+use pbft_tests::{MAX_WAIT, Network, Plan, RawPeer, eventually_within};
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
