@@ -1,4 +1,7 @@
 //! The client's distance from the replicas, which decides how much it keeps in flight.
+//!
+//! A fixed amount in flight would limit a distant client to that amount per round trip. Within a site, waiting makes messages
+//! larger and cheaper, so sending ahead is mainly for distant clients.
 
 use pbft_network::{Class, Endpoint};
 use std::sync::{Mutex, PoisonError};

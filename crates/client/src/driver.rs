@@ -1,4 +1,7 @@
 //! The background task that owns the session and moves requests, queries and replies between handles and the network.
+//!
+//! After an answer, the driver lets the answered callers submit again before it forms the next request. Otherwise the callers would
+//! split into two groups that take turns.
 
 mod commands;
 mod epochs;

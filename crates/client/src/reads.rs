@@ -1,4 +1,6 @@
 //! Joins waiting reads into READ messages, and settles each from the replicas' answers (R21).
+//!
+//! Each read is accepted on its own, so a write to one key spoils no other read in the same message.
 
 use pbft_message::{Blob, Blobs, ClientId, Configuration, MAX_READ_BYTES, Read, ReadAnswer, ReplicaId};
 use pbft_protocol::session::ReadTally;

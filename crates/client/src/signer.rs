@@ -1,4 +1,6 @@
 //! Signs requests with a key that another program holds, such as `ssh-agent`.
+//!
+//! The driver asks for these signatures, which keeps the session free of I/O.
 
 use pbft_crypto::{Digest, PublicKey, Signature};
 use pbft_message::{Authenticator, Blob, Blobs, ClientId, Request, RequestRefusal, Signed, Timestamp};

@@ -1,4 +1,7 @@
 //! Incoming connections: address validation, the limit on handshakes, and the TLS handshake.
+//!
+//! Validating an address with QUIC's Retry costs a round trip, so a few handshakes at a time skip it. A failed one keeps its place
+//! for a while, so forged addresses cause little work and little traffic.
 
 use crate::handshake_limiter::{HandshakeLimiter, HandshakeSlot};
 use crate::shared::Shared;

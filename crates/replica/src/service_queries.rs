@@ -1,4 +1,7 @@
 //! The clients' questions that wait for the service to have an answer (R26).
+//!
+//! Watchers pull, so a replica buffers no events for a slow one. The question waits here, so an event still leaves together with
+//! the reply to its write.
 
 use crate::waiting::{Party, WaitingList};
 use pbft_message::{Blob, ReplicaMessage, SequenceNumber};

@@ -1,4 +1,6 @@
 //! Snapshot policy: when to save a snapshot, which ones to keep, and which one to recover from (R9).
+//!
+//! A snapshot holds no votes, so a damaged one costs at most a state transfer.
 
 use pbft_chunkmap::Chunk;
 use pbft_crypto::Digest;

@@ -2,6 +2,9 @@
 //!
 //! The pointers to the log's tail are in memory, and are rebuilt from the tail when a map is opened. When the tail is full, they
 //! become a new *run* of tables. A lookup searches the runs from new to old, and `compaction` keeps their number small.
+//!
+//! Because the index is replicated, replicas hash whatever part of it they rewrite, and its format can change only with the version
+//! of the service.
 
 mod compaction;
 mod filter;

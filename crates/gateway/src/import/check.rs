@@ -2,6 +2,8 @@
 //!
 //! One client cannot write under a guard, but it can add keys to an append-only range, where nobody can then change them alone.
 //! A guard is therefore append-only while its keys are copied, and the operators close it afterwards.
+//!
+//! A copy gets no right to write under a guard, because one account could then fill a guarded range alone.
 
 use super::remedies;
 use crate::protection::{GuardedRange, Protection};

@@ -1,6 +1,8 @@
 //! Finds the user of a call, from a password, a token or a client certificate (R28).
 //!
 //! The gateway only establishes who calls. The replicas decide whether a user is needed, and what that user may do.
+//!
+//! A replica that checked a password would learn it, and the slow hashing would block its executor.
 
 mod password;
 mod secrets;

@@ -3,6 +3,8 @@
 //! The scan reads each page at the current revision, and keeps the entries that are older than its start. Meanwhile a feed records
 //! every change from that start on. Together they are a log like etcd's, whose last record of each key is its final state.
 //! Sealed values stay sealed.
+//!
+//! The history has a budget, so a pinned revision could not stay readable for a slow client.
 
 use crate::api::{Api, key_value};
 use crate::database::Record;

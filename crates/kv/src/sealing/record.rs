@@ -2,6 +2,9 @@
 //!
 //! The other operators can change the policy without this client's owner. The record therefore follows only the changes that show
 //! no value to anybody new: a further seal, and a rotation to a secret that was made for that range.
+//!
+//! When a seal is removed, the client stops writing to its range. If it went on sealing, it would silently disagree about what is
+//! secret with the clients that follow the policy.
 
 use pbft_services::kv::{Interval, KeySet, SealedRange, SecretId};
 use std::collections::{BTreeMap, BTreeSet};

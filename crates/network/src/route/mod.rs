@@ -1,4 +1,7 @@
 //! The way to a peer: its address, and whether QUIC travels over UDP, or inside TCP.
+//!
+//! Routes are local settings, because two sites may need different ways to the same member, and a cluster without a quorum can
+//! order no change.
 
 mod holds;
 mod probe;

@@ -1,4 +1,7 @@
 //! The QUIC endpoint at one end of a TCP connection.
+//!
+//! Each tunnel has its own endpoint, so a full tunnel holds back only its own connection, and the path over UDP has no further
+//! step.
 
 use super::datagrams;
 use super::socket::TunnelSocket;

@@ -1,4 +1,7 @@
 //! The journal thread: writes records in groups with one fsync each, then sends the messages that waited for them (R15).
+//!
+//! A full disk pauses the replica instead of stopping it, because the journal preallocates its segments and a refused write changes
+//! nothing. Meanwhile the replica answers requests with `Busy`, and still answers queries.
 
 use crate::pipeline::channels::DurablePosition;
 use crate::pipeline::core_runner::CoreRunner;

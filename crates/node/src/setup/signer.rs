@@ -1,4 +1,7 @@
 //! A signing key that an SSH agent holds, usually in an HSM. The key file then has only the public half.
+//!
+//! The signer is inside the `SecretKey`, so the code that signs is the same for every key. A failed signer ends the process: the
+//! journal makes a crash safe at every step, so no rule needs a path for a missing signature.
 
 use crate::setup::signer_times::signer_times;
 use pbft_crypto::{Digest, PublicKey, SecretKey};

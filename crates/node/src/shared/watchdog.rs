@@ -1,4 +1,7 @@
 //! Detects threads that are stuck in their work, for example in a system call on a hung disk.
+//!
+//! A stuck thread is reported, not killed. The replica becomes unready, and ingress keeps answering status queries, so that `pbft
+//! doctor` can name the cause.
 
 use crate::clock::millis;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,6 @@
 //! The JSON document served at `/poll`, from which a backup learns how far it must reach to be current.
+//!
+//! A backup reads no keys, so it cannot connect as a client. It asks the peers through its replica instead.
 
 use crate::telemetry::healthcheck::get;
 use crate::telemetry::inspector::Inspector;

@@ -12,6 +12,8 @@
 //! | [`with_metrics`] | reports the result of a run to Prometheus |
 //!
 //! Nothing here prints or handles signals. See [`pbft_os::remove_temporaries`] for the decrypted files of an interrupted fetch.
+//!
+//! A timer runs backups as a command, so the daemon links no client for the storage and holds none of its credentials.
 
 mod check;
 mod encryption;

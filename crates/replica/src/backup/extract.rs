@@ -1,4 +1,6 @@
 //! Extracts a backup from a replica's data directory, without modifying it.
+//!
+//! A running replica's chunk files are read in place, under a shared lock that prevents their removal.
 
 use super::contents::BackupContents;
 use super::epoch_end::{is_last_state, possible_end};

@@ -3,6 +3,8 @@
 //! etcd ignores that header. Its Go client 3.5.0 sends a list of endpoints in it, and many gRPC libraries send the path of a Unix
 //! socket. h2 resets such a stream and has no option to accept it, so the value is replaced before h2 reads it. `frames` finds the
 //! header blocks among a connection's bytes, and `fields` finds the authority in a block.
+//!
+//! A patched h2 would not reach those who build from the published crates.
 
 mod fields;
 mod frames;

@@ -2,6 +2,8 @@
 //!
 //! Trying has two costs: the primary's PREPARE, and the wait for the last vote. A replica pays each only while it has usually helped,
 //! so a cluster with a dead or distant replica runs the three phases and nothing more. Safety never depends on these decisions.
+//!
+//! The fast path reuses the certificate types of the three phases, so it needs no further encoding of stored data.
 
 use super::times::SlotTimes;
 use super::waiting::Tally;

@@ -1,4 +1,6 @@
 //! When the primary proposes, and which requests it puts into a batch (R3, R19).
+//!
+//! Each batch costs n² votes, so batches grow under load, whereas a lone request is proposed at once.
 
 use super::fast_path::FastPath;
 use super::memory::{is_log_memory_full, proposed_bytes};

@@ -1,4 +1,7 @@
 //! A vote whose signature has not been checked yet (R33).
+//!
+//! The core verifies such a vote itself, because only it knows whether the vote is still needed. Until then, the vote cannot enter
+//! a certificate.
 
 use pbft_crypto::Digest;
 use pbft_message::{Message, Statement, StatementKey};

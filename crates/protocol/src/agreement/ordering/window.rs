@@ -1,4 +1,7 @@
 //! The window, which limits the work that a faulty primary can leave for others to fetch and execute (R19).
+//!
+//! A backup limits the unexecuted batches itself, because a limit at the primary would bind only a correct one. The timers watch
+//! only commits, but clients wait for execution, and a new primary inherits every accepted batch.
 
 use super::waiting::WaitingVotes;
 use crate::agreement::bodies::Bodies;

@@ -1,4 +1,6 @@
 //! Changes the clients at the request of one operator, or with the signatures of several (R8).
+//!
+//! Such a change ends no epoch, because clients change far more often than members, and the number of epochs is limited.
 
 use super::BatchExecutor;
 use crate::execution::membership::{self, Revocation};

@@ -5,6 +5,8 @@
 //!
 //! A clock that runs ahead can fill the replica's window (R8) with timestamps that the corrected clock stays below for a long time.
 //! If the service corrects its clock, the top bits of a timestamp are therefore an *era*, which the replica then raises.
+//!
+//! As a request, a report needs no new kind of proposal, and the timers already replace a primary that censors it.
 
 use super::BatchExecutor;
 use crate::execution::window::RequestWindow;

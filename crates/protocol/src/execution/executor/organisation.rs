@@ -1,4 +1,7 @@
 //! Changes an organisation's clients and rights in the same request that orders the change of its replica and operators (R22).
+//!
+//! A change of the policy can be refused, but the end of an epoch cannot. Running the step that can fail first makes the whole
+//! change atomic, without a trial run or a lock on the policy.
 
 use super::BatchExecutor;
 use super::policy_clients::PolicyClients;

@@ -1,4 +1,6 @@
 //! Lets an operator withdraw its approval of a change, and reinstate it (R36).
+//!
+//! Unlike a posted proposal, a withdrawal is ordered, because it must hold against anyone who has a copy of the signature.
 
 use super::BatchExecutor;
 use crate::service::{Context, Service};

@@ -1,4 +1,7 @@
 //! The policy: the accounts and guards that the operators have agreed on.
+//!
+//! It is part of the state, not of the configuration, because rights change far more often than members, and the number of epochs
+//! is limited.
 
 use super::key_set::{Interval, KeySet};
 use super::sealed::SealedRanges;

@@ -1,4 +1,7 @@
 //! Sealed ranges, whose values the clients encrypt (R38). The store holds no secret, so it checks only a value's header.
+//!
+//! The policy names each range's secret. A secret that somebody slips into a home therefore seals nothing, and after a rotation the
+//! replicas refuse a writer that still uses the old one.
 
 use super::key_set::Interval;
 use crate::kv::Denial;

@@ -2,6 +2,9 @@
 //!
 //! A page describes past revisions, and ends by its contents alone. So all replicas give the same one, however many batches they
 //! execute between the steps.
+//!
+//! Ordering a large read would put its result into the state, and make every replica send it. A client cannot know the size in
+//! advance, so the replicas answer such a read with only a revision, and one of them then sends the pages.
 
 mod budget;
 mod command;

@@ -3,6 +3,8 @@
 //! The keys are cut into `zones`, each of which appends its records to a `queue` of `segment`s. The queues share a `budget`, and
 //! `shrink` takes from the largest. Before store version 4 there is only one zone. A `purge` erases values from the records,
 //! and the `purged` ranges keep reads away from those.
+//!
+//! The history is an undo log: a record holds the entry that its change replaced, so current reads never touch the history.
 
 mod budget;
 mod chunks;

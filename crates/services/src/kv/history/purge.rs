@@ -1,4 +1,6 @@
 //! Erases replaced values from the history, one segment at a time (R39). Each record stays, with its revisions, author and time.
+//!
+//! Dropping the records would hide who changed a key, and would discard the history of a whole zone.
 
 use super::previous::Previous;
 use super::record::Record;

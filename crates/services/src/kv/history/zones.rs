@@ -1,4 +1,6 @@
 //! The *zones* into which the policy cuts the keys. Each keeps its own history, back to its own *floor* (R35).
+//!
+//! With a history for each writer instead, a client that deleted a key could push the evidence out by rewriting its own keys.
 
 use crate::kv::KeyRange;
 use pbft_message::Blob;
