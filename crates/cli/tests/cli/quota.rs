@@ -37,7 +37,7 @@ fn testnet_sets_the_version_and_the_quota() {
         assert_eq!(testnet(options).unwrap()["protocol_version"], expected, "{options}");
     }
     for options in
-        ["--protocol-version 4", "--quota 1023", "--quota 2TiB", "--quota 5M", "--service-version 5", "--service null --quota 1MiB"]
+        ["--protocol-version 5", "--quota 1023", "--quota 2TiB", "--quota 5M", "--service-version 5", "--service null --quota 1MiB"]
     {
         assert_eq!(testnet(options), Err(2), "{options}");
     }

@@ -303,7 +303,7 @@ mod tests {
         let panics = PanicCapture::begin();
         assert!(std::panic::catch_unwind(|| panic!("caught")).is_err());
         let location = panics.take_location().unwrap();
-        assert!(location.contains("src/main.rs"), "{location}");
+        assert!(location.contains(file!()), "{location}");
         assert_eq!(panics.take_location(), None);
     }
 }
