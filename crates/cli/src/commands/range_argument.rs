@@ -1,4 +1,4 @@
-//! The one-word form of a range of keys, as `pbft account`, `pbft secret` and `pbft purge` take it.
+//! The one-word form of a range of keys, as `pbft account` and `pbft secret` take it.
 
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
@@ -18,11 +18,6 @@ impl RangeArgument {
     pub fn keys(&self) -> Result<Interval, Failure> {
         parse_range(&self.range, self.prefix)
     }
-}
-
-/// Whether a word has none of the forms of a range, so that it could be a key or a prefix.
-pub fn is_plain_name(text: &str) -> bool {
-    !text.is_empty() && !text.starts_with('=') && !text.contains("..") && !text.ends_with(['/', '*'])
 }
 
 /// A plain name is refused unless `is_prefix`. As a prefix it would silently reach other keys, and as a key it would silently protect

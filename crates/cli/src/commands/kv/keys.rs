@@ -29,6 +29,11 @@ impl Keys {
         self.end.is_some() || self.prefix || self.from_key
     }
 
+    /// KEY, if it was given alone and as text.
+    pub fn lone_text(&self) -> Option<&str> {
+        (!self.is_range() && !self.key_base64).then_some(&self.key)
+    }
+
     /// Whether KEY or END is empty, as an unset shell variable makes it.
     pub fn has_empty_bound(&self) -> bool {
         self.key.is_empty() || self.end.as_ref().is_some_and(String::is_empty)

@@ -1,7 +1,8 @@
 //! `pbft purge`: erases the deleted and replaced values of some keys, and says which copies are left (R39).
 
+use super::errors::usage;
+use super::keys::Keys;
 use super::{quote, require_data_access, store_failure};
-use crate::commands::range_argument::{is_plain_name, parse_range};
 use pbft_client::command::client_home::{ClientOptions, Cluster};
 use pbft_kv::{Error, Purged, Store};
 use pbft_message::{ReplicaId, SequenceNumber};
@@ -21,18 +22,20 @@ const NOT_COVERED: [&str; 4] = [
 
 /// Erase the deleted and replaced values of a key or a range of keys from the replicas.
 ///
+/// The keys are selected as for `pbft delete`, except that a final slash implies --prefix, unless that text is itself a key.
+///
 /// Current values stay, so delete or overwrite a value first. These keys can then no longer be read or watched at earlier revisions,
 /// but `pbft history` still shows who changed them. The exit code is 0 only once a checkpoint without the values is stable, so that no
 /// new backup holds them. Each replica then removes them from its files. If the command is interrupted, repeat it.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:\n  pbft purge password --home net/client-0\n  pbft purge customers/42/ --prefix")]
 pub struct Purge {
-    /// The key. PREFIX/ with its final slash and START..END select a range, unless that text is itself a key. =KEY is always one key.
-    key: String,
-    /// Select all keys that begin with KEY.
-    #[arg(long)]
-    prefix: bool,
-    /// Allow a range without a start or an end, such as .. for all keys.
+    #[command(flatten)]
+    keys: Keys,
+    /// Take KEY as one key, even if it ends with a slash or the history does not show it.
+    #[arg(long, conflicts_with_all = ["end", "prefix", "from_key"])]
+    exact: bool,
+    /// Accept an empty KEY or END. With --prefix or --from-key, an empty KEY purges every key.
     #[arg(long)]
     allow_empty_key: bool,
     #[command(flatten)]
@@ -70,21 +73,30 @@ impl Purge {
         })
     }
 
-    /// Whether KEY is taken as it is, like that of `pbft delete`.
-    fn names_one_key(&self) -> bool {
-        !self.prefix && is_plain_name(&self.key)
+    /// KEY, unless an option says how it is meant.
+    fn unqualified_key(&self) -> Option<&str> {
+        self.keys.lone_text().filter(|_| !self.exact)
+    }
+
+    fn implied_prefix(&self) -> Option<&str> {
+        self.unqualified_key().filter(|key| key.ends_with('/'))
     }
 
     fn selected(&self) -> Result<Interval, Failure> {
-        if self.names_one_key() {
-            return Ok(Interval::from(&KeyRange::key(self.key.as_str())));
+        // An unset shell variable must not erase the whole history.
+        if self.keys.has_empty_bound() && !self.allow_empty_key {
+            return Err(usage(
+                "KEY or END is empty, so nothing was erased: check your shell variables. To purge every key, write \
+                 \"\" --prefix --allow-empty-key",
+            ));
         }
-        let keys = parse_range(&self.key, self.prefix)?;
-        // An unset shell variable in "$START..$END" must not erase the whole history.
-        let is_unbounded = keys.end.is_none() || keys.start <= Interval::prefix("").start;
-        if is_unbounded && !self.allow_empty_key {
-            let message = format!("the range lacks a start or an end: to purge {keys}, give --allow-empty-key");
-            return Err(Failure::new(ExitCode::Usage, "Usage", message));
+        let range = match self.implied_prefix() {
+            Some(prefix) => KeyRange::prefix(prefix),
+            None => self.keys.range()?,
+        };
+        let keys = Interval::from(&range);
+        if keys.is_empty() {
+            return Err(usage("these arguments select no key: KEY must not be empty, and END must be above it"));
         }
         Ok(keys)
     }
@@ -92,40 +104,48 @@ impl Purge {
     async fn purge(&self, cluster: Cluster, keys: &Interval) -> Result<PurgeReport, Failure> {
         require_data_access(&cluster.client)?;
         let store = Store::new(cluster.client);
-        let name = quote(self.key.as_bytes());
-        let is_explicit = self.prefix || self.key.starts_with('=');
-        let is_key = !is_explicit && self.is_known_key(&store).await?;
-        if is_key && !self.names_one_key() {
-            let message = format!(
-                "{name} is a key, but also stands for {keys}, so nothing was erased: put = before it for that key alone, \
-                 or add --prefix for all keys that begin with it"
-            );
-            return Err(Failure::new(ExitCode::Usage, "Ambiguous", message));
+        let mut unknown_key = None;
+        if let Some(prefix) = self.implied_prefix() {
+            require_no_such_key(&store, prefix).await?;
+        } else if let Some(key) = self.unqualified_key()
+            && !is_known_key(&store, key).await.unwrap_or(false)
+        {
+            unknown_key = Some(quote(key.as_bytes()));
         }
         let purged = store.purge(keys.clone().into_range()).await.map_err(|error| store_failure(&store, error))?;
-        // The name may be misspelt, or be meant as a prefix. The purge has run anyway, because a compaction hides a key but leaves its values.
-        if self.names_one_key() && !is_key && purged.versions == 0 {
+        // The name may be misspelt, or be meant as a range. The purge has run anyway, because a compaction hides a key but leaves its values.
+        if let Some(name) = unknown_key.filter(|_| purged.versions == 0) {
             let message = format!(
-                "the history shows no key {name}, and no other key was purged. For all keys that begin with it, add --prefix. \
-                 If a compaction has hidden this key, its values are now erased; put = before it to skip this check"
+                "the history shows no key {name}, and no other key was purged. For all keys that begin with it, add --prefix; for a \
+                 range, give KEY END. If a compaction has hidden this key, its values are now erased; --exact skips this check"
             );
             return Err(Failure::new(ExitCode::No, "NotPurged", message));
         }
         Ok(purged.into())
     }
+}
 
-    /// Whether the store or its history has KEY. A client that may not read it cannot rule that out, so it must name a range as such.
-    async fn is_known_key(&self, store: &Store) -> Result<bool, Failure> {
-        match store.purged_history(self.key.as_str(), u64::MAX).await {
-            Ok(history) => Ok(!history.page.versions.is_empty()),
-            Err(error @ Error::Store(StoreError::Denied(_))) if !self.names_one_key() => {
-                let mut failure = store_failure(store, error);
-                failure.message.push_str(". The text could be a key, so nothing was erased: to purge a prefix, add --prefix");
-                Err(failure)
-            }
-            Err(Error::Store(StoreError::Denied(_) | StoreError::Unsupported | StoreError::TooLarge { .. })) => Ok(false),
-            Err(error) => Err(store_failure(store, error)),
+/// Fails if `pbft delete` could have taken this prefix for one key. A client that may not read that key cannot rule it out.
+async fn require_no_such_key(store: &Store, prefix: &str) -> Result<(), Failure> {
+    let advice = "so nothing was erased: add --prefix for all keys that begin with it, or --exact for that key alone";
+    let name = quote(prefix.as_bytes());
+    match is_known_key(store, prefix).await {
+        Ok(false) => Ok(()),
+        Ok(true) => Err(Failure::new(ExitCode::Usage, "Ambiguous", format!("{name} is both a key and a prefix, {advice}"))),
+        Err(error @ Error::Store(StoreError::Denied(_))) => {
+            let denial = store_failure(store, error);
+            Err(Failure { message: format!("{denial}. {name} could be a key, {advice}"), ..denial })
         }
+        Err(error) => Err(store_failure(store, error)),
+    }
+}
+
+/// Whether the store or its history has this key. The purge itself explains a store that is too old, or a key that is too long.
+async fn is_known_key(store: &Store, key: &str) -> Result<bool, Error> {
+    match store.purged_history(key, u64::MAX).await {
+        Ok(history) => Ok(!history.page.versions.is_empty()),
+        Err(Error::Store(StoreError::Unsupported | StoreError::TooLarge { .. })) => Ok(false),
+        Err(error) => Err(error),
     }
 }
 

@@ -209,7 +209,7 @@ fn r39_one_writer_purges_no_guarded_value_and_a_purge_follows_changed_parameters
 fn r39_a_name_selects_one_key_and_a_prefix_needs_its_slash_or_the_option() {
     let network = Network::start(None);
     let shell = network.shell();
-    let keys = ["user/4", "user/42", "dir/", "dir/file", "a..z", "team/1"];
+    let keys = ["user/4", "user/42", "dir/", "dir/file", "a..z", "team/1", "=user/42"];
     for value in ["old", "new"] {
         put_all(&network, AS_ALPHA, keys.into_iter().map(|key| (key.to_owned(), value.to_owned())));
     }
@@ -218,11 +218,12 @@ fn r39_a_name_selects_one_key_and_a_prefix_needs_its_slash_or_the_option() {
 
     assert_contains(shell.fail("purge user --timeout 60s", 1, "NotPurged"), "add --prefix");
     shell.fail("purge dir/", 2, "Ambiguous");
-    shell.fail("purge a..z", 2, "Ambiguous");
+    shell.fail("purge b..y --timeout 60s", 1, "NotPurged");
+    shell.fail("purge y b", 2, "Usage");
     assert_eq!(readable(), keys);
-    assert_eq!(["user/4", "=dir/", "team/"].map(erased), [1, 1, 1]);
-    assert_eq!(readable(), ["user/42", "dir/file", "a..z"]);
-    assert_eq!(["user/4", "user/4 --prefix"].map(erased), [0, 1]);
+    assert_eq!(["user/4", "dir/ --exact", "team/", "a..z", "=user/42"].map(erased), [1; 5]);
+    assert_eq!(readable(), ["user/42", "dir/file"]);
+    assert_eq!(["user/4", "user/4 --prefix", "b y"].map(erased), [0, 1, 1]);
 
     let secret = network.succeed("secret create")["secret"].as_str().unwrap().to_owned();
     for command in [
