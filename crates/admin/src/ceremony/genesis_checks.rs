@@ -1,6 +1,6 @@
 //! The checks and warnings for the genesis of a new cluster, however it was assembled.
 
-use pbft_message::Genesis;
+use pbft_message::{CLIENT_CHANGES_PROTOCOL, Genesis};
 use pbft_services::kv::{self, ACCESS_STORE_VERSION, is_store};
 
 /// A genesis requires accounts that nobody could create.
@@ -28,9 +28,11 @@ pub fn warnings(genesis: &Genesis, built_in_services: &[&str]) -> Vec<String> {
         warnings.push(format!("pbftd runs only kv and null, so the service {service:?} needs a daemon of your own"));
     }
     if is_open(genesis) {
-        let warning = "this cluster is founded with --open: any one client can read and erase every key, and any one operator can add \
-                       or revoke clients, until the operators have signed a policy";
-        warnings.push(warning.to_owned());
+        let alone = if genesis.protocol_version() >= CLIENT_CHANGES_PROTOCOL { "suspend" } else { "add or revoke" };
+        warnings.push(format!(
+            "this cluster is founded with --open: any one client can read and erase every key, and any one operator can {alone} \
+             clients, until the operators have signed a policy"
+        ));
     }
     warnings
 }

@@ -414,8 +414,8 @@ pub enum Error {
     /// No client has this name.
     #[error("no client is named {0}: see pbft client list")]
     UnknownClientName(String),
-    /// This name is an organisation's, and no client's.
-    #[error("no client is named {0}, which is an organisation; give one of its signing keys: see pbft client list")]
+    /// This name is an organisation's, and none of its clients has it.
+    #[error("cannot select a client by the name {0}, which is an organisation; give one of its signing keys: see pbft client list")]
     NamesOrganisation(String),
     /// The client that is to be renamed is unknown, and another has the new name.
     #[error("{cause}. Client {owner} is named {name}, so this may be already done")]

@@ -166,8 +166,14 @@ impl Session {
             ClientSelector::Name(name) => {
                 let clients = self.named_clients().await?;
                 let is_organisation = clients.iter().any(|listed| listed.organisation.as_ref() == Some(name));
-                let unknown = if is_organisation { Error::NamesOrganisation } else { Error::UnknownClientName };
-                clients.into_iter().find(|listed| listed.name.as_ref() == Some(name)).ok_or_else(|| unknown(name.clone()))?
+                let named = clients.into_iter().find(|listed| listed.name.as_ref() == Some(name));
+                if is_organisation {
+                    // Any operator can name a client, and could otherwise redirect a command to another organisation's.
+                    let own = named.filter(|listed| listed.organisation.as_ref() == Some(name));
+                    own.ok_or_else(|| Error::NamesOrganisation(name.clone()))?
+                } else {
+                    named.ok_or_else(|| Error::UnknownClientName(name.clone()))?
+                }
             }
         };
         Ok(found.client)

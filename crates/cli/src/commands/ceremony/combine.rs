@@ -44,7 +44,7 @@ pub struct Combine {
     /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
     #[arg(long)]
     accounts: bool,
-    /// Found a cluster without accounts, in which every client may read and erase every key, and any one operator manages the clients.
+    /// Found a cluster without accounts, in which every client may read and erase every key, and any one operator may suspend a client.
     #[arg(long, conflicts_with_all = ["accounts", "founder_accounts"])]
     open: bool,
     /// Found a cluster for trials, in which `pbft byzantine` may run.

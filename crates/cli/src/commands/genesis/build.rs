@@ -35,7 +35,7 @@ pub struct Finalise {
     /// Give clients no rights until the operators have signed accounts for them; see `pbft account`.
     #[arg(long)]
     accounts: bool,
-    /// Found a cluster without accounts, in which every client may read and erase every key, and any one operator manages the clients.
+    /// Found a cluster without accounts, in which every client may read and erase every key, and any one operator may suspend a client.
     #[arg(long, conflicts_with = "accounts")]
     open: bool,
     #[command(flatten)]

@@ -130,6 +130,8 @@ fn the_list_of_clients_names_the_organisation_of_each_key_on_a_card() {
     }
     assert_eq!(row(&signing_key(&shell, "other")).get("organisation"), None);
     assert_contains(shell.fail("client revoke alpha", 4, "UnknownClient"), "alpha, which is an organisation");
+    shell.succeed(&format!("client name {} alpha", signing_key(&shell, "gamma/client")));
+    assert_contains(shell.fail("client revoke alpha", 4, "UnknownClient"), "alpha, which is an organisation");
 }
 
 #[test]
