@@ -181,8 +181,10 @@ fn r38_under_store_version_5_resealing_spares_the_quota_and_reports_the_old_valu
 fn r39_one_writer_purges_no_guarded_value_and_a_purge_follows_changed_parameters() {
     let network = with_accounts(None);
     let shell = network.shell();
-    for range in ["..", "shared/..", "..shared/"] {
-        assert_contains(shell.fail(&format!("purge {range}"), 2, "Usage"), "--allow-empty-key");
+    for arguments in [["", "--prefix"], ["shared/", ""], ["", "shared/"]] {
+        let refused = network.pbft(&[&["purge"][..], &arguments].concat());
+        assert_eq!(refused.code, 2, "{refused:?}");
+        assert_contains(&refused.stderr, "--allow-empty-key");
     }
     for (key, value) in [("guarded", "evidence"), ("guarded", ""), ("open", "hidden-val")] {
         put_all(&network, AS_ALPHA, [(format!("shared/s/{key}"), value.to_owned())].into_iter());
