@@ -42,8 +42,7 @@ pub struct Saved {
 /// is replaced, and only if it does not reach further.
 ///
 /// The store's batches are replayed up to the newest stable state. Those of another service are [copied](Backup::copy) if they can be.
-/// For a replay, `new_service` returns the service in its initial state, or an error such as [`Error::Service`]. It may be called
-/// several times.
+/// For a replay, `new_service` returns the service in its initial state, or an error. It may be called several times.
 pub fn save<S: Service>(
     replica: &Replica,
     path: &Path,

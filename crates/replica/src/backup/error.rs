@@ -32,7 +32,7 @@ pub enum BackupError {
     /// The replay of the batches does not give the cluster's state.
     #[error(transparent)]
     Replay(#[from] ReplayError),
-    /// Nothing is committed yet or, for [`newest_stable_state`], no checkpoint is stable yet.
+    /// Nothing is committed yet or, for [`newest_stable_state`](crate::newest_stable_state), no checkpoint is stable yet.
     #[error("there is nothing to save yet: this replica has no committed batch or certified state")]
     NothingStable,
     /// The batches cannot be copied, because no snapshot on disk is as new as the start of their epoch.

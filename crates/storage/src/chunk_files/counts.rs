@@ -1,6 +1,6 @@
 //! The figures that monitoring reports about the chunk files.
 
-/// Figures about [`ChunkFiles`], for monitoring.
+/// Figures about [`ChunkFiles`](crate::ChunkFiles), for monitoring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ChunkCounts {
@@ -14,6 +14,6 @@ pub struct ChunkCounts {
     pub written_bytes: u64,
     /// The number of reads that the cache could not answer.
     pub cache_misses: u64,
-    /// The number of files that [`ChunkFiles::scrub`] has checked.
+    /// The number of files that [`scrub`](crate::ChunkFiles::scrub) has checked.
     pub scrubbed: u64,
 }
