@@ -14,7 +14,7 @@ const LAG_TIMEOUT: Duration = Duration::from_secs(2);
 /// A replica has caught up at a lag of this many batches, because a busy cluster never waits for it. They fit a backup's window (R19).
 const CAUGHT_UP_LAG: u64 = 8;
 
-/// How execution compares with the cluster's.
+/// The progress of execution, compared with the cluster's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lag {
     /// Too few peers have reported recently how far they are.

@@ -39,7 +39,9 @@ pub(super) fn find(homes: &[PathBuf], working_directory: &Path) -> BTreeSet<Path
     // Another user's keys are unreadable anyway, and a link in a false home could hide the program's own files.
     found.retain(|home| is_ours(home));
     found.extend(homes.iter().filter(|home| is_home(home)).cloned());
-    secrets.extend(found.iter().flat_map(|home| entries(home)).filter(is_private).map(|entry| entry.path()));
+    for home in &found {
+        secrets.extend(entries(home).filter(is_private).map(|entry| entry.path()));
+    }
 
     let links: Vec<PathBuf> = secrets.iter().flat_map(|secret| links_in(secret)).collect();
     secrets.extend(links);

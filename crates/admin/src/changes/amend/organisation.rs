@@ -60,7 +60,7 @@ pub struct Planner<'a> {
     pub names: &'a Names,
     /// `None` unless the cluster has accounts.
     pub policy: Option<&'a Policy>,
-    /// What the policy's earlier revisions have allowed. Only an admission needs it.
+    /// The rights that the policy's earlier revisions have granted. Only an admission needs it.
     pub past: &'a PolicyPast,
     /// The authorised ones among the request's possible clients.
     pub authorised: &'a [ClientId],

@@ -4,7 +4,7 @@ use super::finding::{Finding, Severity};
 use super::observation::Observation;
 use pbft_message::ReplicaId;
 
-/// What a program can do before each version of Landlock.
+/// The access that a program keeps before each version of Landlock.
 const GAPS: [(u32, &str); 5] = [
     (3, "truncate the replica's files"),
     (4, "use TCP"),

@@ -1,4 +1,4 @@
-//! What a program can reach, and the environment in which it runs (R40).
+//! Tests a program's confinement, and the environment in which it runs (R40).
 
 use super::python;
 use crate::epochs::wait_for_epoch;

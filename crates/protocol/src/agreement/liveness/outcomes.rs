@@ -6,7 +6,7 @@
 use pbft_message::ReplicaId;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// What a view has shown about the timeout.
+/// A view's evidence about the timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// The timeout was too short for the primary.

@@ -21,7 +21,7 @@ pub struct Admission<'a> {
     pub replaced: &'a [&'a Account],
     /// The store's quota.
     pub quota_bytes: u64,
-    /// What the policy's earlier revisions have allowed.
+    /// The rights that the policy's earlier revisions have granted.
     pub past: &'a PolicyPast,
 }
 
