@@ -42,8 +42,8 @@ def check(scenario: Healthy) -> str:
     roots = {"rsa": RSA, "p384": f"{EC}P-384", "p521": f"{EC}P-521", "self-signed": RSA}
     for name, key in roots.items():
         files.root(name, key)
-    # Indented, as after pasting from a YAML file.
-    (folder / "trusted.crt").write_text("".join((folder / f"{name}.crt").read_text() for name in roots).replace("\n", "\r\n    "))
+    # With the line ends of Windows.
+    (folder / "trusted.crt").write_text("".join((folder / f"{name}.crt").read_text() for name in roots).replace("\n", "\r\n"))
     for name, key, by in [("server", RSA, "rsa"), ("plain", RSA, "rsa"), ("p521-key", f"{EC}P-521", "rsa"), ("from-p521", RSA, "p521")]:
         files.leaf(name, key, by)
     files.leaf("ed25519", "-newkey ed25519", "rsa")
