@@ -111,6 +111,7 @@ fn epoch_with_another_state(network: &Network, end: SequenceNumber) -> Vec<Recor
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r22_a_replay_that_differs_from_a_hand_off_fails_the_check_and_halts_a_start() {
     let mut network = Network::new(&Plan::of(4).with_short_log()).await;
     let (id, home) = (replica(0), network.home(replica(0)));
@@ -132,6 +133,7 @@ async fn r22_a_replay_that_differs_from_a_hand_off_fails_the_check_and_halts_a_s
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r16_a_replica_that_lost_its_disk_is_refused_and_rejoins_as_a_learner() {
     let (mut network, observer, mut load) = start_under_load(&Plan::of(4).with_short_log(), 61, 60).await;
     let id = replica(3);

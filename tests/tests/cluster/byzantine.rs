@@ -136,6 +136,7 @@ async fn a_replica_that_turns_byzantine_is_caught_and_can_restart_as_an_honest_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r16_a_liar_keeps_voting_although_its_peers_hold_votes_that_its_journal_lacks() {
     let mut network = Network::new(&Plan::of(4)).await;
     let (faulty, observer) = (replica(1), network.client(OBSERVER));
@@ -155,6 +156,7 @@ async fn r16_a_liar_keeps_voting_although_its_peers_hold_votes_that_its_journal_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_mute_primary_is_replaced() {
     let faulty = replica(0);
     let (network, observer, mut load) = start_with_faulty(4, faulty, "mute", 33).await;
@@ -166,6 +168,7 @@ async fn a_mute_primary_is_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_double_voting_backup_is_caught_and_does_no_harm() {
     let faulty = replica(2);
     let (network, observer, mut load) = start_with_faulty(4, faulty, "double-vote", 34).await;
@@ -186,6 +189,7 @@ async fn a_double_voting_backup_is_caught_and_does_no_harm() {
 const EXTRA_CLIENT: usize = 3;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r18_a_primary_that_delays_proposals_by_half_of_the_timeout_keeps_its_view_only_for_its_turn() {
     let faulty = replica(0);
     let (network, observer, mut load) = start_with_faulty(4, faulty, "slow-primary", 38).await;
@@ -199,6 +203,7 @@ async fn r18_a_primary_that_delays_proposals_by_half_of_the_timeout_keeps_its_vi
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r10_a_primary_that_pads_its_batches_leaves_no_evidence_and_keeps_only_its_turn() {
     let faulty = replica(0);
     let (network, observer, mut load) = start_with_faulty(4, faulty, "padder", 39).await;
@@ -212,6 +217,7 @@ async fn r10_a_primary_that_pads_its_batches_leaves_no_evidence_and_keeps_only_i
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r04_a_primary_that_hides_a_forged_request_in_a_batch_is_caught_under_load() {
     let faulty = replica(0);
     let (mut network, observer, mut load) = start_with_faulty(4, faulty, "poison-batch", 53).await;

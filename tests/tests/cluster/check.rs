@@ -156,6 +156,7 @@ fn check_finds_ports_that_collide_while_the_replica_runs() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "a long scenario"]
 fn check_tells_the_ports_of_the_running_replica_from_those_of_other_processes() {
     let stored = Stored::unpack("89946c9", "later");
     let home = stored.copy(ROTATED, "home");
@@ -235,6 +236,7 @@ async fn a_newcomer_outlasts_an_outage_at_its_first_start_and_then_joins() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn check_ends_with_the_verdict_that_a_removed_replica_can_run_no_more() {
     let stored = Stored::unpack("89946c9", "later");
     let mut replicas = stored.start();

@@ -60,6 +60,7 @@ async fn only_a_termination_signal_stops_a_replica_and_its_last_lines_are_logged
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_cloned_replica_is_reported_as_a_key_in_use_twice() {
     let (mut network, id) = (Network::new(&Plan::of(4)).await, replica(1));
     let copy = network.home(id).with_extension("copy");

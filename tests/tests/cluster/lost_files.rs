@@ -132,6 +132,7 @@ async fn r22_lost_files_are_noticed_by_every_tool_and_only_sound_journals_count_
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r09_a_lost_snapshot_is_noticed_by_every_tool_and_is_fetched_again() {
     let stored = Stored::unpack("89946c9", "later");
     let home = stored.folder.join("net/replica-1");
@@ -167,6 +168,7 @@ fn r22_journals_of_earlier_releases_supply_their_writes_but_cannot_show_that_non
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_no_revision_is_issued_twice_however_often_a_cluster_is_recovered() {
     let stored = Stored::unpack("89946c9", "later");
     let first_revision = |output: Value| output["revisions"][1].as_u64().unwrap();

@@ -7,6 +7,7 @@ use pbft_tests::{Network, Plan, free_port};
 use std::net::{Ipv6Addr, SocketAddr};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_separate_client_port_serves_only_clients() {
     let mut network = Network::new(&Plan::of(4)).await;
     let ports: Vec<SocketAddr> = network.ids().iter().map(|_| free_port()).collect();

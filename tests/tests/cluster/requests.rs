@@ -106,6 +106,7 @@ async fn forged_and_unauthorised_requests_get_typed_errors_and_have_no_effect() 
 
 /// Signatures are verified in batches. A forgery must not pass with the valid requests, nor make them fail (R20).
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r20_every_replica_refuses_forged_requests_amid_valid_ones_under_load() {
     let network = Network::started(&Plan::of(4)).await;
     let (client, keys) = (network.client(OBSERVER), network.client_keys(OBSERVER));

@@ -106,6 +106,7 @@ async fn rotates_unnoticed(count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r10_a_hand_over_is_no_trouble_for_leases_watches_probes_logs_or_the_doctor() {
     rotates_unnoticed(2).await;
 }

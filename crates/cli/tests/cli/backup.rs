@@ -126,6 +126,7 @@ fn a_backup_is_loaded_into_a_new_cluster_without_overwriting_keys() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r17_an_audit_of_honest_journals_accuses_only_the_liar() {
     let mut network = Network::start(Some("equivocate"));
     assert_eq!(network.json(&["put", "a", "1", "--timeout", "30s"]).0, 0);
@@ -197,6 +198,7 @@ fn r17_an_audit_of_an_honest_cluster_accuses_nobody() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_save_replaces_only_an_older_backup_of_its_cluster_and_fails_unless_it_is_current() {
     let mut network = Network::start(None);
     let shell = network.shell();

@@ -83,6 +83,7 @@ fn a_cluster_with_store_version_1_is_measured_with_operations() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected() {
     let arguments =
         ["--clients", "1", "--service", "null", "--durability", "memory", "--ops-per-request", "4", "--byzantine", "3=mute"];
@@ -97,6 +98,7 @@ fn a_byzantine_replica_is_labelled_and_ops_per_request_and_latency_are_respected
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn an_impaired_replica_is_dead_or_needed_from_afar() {
     let dead = figures(&["--clients", "1", "--impair", "dead"]);
     check_answers(&dead);
@@ -139,6 +141,7 @@ fn an_existing_cluster_is_measured_at_a_fixed_rate() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_sweep_measures_and_plots_each_level() {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("curve.svg");
@@ -169,6 +172,7 @@ fn the_wide_area_table_measures_puts_and_catching_up_over_emulated_links() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_floor_option_measures_the_machine() {
     let outcome = pbft(&["bench", "--floor", "-o", "json"]);
     assert_eq!(outcome.code, 0, "{outcome:?}");

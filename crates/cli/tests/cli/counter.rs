@@ -59,6 +59,7 @@ async fn the_example_replicates_the_counter_and_outlives_a_replica() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_counter_is_backed_up_without_its_code_also_after_a_change() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/client-0");

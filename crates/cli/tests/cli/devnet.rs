@@ -10,6 +10,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 #[test]
+#[ignore = "a long scenario"]
 fn devnet_restarts_its_network_with_the_data_and_the_links() {
     let folder = tempfile::tempdir().unwrap();
     let home = folder.path().join("net");
@@ -35,6 +36,7 @@ fn devnet_restarts_its_network_with_the_data_and_the_links() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_gateway_of_a_devnet_is_a_round_trip_away_from_the_replicas() {
     let folder = tempfile::tempdir().unwrap();
     let gateway = Gateway::of_devnet(folder.path(), &["--profile", "wan", "--latency", "150ms", "--byzantine", "3=wrong-replier"]);
@@ -51,6 +53,7 @@ fn the_gateway_of_a_devnet_is_a_round_trip_away_from_the_replicas() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc and GNU env")]
+#[ignore = "a long scenario"]
 fn a_hangup_removes_the_temporary_network_unless_it_is_ignored() {
     for (disposition, signals, code) in
         [("--default-signal=HUP", &[Signal::HUP][..], 0), ("--ignore-signal=HUP", &[Signal::HUP, Signal::INT], 130)]

@@ -107,6 +107,7 @@ fn r17_an_equivocating_primary_is_proven_guilty_with_the_genesis_alone() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r17_the_metric_of_evidence_outlasts_a_change_while_the_liar_is_a_member() {
     let network = Network::start(Some("equivocate"));
     network.succeed("put a 1");

@@ -1,4 +1,4 @@
-//! Runs the programs that the API documentation of `pbft-client` and `pbft-kv` shows against real replicas.
+//! Runs the example programs of the manual against real replicas.
 
 #[allow(dead_code, reason = "the example's `main` is not called")]
 #[path = "../../examples/put.rs"]
@@ -11,9 +11,7 @@ use crate::harness::Network;
 use pbft_services::kv::{ActionResult, ResponseBody};
 use tokio::runtime::Runtime;
 
-#[test]
-fn the_client_example_reads_what_it_wrote() {
-    let network = Network::start(None);
+fn the_client_example_reads_what_it_wrote(network: &Network) {
     let result = Runtime::new().unwrap().block_on(put::run(&network.client())).unwrap();
     let ResponseBody::Actions(results) = &result.body else { panic!("{result:?}") };
     let [ActionResult::Range(read)] = results.as_slice() else { panic!("{result:?}") };
@@ -22,8 +20,14 @@ fn the_client_example_reads_what_it_wrote() {
 }
 
 #[test]
-fn the_store_example_finishes_a_job_and_replays_its_history() {
-    let (network, mut lines) = (Network::start(None), Vec::new());
+fn the_examples_work() {
+    let network = Network::start(None);
+    the_store_example_finishes_a_job_and_replays_its_history(&network);
+    the_client_example_reads_what_it_wrote(&network);
+}
+
+fn the_store_example_finishes_a_job_and_replays_its_history(network: &Network) {
+    let mut lines = Vec::new();
     Runtime::new().unwrap().block_on(store::run(&network.client(), |line| lines.push(line))).unwrap();
     // Revision 3 created the lock's key.
     assert_eq!(lines, ["jobs/1 is done", "revision 2: waiting", "revision 4: done"]);

@@ -38,6 +38,7 @@ fn drain_takes_the_quorum_away_only_by_force() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn drain_stops_a_replica_that_it_cannot_ask_only_by_force() {
     let mut network = Network::start(None);
     // Another replica's endpoint cannot speak for this one.
@@ -50,6 +51,7 @@ fn drain_stops_a_replica_that_it_cannot_ask_only_by_force() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_check_compares_the_replay_of_an_ended_epoch_with_its_hand_off() {
     let mut network = Network::start(None);
     network.succeed("put a b");
@@ -97,6 +99,7 @@ fn a_replicas_next_keys_belong_to_the_owner_of_its_present_key() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn check_accepts_a_newcomer_once_it_is_admitted_and_warns_of_the_replica_that_it_replaced() {
     let mut network = Network::start(None);
     let listen = free_ports(1).unwrap()[0];

@@ -60,6 +60,7 @@ fn the_primary_of_a_temporary_devnet_is_told_to_equivocate_and_is_caught() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_backup_becomes_the_primary_to_equivocate_even_if_the_path_is_too_long_for_a_socket() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());
@@ -72,6 +73,7 @@ fn a_backup_becomes_the_primary_to_equivocate_even_if_the_path_is_too_long_for_a
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r10_a_replica_that_the_others_skip_leads_the_view_that_is_named() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());

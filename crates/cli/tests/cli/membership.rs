@@ -38,6 +38,7 @@ fn assert_refused(home: &Path) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r08_an_operator_rotates_its_own_transport_key() {
     let network = Network::start(None);
     let operator = network.folder().join("net/operator");

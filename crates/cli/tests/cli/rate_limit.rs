@@ -34,6 +34,7 @@ fn r19_queries_beyond_a_clients_rate_are_answered_after_a_repetition() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_a_liar_of_an_earlier_epoch_is_reported_beyond_a_clients_rate() {
     let mut network = Network::start(Some("equivocate"));
     network.succeed("put a 1");

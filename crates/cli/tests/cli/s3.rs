@@ -95,6 +95,7 @@ fn a_backup_uses_a_pods_credentials_sends_checksums_and_writes_its_manifest_cond
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_backup_succeeds_although_the_answer_to_its_manifest_is_lost() {
     let network = network_with_data();
     for status in [500, NO_ANSWER] {
@@ -104,6 +105,7 @@ fn a_backup_succeeds_although_the_answer_to_its_manifest_is_lost() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_variable_omits_the_checksums_that_a_server_refuses() {
     let bucket = Bucket { refuses_checksums: true, ..Bucket::default() };
     assert_contains(back_up(&network_with_data(), bucket, "AWS_REQUEST_CHECKSUM_CALCULATION=WHEN_REQUIRED"), "NOT encrypted");

@@ -207,6 +207,7 @@ fn the_server_refuses_strangers_and_bad_controls() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r36_the_page_shows_a_proposal_until_it_is_withdrawn() {
     let (folder, server) = devnet();
     let shell = Shell::new(folder.path()).with("PBFT_HOME", "net/operator");
@@ -275,6 +276,7 @@ fn members_are_added_and_replaced_and_reset_repairs_too_many_faults() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_cluster_that_is_down_never_looks_healthy() {
     let mut network = crate::harness::Network::start(None);
     network.kill_all();

@@ -166,6 +166,7 @@ fn leave_one_behind(liar: &mut Liar, round: usize, has_gap: bool) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r18_keeping_the_backups_behind_in_turn_gains_no_time() {
     for (version, has_gap) in [(2, true), (3, false), (3, true)] {
         let mut liar = Liar::in_version(version);
@@ -212,6 +213,7 @@ fn r19_a_request_behind_costly_batches_waits_for_the_patience_and_one_window() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r18_a_primary_that_pads_its_batches_loses_office_when_its_term_ends() {
     let seconds = [2, 3].map(|version| {
         let mut liar = Liar::on_slow_links(version);

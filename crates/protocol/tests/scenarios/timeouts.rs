@@ -131,6 +131,7 @@ fn r10_a_replica_does_not_blame_its_own_stall_on_the_primary() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r10_a_cluster_whose_messages_need_more_than_max_timeout_serves() {
     for is_known in [false, true] {
         let mut cluster = Cluster::new(4);

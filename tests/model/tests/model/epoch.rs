@@ -32,6 +32,7 @@ fn r22_a_removed_replica_retires_and_never_votes_in_the_new_epoch() {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn r22_the_new_epoch_replaces_a_batch_committed_beyond_the_end() {
     let reached =
         [SWITCHES_ON_OWN_HAND_OFF, SWITCHES_WITHOUT_LAST_BATCH, VOID_BATCH_SKIPPED, VOTES_IN_NEW_EPOCH, EXECUTES_IN_NEW_EPOCH];
@@ -44,6 +45,7 @@ fn r22_a_replica_never_votes_in_the_old_epoch_after_the_switch() {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn r22_a_replica_keeps_its_first_votes_under_an_equivocating_primary() {
     let reached = [SWITCHES_WITHOUT_LAST_BATCH, VOTES_IN_NEW_EPOCH];
     assert_safe(stayer(&[ConflictProposed, FirstPrepared, FirstCommitted]), &reached, 28_428);

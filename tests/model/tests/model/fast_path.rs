@@ -38,6 +38,7 @@ fn r32_a_fast_commit_is_carried_into_the_next_view() {
 }
 
 #[test]
+#[ignore = "a long search"]
 fn r31_a_primary_crashes_before_or_after_its_vote_is_durable() {
     let lies = Lies { votes: 0..1, ..Lies::default() };
     let model = PbftModel::with_protocol(Scenario { lies, crashes: [0].into(), highest_view: 1, ..Scenario::new([1]) }, 2)

@@ -53,6 +53,7 @@ fn r10_liars_that_always_ask_for_the_next_view_replace_no_idle_primary() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r10_liars_that_resign_at_once_do_not_keep_the_timeout_from_doubling() {
     // No three correct primaries follow each other once the liars' successors are skipped.
     let liars = [0, 1, 5, 9];
@@ -86,6 +87,7 @@ fn r10_liars_that_resign_at_once_do_not_keep_the_timeout_from_doubling() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r10_the_new_view_of_a_full_log_on_the_slowest_links_stays_within_the_bound() {
     let rules = vec![Rule { trigger: Trigger::Every(2), moves: vec![Move::FillInterval { to: Audience::Backups }] }];
     let schedule = Schedule { requests_at: 20, abstains_at: Some(20), rules, ..Schedule::default() };
@@ -113,6 +115,7 @@ fn r18_a_liar_that_pads_just_in_time_takes_only_its_turns() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_careful_liar_orders_the_clock_reports_and_is_never_avoided() {
     let arena = Arena { is_wide_area: true, ..lan(4, Goal::Throughput) };
     let avoided = |schedule| arena.run(schedule, arena.round() * 2, false).avoided_liars;

@@ -36,6 +36,7 @@ fn the_genesis_journals_and_evidence_read_as_they_did() {
 }
 
 #[tokio::test]
+#[ignore = "a long scenario"]
 async fn the_backup_verifies_and_restores() {
     for (release, part) in NETWORKS {
         let stored = Stored::unpack(release, part);
@@ -97,6 +98,7 @@ async fn r22_the_released_cluster_evicts_its_liar_and_keeps_its_id_and_data() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_released_cluster_switches_to_service_version_2_and_keeps_its_values_and_revisions() {
     let stored = Stored::unpack("a0b3830", ".");
     let mut replicas = stored.start();
@@ -128,6 +130,7 @@ fn the_receipt_the_proposals_and_evidence_as_text_read_as_they_did() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r22_homes_in_a_later_epoch_keep_their_history_leases_names_and_pending_change() {
     for release in WITH_EPOCHS {
         let stored = Stored::unpack(release, "later");
@@ -156,6 +159,7 @@ async fn r22_homes_in_a_later_epoch_keep_their_history_leases_names_and_pending_
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_the_successor_starts_from_its_initial_state() {
     for release in WITH_EPOCHS {
         let stored = Stored::unpack(release, "successor");

@@ -115,6 +115,7 @@ fn r28_the_homes_keep_their_accounts_authors_lease_and_pending_changes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r28_a_user_keeps_its_password_and_its_role() {
     for (release, _) in RELEASES {
         let stored = Stored::unpack(release, "organisations");

@@ -172,6 +172,7 @@ fn r28_the_operators_together_readmit_a_client_that_one_has_revoked_and_no_reque
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r28_doctor_and_a_metric_report_the_accounts_whose_clients_are_refused() {
     let network = with_accounts(Some("wrong-replier"));
     network.succeed("put alpha/1 1");

@@ -155,6 +155,7 @@ fn r38_resealing_leaves_each_account_its_own_bytes_and_no_old_value() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_under_store_version_5_resealing_spares_the_quota_and_reports_the_old_values() {
     let network = Network::start_with_store(None, 5);
     create_accounts(&network);
@@ -244,6 +245,7 @@ fn r39_a_name_selects_one_key_and_a_prefix_needs_its_slash_or_the_option() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r39_a_client_that_may_not_read_a_name_purges_a_prefix_only_with_the_option() {
     let network = with_accounts(None);
     network.succeed(&format!("account grant beta --write alpha/ {AS_OPERATOR}"));

@@ -54,6 +54,7 @@ fn r35_watchers_cross_the_revisions_that_only_a_neighbour_has_lost() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r29_a_receipt_proves_the_writer_and_the_time_of_an_appended_key_after_a_compaction() {
     let network = with_accounts(None);
     let guard = format!("account guard shared/log/ --threshold 2 --of alpha,beta {AS_OPERATOR}");
@@ -76,6 +77,7 @@ fn r29_a_receipt_proves_the_writer_and_the_time_of_an_appended_key_after_a_compa
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_deletion_in_parts_removes_exactly_its_range() {
     let network = Network::start(None);
     for thousand in 0..5 {

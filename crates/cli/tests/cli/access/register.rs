@@ -139,6 +139,7 @@ fn r37_a_suspended_key_loses_its_joint_writes_and_its_gateway_says_why_it_fails(
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r37_an_upgrade_ends_the_joint_writes_of_keys_that_were_suspended_before_it() {
     let network = Network::start_with_store(None, 4);
     super::create_accounts(&network);

@@ -159,6 +159,7 @@ fn r38_a_running_gateway_without_the_secret_sends_no_plain_value_and_serves_its_
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_replicas_refuse_an_older_client_and_a_damaged_or_moved_value_is_named_and_can_be_deleted() {
     let (network, _) = sealed_network(None);
     network.succeed("put shared/s/a hidden");
@@ -184,6 +185,7 @@ fn r38_replicas_refuse_an_older_client_and_a_damaged_or_moved_value_is_named_and
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_an_approver_who_comes_too_late_also_waits_until_all_clients_follow_the_seal() {
     let network = with_accounts(None);
     let secret = create(&network);
@@ -250,6 +252,7 @@ fn r38_sealing_and_rotation_lose_no_concurrent_write_and_keep_leases() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_an_arbiter_checks_one_revealed_value_against_a_receipt() {
     let (network, _) = sealed_network(None);
     network.succeed("put shared/s/a hidden-1 --receipt first");

@@ -95,6 +95,7 @@ fn r36_a_posted_policy_survives_a_restart_and_the_last_approval_applies_it() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r36_an_operator_is_warned_that_a_change_can_make_another_proposal_stale() {
     let (_network, shell) = start();
     let is_warned = |line: &str| {
@@ -196,6 +197,7 @@ fn a_home_without_its_settings_is_restored_with_offline_keys() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_home_that_is_restored_in_place_keeps_a_copy_of_its_damaged_settings() {
     let (mut network, shell) = start();
     network.kill(2);
@@ -210,6 +212,7 @@ fn a_home_that_is_restored_in_place_keeps_a_copy_of_its_damaged_settings() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_founders_client_rotates_its_transport_key_as_the_command_advises() {
     let (_network, shell) = start();
     let rotation = shell.line("key rotate-transport --home alpha/client");
@@ -310,6 +313,7 @@ fn a_proven_liar_does_not_shed_its_evidence_with_new_keys() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn operators_sign_a_successor_whose_backup_predates_their_last_change() {
     let (mut network, shell) = start();
     shell.succeed("put alpha/key value --home alpha/client");

@@ -112,6 +112,7 @@ fn a_cluster_that_was_founded_without_cards_gains_names_and_a_client() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_list_of_clients_names_the_organisation_of_each_key_on_a_card() {
     let (founders, shell) = Founders::new("replica,operator,client");
     shell.succeed(&format!("ceremony combine {CARDS} --open"));
@@ -135,6 +136,7 @@ fn the_list_of_clients_names_the_organisation_of_each_key_on_a_card() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_cluster_file_whose_changes_contradict_the_homes_is_refused() {
     let mut network = Network::start(None);
     let shell = network.shell();

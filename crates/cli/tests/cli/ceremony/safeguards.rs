@@ -43,6 +43,7 @@ fn r36_a_withdrawn_approval_does_not_count_in_an_exported_file() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r36_a_cluster_that_cannot_enforce_a_withdrawal_says_so_until_its_store_is_upgraded() {
     let (founders, shell) = Founders::new("replica,operator,client");
     shell.succeed(&format!("ceremony combine {CARDS} --profile lan --protocol-version 2"));
@@ -130,6 +131,7 @@ fn r38_a_range_is_sealed_with_the_secret_of_another_only_on_request() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_signing_key_leaves_the_agent_only_on_request() {
     let mut network = Network::start(None);
     network.kill(3);

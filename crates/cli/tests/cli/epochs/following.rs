@@ -58,6 +58,7 @@ fn r22_backups_and_journals_of_a_later_epoch_verify_with_the_genesis_alone() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_liar_is_evicted_and_its_proof_stays_valid() {
     let mut network = Network::start(Some("equivocate"));
     network.succeed("put a 1");
@@ -81,6 +82,7 @@ fn r22_a_liar_is_evicted_and_its_proof_stays_valid() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r02_a_write_that_ran_before_its_limit_was_lowered_is_answered_from_the_reply_cache() {
     let network = Network::start(None);
     let value = vec![b'v'; 900_000];

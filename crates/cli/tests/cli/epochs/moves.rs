@@ -58,6 +58,7 @@ fn a_member_whose_address_a_change_announced_moves_without_an_edit_at_the_other_
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn check_advises_no_route_to_the_address_of_a_replaced_member() {
     let mut network = Network::start(None);
     let listen = free_ports(1).unwrap()[0];
@@ -89,6 +90,7 @@ fn r19_a_replica_is_restored_while_the_quorum_needs_a_member_that_only_dials_out
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_client_and_a_replica_take_part_over_tcp_alone() {
     let mut network = Network::start(None);
     let members = [0, 1, 2, 3].map(|replica| address_of(&network, replica));

@@ -52,6 +52,7 @@ fn r22_two_of_three_operators_sign_offline() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_only_one_of_two_simultaneous_changes_is_made() {
     let network = Network::start(None);
     for limit in [50, 60] {

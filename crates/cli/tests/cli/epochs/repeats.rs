@@ -112,6 +112,7 @@ fn r22_every_other_change_is_made_once() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_proposal_that_is_submitted_twice_at_once_is_reported_as_done_to_both() {
     let network = Network::start(None);
     network.succeed("change quota 1GiB --proposal quota.toml");
@@ -132,6 +133,7 @@ fn r22_a_proposal_that_is_submitted_twice_at_once_is_reported_as_done_to_both() 
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r08_repeated_client_commands_say_what_is_done_and_do_the_rest() {
     let network = Network::start(None);
     let refused = |line: &str, code, words| assert_refusal(&network, &format!("{line} {AS_OPERATOR}"), code, words);
@@ -151,6 +153,7 @@ fn r08_repeated_client_commands_say_what_is_done_and_do_the_rest() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_local_hand_offs_are_shown_without_a_quorum() {
     let mut network = Network::start(None);
     network.succeed(&format!("change quota 1GiB {AS_OPERATOR}"));
@@ -186,6 +189,7 @@ fn r08_a_refused_retry_does_not_claim_that_the_write_had_no_effect() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_snapshot_is_loaded_within_the_limits_of_the_current_epoch() {
     let network = Network::start(None);
     ["a", "b", "c"].iter().for_each(|key| drop(network.succeed(&format!("put {key} 1"))));

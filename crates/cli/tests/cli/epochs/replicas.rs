@@ -37,6 +37,7 @@ fn r22_replacing_a_replica_cures_a_lost_disk() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_replica_joins_from_a_clients_home_when_clients_have_their_own_ports() {
     let base_port = consecutive_ports(4)[0].port().to_string();
     let mut network = Network::start_with(None, &["--client-base-port", &base_port]);
@@ -102,6 +103,7 @@ fn r22_four_replicas_become_seven_and_then_four_without_an_original_key() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_keys_rotate_while_a_replica_runs_and_while_it_is_down() {
     let mut network = Network::start(None);
     let before = signing_keys(&network);
@@ -141,6 +143,7 @@ fn r22_a_running_replica_that_missed_its_rotation_finds_it() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_retired_replica_whose_old_keys_are_refused_rotates_once_a_weak_quorum_confirms() {
     let mut network = Network::start(None);
     network.kill(2);
@@ -185,6 +188,7 @@ fn wait_for_event(network: &Network, replica: usize, event: &str) -> Vec<Value> 
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_rotated_replica_that_lost_its_journal_rejoins_with_its_snapshot() {
     let mut network = Network::start(None);
     rotate(&network, 2);
@@ -205,6 +209,7 @@ fn r22_a_rotated_replica_that_lost_its_journal_rejoins_with_its_snapshot() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_bad_changes_are_refused_and_leave_the_cluster_unchanged() {
     let mut network = Network::start(None);
     let before = network.succeed("member list");

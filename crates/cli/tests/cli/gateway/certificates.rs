@@ -21,23 +21,28 @@ fn wait_for_log(gateway: &Gateway, text: &str) {
 }
 
 #[test]
-fn a_client_certificate_is_accepted_or_both_ends_learn_the_cause_and_the_remedy() {
+fn the_gateway_explains_and_outlasts_bad_certificates() {
     let network = Network::start(None);
+    a_client_certificate_is_accepted_or_both_ends_learn_the_cause_and_the_remedy(&network);
+    tls_files_that_failed_to_load_are_tried_again_although_they_are_unchanged(&network);
+}
+
+fn a_client_certificate_is_accepted_or_both_ends_learn_the_cause_and_the_remedy(network: &Network) {
     let options = ["--cert-file", CERTIFICATE, "--key-file", KEY, "--trusted-ca-file", &kind("trusted.crt")];
-    let gateway = Gateway::start(&network, "net/client-1", &options);
+    let gateway = Gateway::start(network, "net/client-1", &options);
     for name in ["from-p521.crt", "sha512.crt", "self-signed.crt"] {
-        assert_eq!(refusal(&network, &gateway, CA, &kind(name)), None, "{name}");
+        assert_eq!(refusal(network, &gateway, CA, &kind(name)), None, "{name}");
     }
     for (name, remedy) in [
         ("authority.crt", "basicConstraints=CA:FALSE"),
         ("server-only.crt", "extendedKeyUsage=clientAuth"),
         ("sha1.crt", "SHA-256 or better"),
     ] {
-        let message = refusal(&network, &gateway, CA, &kind(name)).unwrap();
+        let message = refusal(network, &gateway, CA, &kind(name)).unwrap();
         assert!(message.contains("the client certificate is refused") && message.contains(remedy), "{message}");
         wait_for_log(&gateway, remedy);
     }
-    assert!(refusal(&network, &gateway, CA, CERTIFICATE).is_some());
+    assert!(refusal(network, &gateway, CA, CERTIFICATE).is_some());
     wait_for_log(&gateway, "add its authority to the trusted ones");
 }
 
@@ -69,16 +74,14 @@ fn changed_tls_files_apply_to_the_next_connection_and_broken_ones_do_not() {
     wait_for_log(&gateway, "certificate_expired");
 }
 
-#[test]
-fn tls_files_that_failed_to_load_are_tried_again_although_they_are_unchanged() {
-    let network = Network::start(None);
+fn tls_files_that_failed_to_load_are_tried_again_although_they_are_unchanged(network: &Network) {
     let certificate = network.folder().join("own.crt");
     fs::copy(CERTIFICATE, &certificate).unwrap();
-    let gateway = Gateway::start(&network, "net/client-1", &["--cert-file", path(&certificate), "--key-file", KEY]);
+    let gateway = Gateway::start(network, "net/client-1", &["--cert-file", path(&certificate), "--key-file", KEY]);
     fs::remove_file(&certificate).unwrap();
     eventually("a second attempt", || {
         drop(gateway.connect());
         (gateway.process.log().matches("tls_not_reloaded").count() >= 2).then_some(())
     });
-    assert_eq!(refusal(&network, &gateway, CA, CERTIFICATE), None);
+    assert_eq!(refusal(network, &gateway, CA, CERTIFICATE), None);
 }

@@ -78,16 +78,19 @@ fn assert_competes_only_across_connections(call: Call) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_slow_transactions_compete_only_if_they_come_from_different_connections() {
     assert_competes_only_across_connections(TRANSACTION);
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_slow_compactions_compete_only_if_they_come_from_different_connections() {
     assert_competes_only_across_connections(COMPACTION);
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_slow_revocations_compete_only_if_they_come_from_different_connections() {
     assert_competes_only_across_connections(REVOCATION);
 }

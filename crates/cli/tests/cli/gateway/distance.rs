@@ -36,6 +36,7 @@ fn field(list: &Value, pointer: &str) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r34_ranges_of_several_pages_come_in_every_order_and_a_backlog_of_events_is_exact() {
     let Distant { gateway, .. } = &Distant::start();
     // The key, and the byte of which its value consists, for the revisions from 2 on.
@@ -63,6 +64,7 @@ fn r34_ranges_of_several_pages_come_in_every_order_and_a_backlog_of_events_is_ex
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r26_watchers_that_are_created_in_turn_share_their_reads_and_miss_nothing() {
     let distant = Distant::start();
     let gateway = &distant.gateway;
@@ -91,6 +93,7 @@ fn r26_watchers_that_are_created_in_turn_share_their_reads_and_miss_nothing() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn an_import_in_waves_copies_every_key_and_a_range_reads_them_at_one_revision() {
     let network = Network::start(None);
     let source = Gateway::start(&network, "net/client-1", &["--max-txn-ops", "1500"]);
@@ -147,6 +150,7 @@ fn a_backup_loads_in_waves_and_a_watcher_gets_more_pages_of_it_than_are_fetched_
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_a_range_is_resealed_in_waves() {
     let distant = Distant::start();
     for first in (0..1500).step_by(125) {

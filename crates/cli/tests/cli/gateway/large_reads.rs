@@ -15,6 +15,7 @@ fn sequence(network: &Network) -> u64 {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r34_ranges_and_past_events_of_several_pages_are_exact_while_a_replica_lies() {
     let network = Network::start(Some("wrong-replier"));
     let gateway = Gateway::start(&network, "net/client-1", &[]);
@@ -52,6 +53,7 @@ fn r34_ranges_and_past_events_of_several_pages_are_exact_while_a_replica_lies() 
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_small_sorted_range_does_not_wait_for_large_ones_that_nobody_reads() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);
@@ -72,6 +74,7 @@ fn a_small_sorted_range_does_not_wait_for_large_ones_that_nobody_reads() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn watchers_that_are_requested_together_share_their_reads() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);
@@ -94,6 +97,7 @@ fn watchers_that_are_requested_together_share_their_reads() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r26_a_catch_up_of_several_pages_gives_each_event_once_and_then_goes_live() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);

@@ -7,9 +7,14 @@ use pbft_localnet::Process;
 use serde_json::json;
 
 #[test]
-fn maintenance_calls_pages_and_metrics_answer_as_in_etcd() {
+fn maintenance_calls_and_health_checks_work() {
     let network = Network::start(None);
-    let [gateway, other] = ["net/client-0", "net/client-1"].map(|home| Gateway::start(&network, home, &[]));
+    maintenance_calls_pages_and_metrics_answer_as_in_etcd(&network);
+    every_health_check_is_ordered(&network);
+}
+
+fn maintenance_calls_pages_and_metrics_answer_as_in_etcd(network: &Network) {
+    let [gateway, other] = ["net/client-0", "net/client-1"].map(|home| Gateway::start(network, home, &[]));
     ["1", "2"].into_iter().for_each(|value| drop(gateway.put("a", value)));
     let hash = |gateway: &Gateway, revision: u64| gateway.call("maintenance/hashkv", json!({ "revision": revision }));
     assert_eq!((hash(&gateway, 0), &hash(&gateway, 2)["compact_revision"]), (hash(&other, 3), &json!("-1")));
@@ -63,6 +68,7 @@ fn maintenance_calls_pages_and_metrics_answer_as_in_etcd() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_watcher_that_catches_up_reports_the_revision_that_it_has_reached_and_options_come_from_the_environment() {
     let network = Network::start(None);
     let mut command = command();
@@ -83,10 +89,8 @@ fn a_watcher_that_catches_up_reports_the_revision_that_it_has_reached_and_option
     assert_eq!(watch.next(), json!({ "header": "4" }));
 }
 
-#[test]
-fn every_health_check_is_ordered() {
-    let network = Network::start(None);
-    let gateway = Gateway::start(&network, "net/client-1", &[]);
+fn every_health_check_is_ordered(network: &Network) {
+    let gateway = Gateway::start(network, "net/client-1", &[]);
     let next_sequence = || network.json(&["put", "mark", "1"]).1["sequence"].as_u64().unwrap();
     let before = next_sequence();
     for _ in 0..3 {

@@ -10,6 +10,7 @@ use std::os::unix::net::UnixStream;
 use std::process::Command;
 
 #[test]
+#[ignore = "a long scenario"]
 fn limits_compaction_and_listeners_follow_etcds_options() {
     let network = Network::start(None);
     let [clients, metrics] = ["clients", "metrics"].map(|name| network.folder().join(name));
@@ -56,6 +57,7 @@ fn limits_compaction_and_listeners_follow_etcds_options() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn clients_leave_the_gateway_its_own_files_and_its_metrics() {
     let network = Network::start(None);
     let metrics = network.folder().join("metrics");

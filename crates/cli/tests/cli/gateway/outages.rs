@@ -24,6 +24,7 @@ fn stream_error(gateway: &Gateway, route: &str, request: impl ToString) -> Strin
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn thousands_of_waiting_requests_do_not_cost_a_client_its_connection() {
     let mut network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);

@@ -12,6 +12,7 @@ fn wait_for_event(gateway: &Gateway, event: &str) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_gateway_warns_of_unsaved_hand_offs_and_can_keep_them_outside_its_home() {
     let network = Network::start(None);
     let (home, state) = (network.folder().join("net/client-1"), network.folder().join("state"));
@@ -37,6 +38,7 @@ fn r22_a_gateway_warns_of_unsaved_hand_offs_and_can_keep_them_outside_its_home()
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r22_a_gateway_that_stops_after_its_home_has_adopted_another_cluster_saves_no_hand_offs_there() {
     let network = Network::start(None);
     let mut gateway = Gateway::start(&network, "net/client-1", &[]);

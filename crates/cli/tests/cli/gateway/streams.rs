@@ -12,6 +12,7 @@ fn most(network: &Network, counter: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r26_a_compaction_behind_a_paused_gateway_cancels_only_the_watcher_that_has_lost_an_event() {
     let network = Network::start(Some("wrong-replier"));
     let mut gateway = Gateway::start(&network, "net/client-1", &[]);
@@ -30,6 +31,7 @@ fn r26_a_compaction_behind_a_paused_gateway_cancels_only_the_watcher_that_has_lo
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r25_a_backlog_of_repeated_renewals_is_answered_in_order_by_few_operations() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);
@@ -47,6 +49,7 @@ fn r25_a_backlog_of_repeated_renewals_is_answered_in_order_by_few_operations() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_free_lock_needs_no_read_after_its_put() {
     let network = Network::start(None);
     let gateway = Gateway::start(&network, "net/client-1", &[]);

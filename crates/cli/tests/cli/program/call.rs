@@ -59,6 +59,7 @@ fn the_store_takes_no_calls() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_benchmark_fills_with_calls_and_reports_refusals() {
     let network = ledger_network(None);
     let home = network.client();

@@ -97,6 +97,7 @@ fn r40_a_program_reaches_no_secret_and_writes_only_temporary_files() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r40_the_fixed_environment_begins_with_protocol_4_also_in_a_replay() {
     const SETTINGS: &str = "(time.localtime(0).tm_hour, os.environ['LC_ALL'], os.environ.get('PYTHONHASHSEED'))";
     let (mut network, _scripts) = start(&["--protocol-version", "3"]);

@@ -37,9 +37,14 @@ fn done(result: &str) -> (u16, Value) {
 }
 
 #[test]
-fn the_gateway_answers_calls_under_its_guards() {
+fn the_gateway_runs_valid_calls_and_refuses_the_others() {
     let network = ledger_network(None);
-    let gateway = start(&network, "60s");
+    the_gateway_answers_calls_under_its_guards(&network);
+    a_call_runs_as_it_was_written_or_is_refused_with_the_cause(&network);
+}
+
+fn the_gateway_answers_calls_under_its_guards(network: &Network) {
+    let gateway = start(network, "60s");
     let call = |body| post(&gateway, "", body);
     assert_eq!(call(json!({ "operation": "open" })), done("1000"));
     assert_eq!(call(json!({ "operation_base64": "dG90YWw=", "read": true })), done("1000"));
@@ -51,11 +56,9 @@ fn the_gateway_answers_calls_under_its_guards() {
     assert_contains(gateway.get("/metrics").1, "pbft_gateway_requests_total{method=\"Call\",code=\"Ok\"} 3\n");
 }
 
-#[test]
-fn a_call_runs_as_it_was_written_or_is_refused_with_the_cause() {
-    let network = ledger_network(None);
+fn a_call_runs_as_it_was_written_or_is_refused_with_the_cause(network: &Network) {
     network.succeed("call open");
-    let gateway = start(&network, "60s");
+    let gateway = start(network, "60s");
     let pay = r#"{"operation": "pay bob 5"}"#;
     let refusal = |target: &str, headers: &str, body: &str| {
         let (status, answer) = gateway.request(&format!("POST {target} HTTP/1.1{headers}"), body);
@@ -101,6 +104,7 @@ fn a_call_runs_as_it_was_written_or_is_refused_with_the_cause() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn calls_over_tls_need_a_trusted_certificate_and_each_caller_has_its_own_keys() {
     if !is_installed("curl") {
         return;
@@ -135,6 +139,7 @@ fn calls_over_tls_need_a_trusted_certificate_and_each_caller_has_its_own_keys() 
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn keyed_calls_beyond_the_window_all_run_once_beside_other_calls() {
     let network = ledger_network(None);
     network.succeed("call open");

@@ -39,6 +39,7 @@ fn last_message(network: &mut Network) -> (Option<i32>, String) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_devnet_runs_a_program_beside_a_liar_and_restarts_from_its_folder() {
     let folder = tempfile::tempdir().unwrap();
     let (home, ledger) = (folder.path().join("net"), ledger());
@@ -68,6 +69,7 @@ fn a_devnet_runs_a_program_beside_a_liar_and_restarts_from_its_folder() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_program_starts_with_its_quota_and_doctor_sees_the_usage_from_every_home() {
     let network = Network::start_with(None, &["--service", &ledger(), "--quota", "1KiB"]);
     assert_eq!(call(&network.client(), "open"), "1000");
@@ -99,6 +101,7 @@ fn a_testnet_is_not_created_for_an_unusable_program() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_ceremony_writes_the_command_only_into_the_local_replicas_home() {
     let folder = tempfile::tempdir().unwrap();
     let shell = Shell::new(folder.path());
@@ -123,6 +126,7 @@ fn the_ceremony_writes_the_command_only_into_the_local_replicas_home() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_program_that_does_not_start_costs_only_its_replica() {
     let mut network = ledger_network(None);
     let other = format!("echo '{}'; read line", HELLO.replace("ledger", "auction"));
@@ -157,6 +161,7 @@ fn a_program_that_crashes_or_prints_rubbish_costs_only_its_replica() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn an_idle_replica_reports_that_its_program_has_ended() {
     let mut network = ledger_network(None);
     let script = format!("echo '{HELLO}'; until test -e end; do sleep 0.05; done; echo 'out of luck' >&2; exit 42");

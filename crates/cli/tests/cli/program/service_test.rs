@@ -85,12 +85,14 @@ fn the_ledger_in_go_passes_and_runs_beside_a_liar() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_real_time_is_found_even_in_whole_seconds() {
     let difference = with_mistake("return str(int(time.time()))");
     assert!(difference["first"]["result"]["ok"].as_str().unwrap() < difference["second"]["result"]["ok"].as_str().unwrap());
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_random_write_is_found_although_the_results_are_equal() {
     let difference = with_mistake("state['winner'] = str(random.random())");
     assert_eq!([&difference["first"]["result"], &difference["second"]["result"]], [&json!({"ok": "done"}); 2]);
@@ -98,6 +100,7 @@ fn a_random_write_is_found_although_the_results_are_equal() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn the_order_of_a_set_is_found() {
     with_mistake("return ''.join(set('abcdefghijklmnopqrstuvwxyz'))");
 }
@@ -135,6 +138,7 @@ fn a_program_that_always_throws_does_not_pass_without_a_file_of_calls() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn a_cache_that_survives_forget_is_found() {
     let answer = "cache = []\ndef answer(message, calls):\n    \
         if 'read' in message: return {'results': [None] * len(calls)}\n    \

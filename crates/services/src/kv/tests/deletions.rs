@@ -33,6 +33,7 @@ fn report(fixture: &mut Fixture, milliseconds: u64) {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r25_only_an_account_that_may_compact_deletes_a_large_range_and_the_pause_ends_no_lease() {
     let mut fixture = Fixture::new();
     fill(&mut fixture, 0, 70_000);

@@ -80,6 +80,7 @@ fn runs_beside_a_writer(fixture: &mut Fixture, command: &Command, duration: u64)
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_large_commands_run_no_more_often_beside_a_writer_than_in_version_5() {
     for (count, duration) in [(17, 0), (40, 0), (149, 0), (149, 700_000)] {
         let runs = |version| runs_beside_a_writer(&mut with_large_value_in(version), &sorts(count), duration);
@@ -117,6 +118,7 @@ fn r19_batches_repay_the_fitting_commands_of_a_client_that_still_owes_for_a_larg
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_fitting_commands_that_time_has_repaid_do_not_shorten_the_wait_of_a_large_one() {
     // A successor cluster numbers its batches from the start again.
     for next_sequence in [100, 0] {

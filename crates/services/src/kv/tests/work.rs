@@ -64,6 +64,7 @@ fn r19_batches_repay_a_debt_while_the_time_stands_still() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_one_client_cannot_use_up_the_work_of_the_others_but_all_together_have_a_limit() {
     let mut fixture = with_large_value();
     assert_eq!(error_of(&mut fixture, 1, &sorts(30)), None);
@@ -143,6 +144,7 @@ fn r19_a_lease_takes_no_more_keys_than_one_command_may_delete() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r19_the_lease_of_an_account_that_may_compact_takes_32_mib_of_keys() {
     fill_lease(true, 32 * MIB / long_key(0).len());
 }

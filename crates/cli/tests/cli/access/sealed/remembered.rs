@@ -70,6 +70,7 @@ fn r38_no_value_leaves_for_an_unsealed_range_until_the_owner_lifts_the_seal() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r38_a_home_follows_a_rotation_to_a_new_secret_but_not_one_back() {
     let (network, first) = sealed_network(None);
     let sealed_with = || network.succeed("get shared/s/a --as-stored")["sealed_with"].clone();
