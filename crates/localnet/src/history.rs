@@ -2,11 +2,10 @@
 
 #[cfg(test)]
 mod command_tests;
-mod commands;
 
 use pbft_client::{Client, ClientError};
 use pbft_message::{Blob, ClientId, SequenceNumber, ServiceParameters, Timestamp};
-use pbft_services::kv::{Command, KvResult, Model, Operation, Response, StepResult};
+use pbft_services::kv::{ActionResult, Command, Encoding, KvResult, Model, Operation, Response, ResponseBody, Surroundings};
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -38,13 +37,11 @@ pub struct Answer {
 impl Answer {
     /// The store's revision after the request, or `None` if its last operation or command failed.
     pub fn revision(&self) -> Option<u64> {
-        let last = self.results.last()?;
-        if self.operations.is_empty()
-            && let Ok(response) = Response::decode(last)
-        {
-            return Some(response.revision);
-        }
-        revision(&KvResult::decode(last).ok()?)
+        Some(self.encoding().decode(self.results.last()?).ok()?.revision)
+    }
+
+    fn encoding(&self) -> Encoding {
+        if self.operations.is_empty() { Encoding::Command } else { Encoding::Operation }
     }
 
     fn decode(&self) -> Result<Vec<KvResult>, String> {
@@ -53,7 +50,7 @@ impl Answer {
     }
 
     fn responses(&self) -> Result<Vec<Response>, String> {
-        let responses = self.results.iter().map(|bytes| Response::decode(bytes)).collect::<Result<_, _>>();
+        let responses = self.results.iter().map(|bytes| self.encoding().decode(bytes)).collect::<Result<_, _>>();
         responses
             .map_err(|error| format!("a command of request {} failed, or its result cannot be decoded: {error}", self.timestamp))
     }
@@ -70,28 +67,21 @@ impl Answer {
 
     /// Fails if any operation or command has failed.
     fn position(&self) -> Result<Position, String> {
-        let has_written = if self.commands.is_empty() {
-            let results = self.decode()?;
-            if results.iter().any(|result| revision(result).is_none()) {
-                return Err(format!("an operation of request {} failed: {results:?}", self.timestamp));
-            }
-            results.iter().any(is_write)
-        } else {
-            self.responses()?.iter().any(commands::is_write)
-        };
+        let has_written = self.responses()?.iter().any(is_write);
         let revision = self.revision().ok_or_else(|| format!("request {} was answered without a revision", self.timestamp))?;
         Ok(Position { sequence: self.sequence, revision, read_only: !has_written })
     }
 
     /// Runs the request on the model, and compares the results.
-    fn replay(&self, model: &mut Model) -> Result<(), String> {
+    fn replay(&self, model: &mut Model, parameters: &ServiceParameters) -> Result<(), String> {
         if self.commands.is_empty() {
-            let expected: Vec<KvResult> = self.operations.iter().map(|operation| model.apply(operation)).collect();
+            let expected: Vec<KvResult> =
+                self.operations.iter().map(|operation| model.apply_operation(operation, parameters)).collect();
             return self.compare(&self.operations, &self.decode()?, &expected);
         }
         let mut expected = Vec::new();
         for command in &self.commands {
-            let Some(response) = commands::apply(model, command) else {
+            let Ok(response) = model.apply(command, Surroundings::NONE) else {
                 return Err(format!("request {}: the model cannot replay {command:?}", self.timestamp));
             };
             expected.push(response);
@@ -141,9 +131,8 @@ impl History {
 
     /// Like [`send`](Self::send), for commands. One history may hold requests of both kinds.
     ///
-    /// [`check`](Self::check) can replay puts of a value without a lease, deletions, reads of a range with no option but a limit,
-    /// and flat transactions of these whose conditions compare one key's value, version or revisions. Each command must stay within
-    /// the limits of an operation. Any other command fails the check.
+    /// [`check`](Self::check) can replay the actions and transactions that need no lease and no earlier revision. Any other
+    /// command fails the check.
     pub async fn send_commands(&self, client: &Client, commands: Vec<Command>, retry_for: Duration) -> Result<Answer, ClientError> {
         let encoded = commands.iter().map(Command::encode).collect();
         let mut answer = Self::request(client, encoded, retry_for).await?;
@@ -193,9 +182,9 @@ impl History {
             replay.push((answer.position()?, answer));
         }
         replay.sort_by_key(|(position, _)| *position);
-        let mut model = Model::new(parameters);
+        let mut model = Model::default();
         for (_, answer) in &replay {
-            answer.replay(&mut model)?;
+            answer.replay(&mut model, parameters)?;
         }
         check_real_time_order(replay.iter().map(|(_, answer)| answer))?;
         Ok(replay.len())
@@ -222,36 +211,10 @@ fn check_real_time_order<'a>(answers: impl DoubleEndedIterator<Item = &'a Answer
     Ok(())
 }
 
-/// The store's revision after an operation, or `None` if the operation failed.
-fn revision(result: &KvResult) -> Option<u64> {
-    match result {
-        KvResult::Step(
-            StepResult::Put { revision, .. }
-            | StepResult::Get { revision, .. }
-            | StepResult::Delete { revision, .. }
-            | StepResult::Range { revision, .. },
-        )
-        | KvResult::CompareAndSwap { revision, .. }
-        | KvResult::Transaction { revision, .. } => Some(*revision),
-        KvResult::Error(_) => None,
-    }
-}
-
-fn is_write(result: &KvResult) -> bool {
-    match result {
-        KvResult::Step(step) => step_is_write(step),
-        KvResult::CompareAndSwap { swapped, .. } => *swapped,
-        KvResult::Transaction { results, .. } => results.iter().any(step_is_write),
-        KvResult::Error(_) => false,
-    }
-}
-
-fn step_is_write(result: &StepResult) -> bool {
-    match result {
-        StepResult::Put { .. } => true,
-        StepResult::Delete { deleted, .. } => *deleted > 0,
-        StepResult::Get { .. } | StepResult::Range { .. } => false,
-    }
+/// Whether a response reports a change.
+fn is_write(response: &Response) -> bool {
+    let ResponseBody::Actions(results) = &response.body else { return false };
+    results.iter().any(|result| matches!(result, ActionResult::Put { .. } | ActionResult::Delete { deleted: 1.., .. }))
 }
 
 #[cfg(test)]
@@ -262,7 +225,7 @@ mod tests {
 
     /// A correct history of 300 requests, three per batch, recorded in reverse order of execution.
     fn correct_history() -> Vec<Answer> {
-        let mut model = Model::new(&ServiceParameters::default());
+        let mut model = Model::default();
         let start = Instant::now();
         let answer = |number: u64| {
             let key = format!("key {}", number % 7);
@@ -271,7 +234,10 @@ mod tests {
                 1 | 2 => vec![Operation::get(key)],
                 _ => vec![Operation::delete(key)],
             };
-            let results = operations.iter().map(|operation| model.apply(operation).encode().into()).collect();
+            let results = operations
+                .iter()
+                .map(|operation| model.apply_operation(operation, &ServiceParameters::default()).encode().into())
+                .collect();
             Answer {
                 client: ClientId(SecretKey::from_seed(&[(number % 4) as u8; 32]).public()),
                 timestamp: Timestamp(number),
@@ -302,8 +268,8 @@ mod tests {
         for number in (0..300).step_by(17) {
             let mut answers = correct_history();
             let operation = Operation::get("never written");
-            let mut model = Model::new(&ServiceParameters::default());
-            answers[number].results[0] = model.apply(&operation).encode().into();
+            let mut model = Model::default();
+            answers[number].results[0] = model.apply_operation(&operation, &ServiceParameters::default()).encode().into();
             assert!(check(answers).is_err(), "{number}");
         }
     }
@@ -311,7 +277,7 @@ mod tests {
     #[test]
     fn a_write_that_no_client_sent_is_detected() {
         let mut answers = correct_history();
-        let first_write = answers.iter().rposition(|answer| answer.decode().unwrap().iter().any(is_write)).unwrap();
+        let first_write = answers.iter().rposition(|answer| answer.responses().unwrap().iter().any(is_write)).unwrap();
         answers.remove(first_write); // executed, but missing from the history
         assert!(check(answers).is_err());
     }

@@ -3,7 +3,7 @@
 use crate::harness::{Network, assert_error, eventually, path, pbft};
 use pbft_client::Client;
 use pbft_message::Timestamp;
-use pbft_services::kv::Operation;
+use pbft_services::kv::{Action, Command, Expected, KeyRange, Operation, RangeEnd};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -38,7 +38,7 @@ fn every_client_command_returns_the_expected_document_and_exit_code() {
     a_replicas_home_shows_its_view(&network);
     a_large_range_is_read_in_pages(&network);
     a_put_has_one_size_limit_with_any_options(&network);
-    a_deletion_that_an_earlier_release_sent_can_be_retried(&network);
+    the_requests_of_the_last_release_can_be_retried(&network);
     a_client_whose_clock_was_ahead_is_told_and_then_served(&network);
     without_a_quorum_the_outcome_is_unknown(&mut network);
 }
@@ -176,15 +176,21 @@ fn a_large_range_is_read_in_pages(network: &Network) {
     assert!(found["kvs"][0]["value"] == "\u{202e}" && !outcome.text().contains('\u{202e}'), "the JSON must escape it");
 }
 
-fn a_deletion_that_an_earlier_release_sent_can_be_retried(network: &Network) {
-    let revision = network.json(&["put", "retried", "1"]).1["revision"].as_u64().unwrap();
-    let mut timestamp = String::new();
-    with_second_client(network, async |client| {
-        timestamp = client.request(vec![Operation::delete("retried").encode()]).await.unwrap().timestamp.0.to_string();
-    });
+fn the_requests_of_the_last_release_can_be_retried(network: &Network) {
     let home = network.folder().join("net/client-1");
-    let retry = ["--home", path(&home), "delete", "retried", "--timestamp", &timestamp];
-    check(network, &retry, 0, json!({ "ok": true, "revision": revision + 1, "deleted": 1 }));
+    for (line, sent) in [
+        ("put retried 1", Operation::put("retried", "1").encode()),
+        ("range retried", Operation::range("retried", RangeEnd::Start, 0).encode()),
+        ("get retried", Operation::get("retried").encode()),
+        ("cas retried 2 --expect-value 1", Operation::compare_and_swap("retried", Expected::Value(b"1"[..].into()), "2").encode()),
+        ("delete retried", Command::Action(Action::Delete { keys: KeyRange::key("retried"), previous: false }).encode()),
+    ] {
+        let mut first = None;
+        with_second_client(network, async |client| first = Some(client.request(vec![sent]).await.unwrap()));
+        let first = first.unwrap();
+        let retried = network.succeed(&format!("{line} --home {} --timestamp {}", path(&home), first.timestamp.0));
+        assert_eq!(retried["sequence"], first.sequence.0, "{line}");
+    }
 }
 
 fn a_client_whose_clock_was_ahead_is_told_and_then_served(network: &Network) {

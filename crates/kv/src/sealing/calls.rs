@@ -2,13 +2,13 @@
 
 use super::opening::Cause;
 use super::ranges::Seals;
-use super::values::{Sent, Slot, concerns_values, returned_by_command, returned_by_operation};
+use super::values::{Sent, Slot, concerns_values, returned_by_command};
 use super::{SealError, Secret};
 use crate::{Error, Retries, Store};
 use pbft_client::ClientError;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, Command, Entry, Interval, KeyRange, KeySet, Operation, SealedFormat, SealedRange, SealedRanges, SecretId, Setback,
+    Action, Command, Entry, Interval, KeyRange, KeySet, SealedFormat, SealedRange, SealedRanges, SecretId, Setback,
 };
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -127,21 +127,6 @@ impl Store {
         let mut sealed = command.clone();
         self.seal_all(Sent::of_command(&mut sealed), seals)?;
         Ok(Cow::Owned(sealed))
-    }
-
-    /// Seals the values of an operation that the caller sends itself.
-    #[doc(hidden)]
-    pub async fn seal_operation(&self, operation: &Operation) -> Result<Operation, Error> {
-        let seal = |seals: &Seals| {
-            let mut sealed = operation.clone();
-            self.seal_all(Sent::of_operation(&mut sealed), seals).map(|()| sealed)
-        };
-        let mut sealed = operation.clone();
-        if !Sent::of_operation(&mut sealed).is_empty() {
-            sealed = self.with_seals(seal).await?;
-        }
-        self.check_returned(returned_by_operation(operation)).await?;
-        Ok(sealed)
     }
 
     /// Seals entries that the caller writes itself.

@@ -2,14 +2,13 @@
 
 use super::cipher::Flaw;
 use super::history::earlier_seals;
-use super::values::{Slot, deleted_entries, has_written, in_response, in_result, revision_of_write};
+use super::values::{Slot, deleted_entries, has_written, in_response};
 use super::{SealError, has_sealed_value};
 use crate::{Error, Retries, Store};
 use pbft_client::ClientError;
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Command, Entry, Event, Interval, KeyRange, KvResult, Operation, Range, Response, ResponseBody, SealedRange, SecretId, Setback,
-    StoreError,
+    Command, Entry, Event, Interval, KeyRange, Range, Response, ResponseBody, SealedRange, SecretId, Setback, StoreError,
 };
 use std::mem;
 
@@ -73,17 +72,6 @@ impl Store {
             return Ok(());
         }
         let written_at = has_written(command, &response.body).then_some(response.revision);
-        self.report(unopened).await.map_err(|error| after_write(error, written_at))
-    }
-
-    /// Opens the values in the result of an operation that the caller has sent itself.
-    #[doc(hidden)]
-    pub async fn open_result(&self, operation: &Operation, result: &mut KvResult) -> Result<(), Error> {
-        if self.is_as_stored {
-            return Ok(());
-        }
-        let unopened = self.open_all(in_result(result));
-        let written_at = revision_of_write(result).filter(|_| !operation.is_read());
         self.report(unopened).await.map_err(|error| after_write(error, written_at))
     }
 

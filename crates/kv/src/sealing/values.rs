@@ -1,9 +1,9 @@
-//! Finds the values in commands, operations and their results.
+//! Finds the values in commands and their responses.
 
 use pbft_message::Blob;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Entry, Event, Expected, Interval, Invocation, KeyRange, KvResult, Operand, Operation, Put,
-    Range, Response, ResponseBody, SecretId, SortField, Step, StepResult, Target, Transaction,
+    Action, ActionResult, Command, Encoding, Entry, Event, Interval, Invocation, KeyRange, Operand, Operation, Put, Range,
+    ResponseBody, SecretId, SortField, Transaction,
 };
 
 /// A value and its key.
@@ -29,10 +29,6 @@ impl<'a> From<&'a mut Entry> for Slot<'a> {
 }
 
 impl<'a> Sent<'a> {
-    pub const fn is_empty(&self) -> bool {
-        self.written.is_empty() && self.compared.is_empty()
-    }
-
     pub fn of_command(command: &'a mut Command) -> Self {
         let mut sent = Self::default();
         match command {
@@ -43,25 +39,6 @@ impl<'a> Sent<'a> {
                 sent.is_import = true;
             }
             _ => {}
-        }
-        sent
-    }
-
-    pub fn of_operation(operation: &'a mut Operation) -> Self {
-        let mut sent = Self::default();
-        match operation {
-            Operation::Step(step) => sent.add_step(step),
-            Operation::CompareAndSwap { key, expected, value } => {
-                if matches!(expected, Expected::Value(_)) {
-                    sent.compared.push((&KeyRange::key(&*key)).into());
-                }
-                sent.written.push(Slot { key, value });
-            }
-            Operation::Transaction { compare, success, failure } => {
-                let of_values = compare.iter().filter(|compare| matches!(compare.target, Target::Value(_)));
-                sent.compared.extend(of_values.map(|compare| Interval::from(&KeyRange::key(&compare.key))));
-                success.iter_mut().chain(failure).for_each(|step| sent.add_step(step));
-            }
         }
         sent
     }
@@ -79,12 +56,6 @@ impl<'a> Sent<'a> {
             Action::Put(Put { key, value: Some(value), .. }) => self.written.push(Slot { key, value }),
             Action::Range(range) if sorts_by_value(range) => self.compared.push((&range.keys).into()),
             _ => {}
-        }
-    }
-
-    fn add_step(&mut self, step: &'a mut Step) {
-        if let Step::Put { key, value } = step {
-            self.written.push(Slot { key, value });
         }
     }
 }
@@ -138,24 +109,6 @@ fn entries_of_action(result: &mut ActionResult) -> &mut [Entry] {
     }
 }
 
-/// The values in the result of an operation.
-pub(super) fn in_result(result: &mut KvResult) -> Vec<Slot<'_>> {
-    match result {
-        KvResult::Step(step) => entries_of_step(step).iter_mut().map(Slot::from).collect(),
-        KvResult::CompareAndSwap { current, .. } => current.iter_mut().map(Slot::from).collect(),
-        KvResult::Transaction { results, .. } => results.iter_mut().flat_map(entries_of_step).map(Slot::from).collect(),
-        KvResult::Error(_) => Vec::new(),
-    }
-}
-
-fn entries_of_step(result: &mut StepResult) -> &mut [Entry] {
-    match result {
-        StepResult::Get { entry, .. } => entry.as_mut_slice(),
-        StepResult::Range { entries, .. } => entries,
-        StepResult::Put { .. } | StepResult::Delete { .. } => &mut [],
-    }
-}
-
 /// The lists of deleted entries in a response.
 pub(super) fn deleted_entries(body: &mut ResponseBody) -> impl Iterator<Item = &mut Vec<Entry>> {
     let results = if let ResponseBody::Actions(results) = body { results.as_mut_slice() } else { &mut [] };
@@ -183,50 +136,25 @@ pub(super) fn returned_by_command(command: &Command) -> Vec<Range> {
     }
 }
 
-/// The same for an operation.
-pub(super) fn returned_by_operation(operation: &Operation) -> Vec<Range> {
-    let of_step = |step: &Step| match step {
-        Step::Get { key } => Some(Range::new(KeyRange::key(key))),
-        Step::Range { start, end, .. } => Some(Range::new(KeyRange { start: start.clone(), end: end.clone() })),
-        Step::Put { .. } | Step::Delete { .. } => None,
-    };
-    match operation {
-        Operation::Transaction { success, failure, .. } if !operation.is_read() => {
-            success.iter().chain(failure).filter_map(of_step).collect()
-        }
-        _ => Vec::new(),
-    }
-}
-
 /// Whether a command with this response has changed anything.
 pub(super) fn has_written(command: &Command, body: &ResponseBody) -> bool {
     let is_write = |result: &ActionResult| matches!(result, ActionResult::Put { .. } | ActionResult::Delete { .. });
     if let ResponseBody::Actions(results) = body { results.iter().any(is_write) } else { !command.is_read() }
 }
 
-/// The revision after a transaction that has written.
-pub(super) fn revision_of_write(result: &KvResult) -> Option<u64> {
-    let is_write = |result: &StepResult| matches!(result, StepResult::Put { .. } | StepResult::Delete { .. });
-    let KvResult::Transaction { revision, results, .. } = result else { return None };
-    results.iter().any(is_write).then_some(*revision)
-}
-
 /// The keys and sealed values in an encoded command or operation and in its result, as a receipt holds them.
 #[doc(hidden)]
 pub fn sealed_values(request: &[u8], result: &[u8]) -> Vec<(Blob, Blob)> {
-    let mut found = Vec::new();
-    let mut add = |slots: Vec<Slot<'_>>| {
-        let sealed = slots.into_iter().filter(|slot| SecretId::of_value(slot.value).is_some());
-        found.extend(sealed.map(|slot| (slot.key.clone(), slot.value.clone())));
+    let (mut command, encoding) = match (Invocation::decode(request), Operation::decode(request)) {
+        (Some(invocation), _) => (invocation.command, Encoding::Command),
+        (None, Ok(operation)) => (operation.into(), Encoding::Operation),
+        (None, Err(_)) => return Vec::new(),
     };
-    if let Some(Invocation { mut command, .. }) = Invocation::decode(request) {
-        add(Sent::of_command(&mut command).written);
-        Response::decode(result).into_iter().for_each(|mut response| add(in_response(&mut response.body)));
-    } else if let Ok(mut operation) = Operation::decode(request) {
-        add(Sent::of_operation(&mut operation).written);
-        KvResult::decode(result).into_iter().for_each(|mut result| add(in_result(&mut result)));
-    }
-    found
+    let mut response = encoding.decode(result);
+    let mut slots = Sent::of_command(&mut command).written;
+    slots.extend(response.iter_mut().flat_map(|response| in_response(&mut response.body)));
+    slots.retain(|slot| SecretId::of_value(slot.value).is_some());
+    slots.into_iter().map(|slot| (slot.key.clone(), slot.value.clone())).collect()
 }
 
 /// Whether an event has a value in the form of a sealed one. Others need not be copied in order to open them.

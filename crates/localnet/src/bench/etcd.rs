@@ -57,8 +57,8 @@ impl EtcdReport {
         if let Some(client) = submitters.first() {
             check_existing_keys(client, workload).await?;
         }
-        let fill = Fill::measure(&submitters, Format::Command, workload, progress).await?;
-        let load = Load::start(submitters, Format::Command, workload)?;
+        let fill = Fill::measure(&submitters, Format::COMMAND, workload, progress).await?;
+        let load = Load::start(submitters, Format::COMMAND, workload)?;
         wait(&load, "warming up", times.warmup, progress).await;
         let began = load.take().map(|_| Instant::now())?;
         wait(&load, "measuring", times.duration, progress).await;

@@ -2,7 +2,7 @@
 
 use crate::bench::calls::Calls;
 use crate::bench::service::Service;
-use pbft_services::kv::{ActionResult, Command, KeyRange, KvResult, Operation, Put, Range, Response, ResponseBody, StepResult};
+use pbft_services::kv::{ActionResult, Encoding, KeyRange, Put, Range, Response, ResponseBody};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -24,20 +24,20 @@ pub struct Operations {
 /// The encoding of operations and their results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// The form that the gateway and `Store` send.
-    Command,
-    /// The only format of store version 1.
-    Operation,
+    /// Commands of the store.
+    Store(Encoding),
     /// Plain bytes, for any other service.
     Null,
 }
 
 impl Format {
+    /// The form that the gateway and `Store` send.
+    pub const COMMAND: Self = Self::Store(Encoding::Command);
+
     /// The format for a cluster that runs this version of a service.
     pub const fn of(service: Service, version: u32) -> Self {
         match service {
-            Service::Kv if version > 1 => Self::Command,
-            Service::Kv => Self::Operation,
+            Service::Kv => Self::Store(Encoding::of_version(version)),
             Service::Null | Service::Other => Self::Null,
         }
     }
@@ -89,10 +89,8 @@ impl Operations {
 
     pub fn encode(&self, access: Access) -> Vec<u8> {
         match (self.format, access) {
-            (Format::Command, Access::Put(key, value)) => Command::from(Put::new(key, value)).encode(),
-            (Format::Command, Access::Get(key)) => Command::from(Range::new(KeyRange::key(key))).encode(),
-            (Format::Operation, Access::Put(key, value)) => Operation::put(key, value).encode(),
-            (Format::Operation, Access::Get(key)) => Operation::get(key).encode(),
+            (Format::Store(encoding), Access::Put(key, value)) => encoding.encode(&Put::new(key, value).into()),
+            (Format::Store(encoding), Access::Get(key)) => encoding.encode(&Range::new(KeyRange::key(key)).into()),
             (Format::Null, Access::Put(_, payload) | Access::Get(payload)) | (_, Access::Call(payload)) => payload,
         }
     }
@@ -100,20 +98,14 @@ impl Operations {
     /// Whether `result` is a valid result for one of these operations. Every key is written before any is read.
     pub fn is_valid_result(&self, result: &[u8]) -> bool {
         match self.format {
-            Format::Command => is_valid_response(result),
-            Format::Operation => {
-                matches!(
-                    KvResult::decode(result),
-                    Ok(KvResult::Step(StepResult::Put { .. } | StepResult::Get { entry: Some(_), .. }))
-                )
-            }
+            Format::Store(encoding) => encoding.decode(result).is_ok_and(is_valid_response),
             Format::Null => result.is_empty(),
         }
     }
 }
 
-fn is_valid_response(result: &[u8]) -> bool {
-    let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(result) else { return false };
+fn is_valid_response(response: Response) -> bool {
+    let ResponseBody::Actions(results) = response.body else { return false };
     match results.as_slice() {
         [ActionResult::Put { .. }] => true,
         [ActionResult::Range(found)] => found.entries.len() == 1,
@@ -146,7 +138,7 @@ pub fn is_own_value(value: &[u8], payload: usize) -> bool {
 mod tests {
     use super::*;
     use pbft_message::codec;
-    use pbft_services::kv::{NEWEST_STORE_VERSION, RangeResult, StoreError};
+    use pbft_services::kv::{Command, NEWEST_STORE_VERSION, Operation, RangeResult, StoreError};
     use std::collections::BTreeSet;
 
     fn source(format: Format, reads_percent: u8) -> Operations {
@@ -161,7 +153,7 @@ mod tests {
     #[test]
     fn a_benchmark_recognises_its_own_values_however_short() {
         for payload in 0..=MARK.len() + 1 {
-            let Access::Put(_, value) = Operations::new(Format::Command, payload, 10, 0).put(0, 7) else { panic!("not a put") };
+            let Access::Put(_, value) = Operations::new(Format::COMMAND, payload, 10, 0).put(0, 7) else { panic!("not a put") };
             assert!(is_own_value(&value, payload), "{payload}");
             assert_eq!(is_own_value(&value, 100), payload >= MARK.len(), "{payload}");
         }
@@ -181,7 +173,7 @@ mod tests {
 
     #[test]
     fn a_refused_command_and_a_missing_key_are_invalid_results() {
-        let is_valid = |result: Result<Response, StoreError>| source(Format::Command, 0).is_valid_result(&codec::encode(&result));
+        let is_valid = |result: Result<Response, StoreError>| source(Format::COMMAND, 0).is_valid_result(&codec::encode(&result));
         let response = |result| Response { revision: 2, body: ResponseBody::Actions(vec![result]) };
         assert!(is_valid(Ok(response(ActionResult::Put { revision: 2, previous: None }))));
         assert!(!is_valid(Ok(response(ActionResult::Range(RangeResult::default())))));
@@ -191,14 +183,14 @@ mod tests {
     #[test]
     fn the_share_of_reads_is_exact() {
         for percent in [0, 1, 30, 50, 99, 100] {
-            let source = source(Format::Command, percent);
+            let source = source(Format::COMMAND, percent);
             assert_eq!((0..100).filter(|_| matches!(source.next(), Access::Get(_))).count(), usize::from(percent));
         }
     }
 
     #[test]
     fn operations_carry_the_payload_and_results_are_validated() {
-        let (null, kv) = (source(Format::Null, 0), source(Format::Command, 0));
+        let (null, kv) = (source(Format::Null, 0), source(Format::COMMAND, 0));
         assert_eq!((null.encode(null.next()).len(), null.is_valid_result(b""), null.is_valid_result(b"x")), (100, true, false));
         assert!(kv.encode(kv.next()).len() > 100 && !kv.is_valid_result(b""));
     }

@@ -5,7 +5,7 @@ use super::workload::Grouping;
 use pbft_client::{Client, ClientError};
 use pbft_gateway::EtcdClient;
 use pbft_message::Blob;
-use pbft_services::kv::{KvResult, Operation, RangeEnd, StepResult};
+use pbft_services::kv::{ActionResult, Encoding, KeyRange, Range, RangeEnd, ResponseBody};
 
 const PAGE_KEYS: u16 = 1000;
 const UNEXPECTED: &str = "UnexpectedResult";
@@ -65,13 +65,16 @@ impl Submitter {
                 Ok(pairs.into_iter().map(|(key, value)| Entry { key, value }).collect())
             }
             Self::Requests { client, .. } | Self::Operations(client) => {
-                // Every version of the store reads this format.
-                let range = Operation::range(start, RangeEnd::before(end), PAGE_KEYS.into());
-                let result = read(client, range.encode()).await.map_err(|error| error.to_string())?;
-                match KvResult::decode(&result) {
-                    Ok(KvResult::Step(StepResult::Range { entries, .. })) => {
-                        Ok(entries.iter().map(|entry| Entry { key: entry.key.to_vec(), value: entry.value.to_vec() }).collect())
-                    }
+                let keys = KeyRange { start: start.into(), end: RangeEnd::before(end) };
+                let range = Range { limit: PAGE_KEYS.into(), ..Range::new(keys) }.into();
+                // Every version of the store reads this encoding.
+                let result = read(client, Encoding::Operation.encode(&range)).await.map_err(|error| error.to_string())?;
+                match &Encoding::Operation.decode(&result).map(|response| response.body) {
+                    Ok(ResponseBody::Actions(results)) if let [ActionResult::Range(page)] = results.as_slice() => Ok(page
+                        .entries
+                        .iter()
+                        .map(|entry| Entry { key: entry.key.to_vec(), value: entry.value.to_vec() })
+                        .collect()),
                     _ => Err("the store refuses to list them".to_owned()),
                 }
             }

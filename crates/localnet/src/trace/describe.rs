@@ -7,9 +7,7 @@ use pbft_crypto::Digest;
 use pbft_message::{
     Amendment, ClusterAction, ClusterOperation, Message, NULL_DIGEST, Outcome, ReplicaId, Reply, Request, Signed, call, codec,
 };
-use pbft_services::kv::{
-    Action, ActionResult, Command, KvResult, Operation, Put, Range, RangeEnd, Response, ResponseBody, Step, StepResult,
-};
+use pbft_services::kv::{Action, ActionResult, Command, Encoding, Operation, Put, Range, RangeEnd, Response, ResponseBody};
 use serde_json::{Map, Value, json};
 
 /// Maximum number of characters shown of a key or a value.
@@ -70,22 +68,14 @@ pub(crate) fn describe_operation(bytes: &[u8]) -> String {
     if let Some(ClusterOperation::Apply { action: ClusterAction::Change(signed), .. }) = ClusterOperation::decode(bytes) {
         return describe_change(&signed.change.amendment);
     }
-    match Command::decode(bytes) {
-        Some(Command::Action(Action::Put(Put { key, value: Some(value), .. }))) => {
-            return format!("put {} = {}", text(&key), text(&value));
-        }
+    match Command::decode(bytes).or_else(|| Operation::decode(bytes).ok().map(Command::from)) {
+        Some(Command::Action(Action::Put(Put { key, value: Some(value), .. }))) => format!("put {} = {}", text(&key), text(&value)),
         Some(Command::Action(Action::Range(Range { keys, .. }))) if keys.end == RangeEnd::Start => {
-            return format!("get {}", text(&keys.start));
+            format!("get {}", text(&keys.start))
         }
         Some(Command::Action(Action::Delete { keys, .. })) if keys.end == RangeEnd::Start => {
-            return format!("delete {}", text(&keys.start));
+            format!("delete {}", text(&keys.start))
         }
-        _ => {}
-    }
-    match Operation::decode(bytes) {
-        Ok(Operation::Step(Step::Put { key, value })) => format!("put {} = {}", text(&key), text(&value)),
-        Ok(Operation::Step(Step::Get { key })) => format!("get {}", text(&key)),
-        Ok(Operation::Step(Step::Delete { key })) => format!("delete {}", text(&key)),
         _ => plain_text(call::as_read_only(bytes).unwrap_or(bytes))
             .unwrap_or_else(|| format!("an operation of {} bytes", bytes.len())),
     }
@@ -100,7 +90,9 @@ fn describe_change(amendment: &Amendment) -> String {
 }
 
 fn describe_result(bytes: &[u8]) -> String {
-    if let Ok(Response { body: ResponseBody::Actions(results), .. }) = Response::decode(bytes) {
+    if let Ok(Response { body: ResponseBody::Actions(results), .. }) =
+        Response::decode(bytes).or_else(|_| Encoding::Operation.decode(bytes))
+    {
         match results.as_slice() {
             [ActionResult::Put { revision, .. }] => return format!("stored at revision {revision}"),
             [ActionResult::Range(read)] => match read.entries.as_slice() {
@@ -111,10 +103,7 @@ fn describe_result(bytes: &[u8]) -> String {
             _ => {}
         }
     }
-    match KvResult::decode(bytes) {
-        Ok(KvResult::Step(StepResult::Put { revision, .. })) => format!("stored at revision {revision}"),
-        Ok(KvResult::Step(StepResult::Get { entry: Some(entry), .. })) => format!("value {}", text(&entry.value)),
-        Ok(KvResult::Step(StepResult::Get { entry: None, .. })) => "no such key".to_owned(),
+    match bytes {
         _ if bytes == ClusterOperation::DONE => "done".to_owned(),
         _ if let Some(reason) = call::refusal_text(bytes) => format!("refused: {}", text(reason.as_bytes())),
         _ => plain_text(bytes).unwrap_or_else(|| format!("a result of {} bytes", bytes.len())),

@@ -5,7 +5,7 @@
 //! leave it unchanged.
 //!
 //! - [`Command`] and [`Response`]: the requests and results since version 2, which adds history, leases, [`Event`]s and a quota.
-//! - [`Operation`] and [`KvResult`]: those of version 1, which every version still accepts. New programs should send commands.
+//! - [`Operation`] and [`KvResult`]: those of version 1, which every version still accepts. [`Encoding`] translates commands to them.
 //! - [`KeyValueStore`]: the replicated service.
 //! - [`Model`]: a simple reference implementation to check results against.
 //!
@@ -17,19 +17,19 @@
 //! In version 4, logins, guards and leases follow a change of that policy, and the `history` is kept by zone.
 //! Version 5 keeps a permanent `register` of what was approved, and has [`SealedRange`]s.
 //!
-//! `version` names the rules in which the versions differ. Versions 1 and 2 keep their entries in `buckets`, and
-//! `operation_draft` evaluates an operation in every version.
+//! `version` names the rules in which the versions differ, and `formats` has the code that only versions 1 and 2 need.
 
 mod access;
 mod bounds;
-mod buckets;
 mod changes;
 mod command;
 mod commit;
 mod entries;
+mod entry;
 mod evaluate;
 mod feed;
 mod fetch;
+mod formats;
 mod founders;
 mod genesis;
 mod header;
@@ -40,12 +40,9 @@ mod leases;
 mod limits;
 mod lock;
 mod model;
-mod operation;
-mod operation_draft;
 mod quotas;
 mod refusal;
 mod register;
-mod result;
 mod retry;
 mod snapshot;
 mod state;
@@ -73,24 +70,26 @@ pub use command::{
 };
 #[doc(hidden)]
 pub use command::{DeferrableRead, TimedRead};
-pub use command::{Purge, PurgeCursor, PurgeProgress, Reseal};
+pub use command::{Purge, PurgeCursor, PurgeProgress, RangeEnd, Relation, Reseal};
+pub use entry::Entry;
 pub use feed::{Revision, RevisionAssembler, agreed_page};
 #[doc(hidden)]
 pub use fetch::{EventsQuestion, FetchQuestion, Outline, RangeEvents, Rank};
+pub use formats::store_1::check::MAX_TRANSACTION_STEPS;
+pub use formats::store_1::encoding::Encoding;
+pub use formats::store_1::operation::{Compare, Expected, Operation, Step, Target};
+pub use formats::store_1::result::{KvError, KvResult, StepResult};
 pub use founders::Founders;
 pub use genesis::{NAME, NotTheStore, check_is_store, genesis_warnings, is_store};
 #[doc(hidden)]
 pub use history::{Floor, RECENT_HISTORY_MICROS, Zone, Zones};
 pub use leases::MIN_TTL;
-pub use limits::MAX_TRANSACTION_STEPS;
 #[doc(hidden)]
 pub use limits::max_command_value_bytes;
 #[doc(hidden)]
 pub use lock::{Standing, Ticket};
-pub use model::Model;
-pub use operation::{Compare, Expected, Operation, RangeEnd, Relation, Step, Target};
+pub use model::{Model, Surroundings};
 pub use refusal::Refusal;
-pub use result::{Entry, KvError, KvResult, StepResult};
 #[doc(hidden)]
 pub use retry::{RETRY_PAUSE, RetryPolicy, Setback};
 pub use store::KeyValueStore;

@@ -19,19 +19,20 @@ mod queries;
 mod reads;
 mod reports;
 mod reseal;
-mod version_1;
 mod watches;
 
 use super::changes::Change;
 use super::fetch::Counts;
+use super::formats::store_1::bucket_limit::check_hashed_buckets;
+use super::formats::store_2::batch_budget::BatchBudget;
 use super::limits::Limits;
 use super::refusal::{Exceeded, Refusal};
 use super::snapshot::{self, FrozenStore};
 use super::state::{FIRST_REVISION, State};
 use super::table::{BucketTable, CowBuckets, MAX_FILL_BYTES, Storage, framed_size};
 use super::version::{NEWEST_STORE_VERSION, StoreVersion};
-use super::work::{BatchBudget, Work};
-use super::{Command, Invocation, KvResult, Login, Operation, Purge, StoreError};
+use super::work::Work;
+use super::{ActionResult, Command, Invocation, KvResult, Login, Operation, Purge, RangeEnd, RangeResult, StoreError};
 use pbft_chunkmap::{Bytes, Chunk, MemoryChunks, Sizes};
 use pbft_invariant::Checked;
 use pbft_message::{ClientId, SequenceNumber, ServiceParameters, codec};
@@ -109,6 +110,17 @@ impl KeyValueStore {
         self.try_apply(operation, None, &Work::new(u64::MAX), max_result_bytes).unwrap_or_else(KvResult::Error)
     }
 
+    /// Reads as many entries from `start` on as one result may hold, without checking any right. Returns `None` if the first does not
+    /// fit, or the storage has failed.
+    #[doc(hidden)]
+    pub fn page(&mut self, start: &[u8]) -> Option<RangeResult> {
+        // Every version of the store runs an operation.
+        let result = self.apply(&Operation::range(start, RangeEnd::Last, 0), self.limits.result_bytes);
+        let KvResult::Step(step) = result else { return None };
+        let ActionResult::Range(page) = step.into() else { return None };
+        self.storage_failure().is_none().then_some(page)
+    }
+
     /// Whether a copy of the keys and values would lose a joint write of the register, or the authors in an append-only range.
     /// Earlier versions promise no such record.
     #[doc(hidden)]
@@ -126,7 +138,7 @@ impl KeyValueStore {
     /// Refuses puts that could exceed the limit on buckets.
     fn check_buckets(&self, changes: &[Change]) -> Result<(), Exceeded> {
         if !self.state.rules().has_commands {
-            return self.check_hashed_buckets(changes);
+            return check_hashed_buckets(&self.state.entries.buckets, changes);
         }
         let added = changes.iter().filter_map(|change| change.entry.as_ref()).map(framed_size).sum();
         let fits = added == 0 || self.state.rules().is_on_disk || self.state.entries.buckets.average_bytes(added) < MAX_FILL_BYTES;

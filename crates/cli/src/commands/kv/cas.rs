@@ -1,13 +1,13 @@
 //! `pbft cas`: atomic compare-and-swap of one key.
 
 use super::errors::{ErrorBody, MISMATCH, unexpected};
-use super::input::{bytes, value_bytes};
-use super::request::{Position, RequestOptions};
+use super::input::{bytes, signed, value_bytes};
+use super::request::{Executed, Position, RequestOptions};
 use super::text::{EntryJson, line};
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{by_ok, print_stderr, print_text};
-use pbft_services::kv::{Entry, Expected, KvResult, Operation};
+use pbft_services::kv::{Action, ActionResult, Command, Condition, Encoding, Entry, KeyRange, Operand, Put, Relation, Transaction};
 use serde::Serialize;
 
 /// Set a key only if it has the expected value or revision (compare-and-swap).
@@ -76,8 +76,16 @@ impl Cas {
         let key = bytes("KEY", &self.key, self.key_base64)?;
         let value = value_bytes(&self.value, self.value_base64)?;
         let expected = self.expectation.expected(self.value_base64)?;
-        let (result, position) = self.options.execute(&Operation::compare_and_swap(key, expected, value))?;
-        let KvResult::CompareAndSwap { revision, swapped, current } = result else { return Err(unexpected()) };
+        let condition = Condition { keys: KeyRange::key(&key), relation: Relation::Equal, operand: expected };
+        let swap =
+            Transaction { conditions: vec![condition], success: vec![Action::Put(Put::new(key, value))], failure: Vec::new() };
+        let Executed { revision, mut results, position } =
+            self.options.execute(&Command::Transaction(vec![swap]), Encoding::CompareAndSwap)?;
+        let (swapped, current) = match results.pop() {
+            Some(ActionResult::Put { .. }) => (true, None),
+            Some(ActionResult::Range(mut read)) => (false, read.entries.pop()),
+            _ => return Err(unexpected()),
+        };
         let error = (!swapped).then_some(MISMATCH);
         let text = current.as_ref().map(EntryJson::from);
         Ok(by_ok(swapped, Output { ok: swapped, revision, swapped, text, position, error, current }))
@@ -85,11 +93,11 @@ impl Cas {
 }
 
 impl Expectation {
-    fn expected(&self, is_base64: bool) -> Result<Expected, Failure> {
+    fn expected(&self, is_base64: bool) -> Result<Operand, Failure> {
         if let Some(value) = &self.expect_value {
-            return Ok(Expected::Value(bytes("--expect-value", value, is_base64)?.into()));
+            return Ok(Operand::Value(bytes("--expect-value", value, is_base64)?.into()));
         }
-        Ok(self.expect_revision.map_or(Expected::Absent, Expected::ModRevision))
+        Ok(self.expect_revision.map_or(Operand::Version(0), |revision| Operand::ModRevision(signed(revision))))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Connects the commands of store version 2 to a [`Store`], and converts its errors to failures.
+//! Connects the key-value commands to a [`Store`], and converts its errors to failures.
 
 use super::command_result_json;
 use super::errors::unexpected;
@@ -21,7 +21,7 @@ use tokio::time::timeout;
 /// Time allowed for closing the connections cleanly.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The options of a short command of store version 2.
+/// The options of a short command.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StoreOptions {
     #[command(flatten)]

@@ -4,15 +4,13 @@ use super::connection::StoreOptions;
 use super::delete_in_parts;
 use super::errors::{ErrorBody, unexpected, usage};
 use super::keys::Keys;
-use super::request::{Position, RequestOptions};
+use super::request::{Executed, Position, RequestOptions};
 use super::stream::Lines;
 use super::text::EntryJson;
-use pbft_kv::store_access::has_commands;
-use pbft_message::RequestRefusal;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{by_ok, print_stderr};
-use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, StepResult};
+use pbft_services::kv::{Action, ActionResult, Command, Encoding, Entry, KeyRange};
 use serde::Serialize;
 
 const NO_SUCH_KEY: ErrorBody = ErrorBody { code: "NoSuchKey", message: "there is no such key: nothing was deleted" };
@@ -78,25 +76,12 @@ impl Delete {
     }
 
     fn delete(&self) -> Result<(Output, ExitCode), Failure> {
-        let keys = self.selected()?;
-        let (result, position) = self.options.run(async |cluster, receipts| {
-            let is_basic = !self.keys.is_range() && !self.prev_kv;
-            if !is_basic || has_commands(&cluster.client) {
-                match self.options.act(cluster, receipts, Action::Delete { keys: keys.clone(), previous: self.prev_kv }).await {
-                    // The first attempt was an operation, if it came from an earlier release or went to store version 1.
-                    Err(failure)
-                        if is_basic
-                            && self.options.timestamp.is_some()
-                            && failure.code == RequestRefusal::TimestampReused.name() => {}
-                    result => return result,
-                }
-            }
-            let deletion = Operation::delete(&*keys.start);
-            let (result, position) = RequestOptions::request(cluster, receipts, &deletion, self.options.timestamp).await?;
-            let KvResult::Step(StepResult::Delete { revision, deleted }) = result else { return Err(unexpected()) };
-            Ok((ActionResult::Delete { revision, deleted, previous: Vec::new() }, position))
+        let deletion = Action::Delete { keys: self.selected()?, previous: self.prev_kv };
+        let Executed { revision, mut results, position } = self.options.run(async |cluster, receipts| {
+            let encoding = Encoding::of_version(cluster.client.chain().head().service_version());
+            self.options.request(cluster, receipts, &Command::Action(deletion), encoding).await
         })?;
-        let ActionResult::Delete { revision, deleted, previous } = result else { return Err(unexpected()) };
+        let Some(ActionResult::Delete { deleted, previous, .. }) = results.pop() else { return Err(unexpected()) };
         let ok = deleted > 0 || self.keys.is_range();
         let text = self.prev_kv.then(|| previous.iter().map(EntryJson::from).collect());
         Ok(by_ok(ok, Output { ok, revision, deleted, text, position, error: (!ok).then_some(NO_SUCH_KEY), previous }))

@@ -1,124 +1,26 @@
 //! Describes an operation and its result in plain words. Keys and values are quoted, so they cannot pose as our text.
 
-use super::errors::error_message;
+use super::phrases::{deletion_text, entries_text, keys_text, list, refusal, symbol};
 use super::register_text::entry_lines;
 use super::registered_versions::{OlderVersion, versions_before};
+use super::store_1;
 use super::text::{author_text, cause_text, lease_hex, quote};
 use pbft_admin::ceremony::Names;
 use pbft_services::kv::{
-    Action, ActionResult, Command, Compare, Condition, Entry, Expected, Invocation, JointState, JointWrite, KeyVersion, KvResult,
-    Operand, Operation, Range, RangeEnd, RegisterPage, RegisterQuery, RegisterScope, Relation, Response, ResponseBody, SortField,
-    Step, StepResult, Target, TimedHistory, Transaction,
+    Action, ActionResult, Command, Condition, Invocation, JointState, JointWrite, KeyVersion, Operand, Range, RegisterPage,
+    RegisterQuery, RegisterScope, Response, ResponseBody, SortField, TimedHistory, Transaction,
 };
 
 /// Describes an operation and its result, in one line each.
 pub fn describe(operation: &[u8], result: &[u8], is_store: bool) -> (String, String) {
-    let as_operation = || Some((operation_text(&Operation::decode(operation).ok()?), result_text(&KvResult::decode(result).ok()?)));
     let as_command = || {
         let outcome = Response::decode(result).map_or_else(refusal, |response| response_text(&response));
         let Invocation { login, command } = Invocation::decode(operation)?;
         let user = login.map(|login| format!(", for the user {:?}", login.user));
         Some((command_text(&command) + &user.unwrap_or_default(), outcome))
     };
-    let described = is_store.then(|| as_operation().or_else(as_command)).flatten();
+    let described = is_store.then(|| store_1::describe(operation, result).or_else(as_command)).flatten();
     described.unwrap_or_else(|| (format!("the bytes {}", quote(operation)), format!("the bytes {}", quote(result))))
-}
-
-fn list<T>(items: &[T], text: impl Fn(&T) -> String) -> String {
-    format!("[{}]", items.iter().map(text).collect::<Vec<_>>().join("; "))
-}
-
-fn refusal(error: impl ToString) -> String {
-    format!("refused, with no effect: {}", error.to_string())
-}
-
-fn keys_text(start: &[u8], end: &RangeEnd) -> String {
-    match end {
-        RangeEnd::Start => quote(start),
-        RangeEnd::Prefix => format!("the keys that begin with {}", quote(start)),
-        RangeEnd::Before(end) => format!("the keys from {} to before {}", quote(start), quote(end)),
-        RangeEnd::Last if matches!(start, [] | [0]) => "all keys".to_owned(),
-        RangeEnd::Last => format!("the keys from {} on", quote(start)),
-    }
-}
-
-fn operation_text(operation: &Operation) -> String {
-    match operation {
-        Operation::Step(step) => step_text(step),
-        Operation::CompareAndSwap { key, expected, value } => {
-            let condition = match expected {
-                Expected::Absent => "it does not exist".to_owned(),
-                Expected::Value(value) => format!("its value is {}", quote(value)),
-                Expected::ModRevision(revision) => format!("it last changed at revision {revision}"),
-            };
-            format!("put {} = {} if {condition}", quote(key), quote(value))
-        }
-        Operation::Transaction { compare, success, failure } => {
-            format!("if {} then {} else {}", list(compare, compare_text), list(success, step_text), list(failure, step_text))
-        }
-    }
-}
-
-fn step_text(step: &Step) -> String {
-    match step {
-        Step::Put { key, value } => format!("put {} = {}", quote(key), quote(value)),
-        Step::Get { key } => format!("get {}", quote(key)),
-        Step::Delete { key } => format!("delete {}", quote(key)),
-        Step::Range { start, end, .. } => format!("get {}", keys_text(start, end)),
-    }
-}
-
-const fn symbol(relation: Relation) -> &'static str {
-    match relation {
-        Relation::Equal => "=",
-        Relation::NotEqual => "!=",
-        Relation::Greater => ">",
-        Relation::Less => "<",
-    }
-}
-
-fn compare_text(Compare { key, relation, target }: &Compare) -> String {
-    let (field, operand) = match target {
-        Target::Version(number) => ("version", number.to_string()),
-        Target::CreateRevision(number) => ("create_revision", number.to_string()),
-        Target::ModRevision(number) => ("mod_revision", number.to_string()),
-        Target::Value(value) => ("value", quote(value)),
-    };
-    format!("{field} of {} {} {operand}", quote(key), symbol(*relation))
-}
-
-fn entry_text(entry: &Entry) -> String {
-    format!("{} = {}", quote(&entry.key), quote(&entry.value))
-}
-
-fn entries_text(revision: u64, entries: &[Entry], more: bool) -> String {
-    format!("{}{}; the store was at revision {revision}", list(entries, entry_text), if more { " and more" } else { "" })
-}
-
-fn deletion_text(revision: u64, deleted: u64) -> String {
-    format!("{deleted} deleted; the store was then at revision {revision}")
-}
-
-fn result_text(result: &KvResult) -> String {
-    match result {
-        KvResult::Step(step) => step_result_text(step),
-        KvResult::CompareAndSwap { revision, swapped: true, .. } => format!("written at revision {revision}"),
-        KvResult::CompareAndSwap { revision, .. } => format!("not written: the condition did not hold at revision {revision}"),
-        KvResult::Transaction { succeeded, results, .. } => {
-            format!("the comparisons {}: {}", if *succeeded { "held" } else { "failed" }, list(results, step_result_text))
-        }
-        KvResult::Error(error) => refusal(error_message(error)),
-    }
-}
-
-fn step_result_text(result: &StepResult) -> String {
-    match result {
-        StepResult::Put { revision, .. } => format!("written at revision {revision}"),
-        StepResult::Get { revision, entry: Some(entry) } => format!("{} at revision {revision}", entry_text(entry)),
-        StepResult::Get { revision, entry: None } => format!("the key did not exist at revision {revision}"),
-        StepResult::Delete { revision, deleted } => deletion_text(*revision, *deleted),
-        StepResult::Range { revision, entries, more } => entries_text(*revision, entries, *more),
-    }
 }
 
 fn command_text(command: &Command) -> String {
@@ -305,7 +207,7 @@ fn action_result_text(result: &ActionResult) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pbft_services::kv::{KeyRange, Put};
+    use pbft_services::kv::{KeyRange, Put, Relation};
 
     #[test]
     fn a_transaction_is_described_with_its_keys_and_values() {

@@ -2,7 +2,6 @@
 
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
-use pbft_services::kv::KvError;
 use serde::Serialize;
 
 /// The `error` object in the JSON output of an operation that was executed but did not succeed.
@@ -15,23 +14,6 @@ pub(super) struct ErrorBody {
 pub(super) const MISMATCH: ErrorBody = ErrorBody { code: "Mismatch", message: "the key is not as expected: nothing was changed" };
 pub(super) const COMPARE_FAILED: ErrorBody =
     ErrorBody { code: "CompareFailed", message: "a comparison failed, so the `failure` operations were run" };
-
-/// The stable error code used in JSON output.
-pub(super) fn error_name(error: &KvError) -> &'static str {
-    match error {
-        KvError::Malformed => "Malformed",
-        KvError::EmptyKey => "EmptyKey",
-        KvError::DuplicateKey => "DuplicateKey",
-        KvError::TooLarge { .. } if error.is_busy() => "Busy",
-        KvError::TooLarge { .. } if error.denial().is_some() => "PermissionDenied",
-        KvError::TooLarge { .. } => "TooLarge",
-    }
-}
-
-/// The error's text. A denial is sent as an exceeded limit, but should not read like one.
-pub(super) fn error_message(error: &KvError) -> String {
-    error.denial().map_or_else(|| error.to_string(), |denial| denial.to_string())
-}
 
 /// The failure when the replicas agree on a result of the wrong type for the operation.
 pub(super) fn unexpected() -> Failure {

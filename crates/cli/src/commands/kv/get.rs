@@ -5,12 +5,12 @@ use super::errors::{ErrorBody, unexpected, usage};
 use super::keys::Keys;
 use super::list::Listing;
 use super::printer::Printer;
-use super::request::{Position, RequestOptions};
+use super::request::{Executed, Position, RequestOptions};
 use super::text::{EntryJson, KeyJson, line};
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{print_bytes, print_stderr, print_text};
-use pbft_services::kv::{Action, ActionResult, Entry, KeyRange, KvResult, Operation, Range, StepResult};
+use pbft_services::kv::{ActionResult, Encoding, Entry, KeyRange, Range};
 use serde::Serialize;
 use serde_json::Value;
 use std::io::{IsTerminal, stdout};
@@ -87,24 +87,14 @@ impl Get {
         self.listing.print(&StoreOptions { client, receipt }, self.keys.range()?, self.rev, self.as_stored, printer)
     }
 
-    /// The key's entry, and the store's revision.
-    fn read(&self, key: &[u8]) -> Result<(Option<Entry>, u64, Position), Failure> {
-        if self.rev == 0 && !self.as_stored {
-            let (result, position) = self.options.execute(&Operation::get(key))?;
-            let KvResult::Step(StepResult::Get { revision, entry }) = result else { return Err(unexpected()) };
-            return Ok((entry, revision, position));
-        }
-        let options = RequestOptions { as_stored: self.as_stored, ..self.options.clone() };
-        match options.execute_action(Action::Range(Range { revision: self.rev, ..Range::new(KeyRange::key(key)) }))? {
-            (ActionResult::Range(mut read), position) => Ok((read.entries.pop(), read.revision, position)),
-            _ => Err(unexpected()),
-        }
-    }
-
     fn get(&self) -> Result<(Output, ExitCode), Failure> {
         let key = self.keys.range()?.start;
-        let (entry, revision, position) = self.read(&key)?;
-        if let Some(entry) = entry {
+        let range = Range { revision: self.rev, ..Range::new(KeyRange::key(&key)) };
+        let options = RequestOptions { as_stored: self.as_stored, ..self.options.clone() };
+        let encoding = if self.rev == 0 && !self.as_stored { Encoding::Operation } else { Encoding::Command };
+        let Executed { revision, mut results, position } = options.execute(&range.into(), encoding)?;
+        let Some(ActionResult::Range(mut read)) = results.pop() else { return Err(unexpected()) };
+        if let Some(entry) = read.entries.pop() {
             let text = EntryJson::from(&entry);
             return Ok((Output::Found { ok: true, text, revision, position, entry }, ExitCode::Yes));
         }

@@ -1,8 +1,8 @@
-//! The key-value commands. Each request contains one operation.
+//! The key-value commands. Each builds a [`Command`](pbft_services::kv::Command), which `request` or the library's `Store` sends.
 //!
-//! They send a [`Command`](pbft_services::kv::Command), with two exceptions that need the older
-//! [`Operation`](pbft_services::kv::Operation). Store version 1 accepts nothing else. And for `cas`, `txn`, `range`, and a plain `get`
-//! or `put`, only its result holds the released JSON keys of receipts and `pbft request status`, such as `swapped`.
+//! `cas`, `txn`, `range`, and a plain `put` or `get` are the *basic operations*. They travel in the
+//! [`Encoding`](pbft_services::kv::Encoding) of store version 1, whatever the cluster's version. The receipt format documents those
+//! bytes, and only in that encoding does a put report the replaced revision without the right to read.
 
 mod access_json;
 mod cas;
@@ -24,6 +24,7 @@ mod lease;
 mod list;
 mod lock;
 mod long_table;
+mod phrases;
 mod printer;
 mod purge;
 mod put;
@@ -34,6 +35,7 @@ mod register_text;
 mod registered_versions;
 mod request;
 mod response;
+mod store_1;
 mod stream;
 mod text;
 mod txn;

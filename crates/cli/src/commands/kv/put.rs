@@ -2,8 +2,7 @@
 
 use super::errors::{unexpected, usage};
 use super::input::{bytes, value_bytes};
-use super::receipt_file::ReceiptFile;
-use super::request::{Position, RequestOptions};
+use super::request::{Executed, Position, RequestOptions};
 use super::stream::Lines;
 use super::text::{EntryJson, parse_lease};
 use pbft_client::command::client_home::Cluster;
@@ -11,7 +10,7 @@ use pbft_kv::Store;
 use pbft_kv::store_access::has_commands;
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
-use pbft_services::kv::{self, Action, ActionResult, Entry, KvResult, LeaseId, Operation, SEALING_OVERHEAD, SecretId, StepResult};
+use pbft_services::kv::{self, ActionResult, Encoding, Entry, LeaseId, SEALING_OVERHEAD, SecretId};
 use serde::Serialize;
 use std::io::{IsTerminal, stdin};
 
@@ -74,32 +73,19 @@ impl Put {
     fn put(&self) -> Result<Output, Failure> {
         let key = bytes("KEY", &self.key, self.key_base64)?;
         let value = self.value()?;
-        let has_options = self.lease.is_some() || self.ignore_lease || self.prev_kv;
+        let has_options = self.lease.is_some() || self.ignore_lease || self.ignore_value || self.prev_kv;
         let lease = (!self.ignore_lease).then(|| self.lease.unwrap_or(0));
-        self.options.run(async |cluster, receipts| match value {
-            Some(value) if !has_options && !needs_command(cluster, &key, value.len()).await => {
-                self.put_plain(cluster, receipts, Operation::put(key, value)).await
-            }
-            // `previous_revision` needs the replaced entry too.
-            value => {
-                let put = kv::Put { key: key.into(), value: value.map(Into::into), lease, previous: true };
-                self.put_with_options(cluster, receipts, put).await
-            }
-        })
-    }
-
-    async fn put_plain(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, put: Operation) -> Result<Output, Failure> {
-        let (result, position) = RequestOptions::request(cluster, receipts, &put, self.options.timestamp).await?;
-        let KvResult::Step(StepResult::Put { revision, previous }) = result else { return Err(unexpected()) };
-        Ok(Output { ok: true, revision, previous_revision: previous, text: None, position, previous: None })
-    }
-
-    async fn put_with_options(&self, cluster: &Cluster, receipts: Option<&ReceiptFile>, put: kv::Put) -> Result<Output, Failure> {
         // Without --prev-kv, the replaced value need not open. A new value that looks sealed must still be sealed.
-        let as_stored = !self.prev_kv && put.value.as_deref().and_then(SecretId::of_value).is_none();
+        let as_stored = !self.prev_kv && value.as_deref().and_then(SecretId::of_value).is_none();
         let options = RequestOptions { as_stored, ..self.options.clone() };
-        let (result, position) = options.act(cluster, receipts, Action::Put(put)).await?;
-        let ActionResult::Put { revision, previous } = result else { return Err(unexpected()) };
+        let Executed { revision, mut results, position } = options.run(async |cluster, receipts| {
+            let is_basic = !has_options && !exceeds_basic_put(cluster, &key, value.as_ref().map_or(0, Vec::len)).await;
+            let encoding = if is_basic { Encoding::Operation } else { Encoding::Command };
+            // `previous_revision` needs the replaced entry, which a basic put reports without being asked.
+            let put = kv::Put { key: key.into(), value: value.map(Into::into), lease, previous: !is_basic };
+            options.request(cluster, receipts, &put.into(), encoding).await
+        })?;
+        let Some(ActionResult::Put { previous, .. }) = results.pop() else { return Err(unexpected()) };
         let previous_revision = previous.as_ref().map(|entry| entry.mod_revision);
         let previous = previous.filter(|_| self.prev_kv);
         Ok(Output { ok: true, revision, previous_revision, text: previous.as_ref().map(EntryJson::from), position, previous })
@@ -122,9 +108,8 @@ impl Put {
     }
 }
 
-/// Whether a value is too large for an operation, and the store has commands, which take larger ones. An operation is preferred,
-/// because it reports the replaced revision without reading the replaced value, which would also end up in a receipt.
-async fn needs_command(cluster: &Cluster, key: &[u8], bytes: usize) -> bool {
+/// Whether a value is too large for a basic put, in a store that takes larger ones.
+async fn exceeds_basic_put(cluster: &Cluster, key: &[u8], bytes: usize) -> bool {
     let limit = cluster.genesis.service.max_value_bytes;
     if bytes.saturating_add(SEALING_OVERHEAD) <= limit || !has_commands(&cluster.client) {
         return false;

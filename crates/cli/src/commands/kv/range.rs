@@ -6,14 +6,14 @@ use super::input::bytes;
 use super::long_table::LongTable;
 use super::printer::Printer;
 use super::receipt_file::ReceiptFile;
-use super::request::{Position, RequestOptions};
+use super::request::{Executed, Position, RequestOptions};
 use super::text::{EntryJson, cells};
 use pbft_client::command::client_home::Cluster;
 use pbft_kv::store_access::has_commands;
 use pbft_kv::{Error, Store};
 use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
-use pbft_services::kv::{self, Entry, KeyRange, KvResult, Operation, RangeEnd, RangeResult, StepResult};
+use pbft_services::kv::{self, ActionResult, Encoding, Entry, KeyRange, RangeEnd, RangeResult};
 use serde_json::{Value, json};
 
 /// Read a range of keys.
@@ -82,15 +82,17 @@ impl Range {
         printer: &mut Printer,
     ) -> Result<Value, Failure> {
         let mut timestamp = self.options.timestamp;
-        let mut request =
-            async |operation: Operation| RequestOptions::request(cluster, receipts, &operation, timestamp.take()).await;
-        let mut output = Output::of_page(request(Operation::range(&keys.start, keys.end.clone(), self.limit)).await?)?;
+        let mut request = async |range: kv::Range| {
+            let options = RequestOptions { timestamp: timestamp.take(), ..self.options.clone() };
+            options.request(cluster, receipts, &range.into(), Encoding::Operation).await
+        };
+        let whole = kv::Range { limit: self.limit, ..kv::Range::new(keys.clone()) };
+        let mut output = Output::of_page(request(kv::Range::listing(keys.clone(), self.limit)).await?)?;
         if !has_commands(&cluster.client) {
-            output.complete_without_history(keys.clone(), self.limit, cluster.genesis.service.max_key_bytes, request).await?;
+            output.complete_without_history(keys, self.limit, cluster.genesis.service.max_key_bytes, request).await?;
         }
         let store = Store::new(cluster.client.clone());
         let store = receipts.map_or_else(|| store.clone(), |file| file.record(&store));
-        let whole = kv::Range { limit: self.limit, ..kv::Range::new(keys) };
         print_pages(&store, whole, output, printer).await.map_err(|error| failure(&store, error))
     }
 
@@ -107,8 +109,8 @@ impl Range {
 }
 
 impl Output {
-    fn of_page((result, position): (KvResult, Position)) -> Result<Self, Failure> {
-        let KvResult::Step(StepResult::Range { revision, entries, more }) = result else { return Err(unexpected()) };
+    fn of_page(Executed { revision, mut results, position }: Executed) -> Result<Self, Failure> {
+        let Some(ActionResult::Range(RangeResult { entries, more, .. })) = results.pop() else { return Err(unexpected()) };
         Ok(Self { entries, more, revision, position })
     }
 
@@ -123,7 +125,7 @@ impl Output {
         KeyRange { start, mut end }: KeyRange,
         limit: u64,
         max_key_bytes: usize,
-        mut request: impl AsyncFnMut(Operation) -> Result<(KvResult, Position), Failure>,
+        mut request: impl AsyncFnMut(kv::Range) -> Result<Executed, Failure>,
     ) -> Result<(), Failure> {
         if end == RangeEnd::Prefix {
             end = prefix_end(&start).map_or(RangeEnd::Last, RangeEnd::before);
@@ -132,7 +134,8 @@ impl Output {
             && let Some(next) = self.entries.last().and_then(|last| next_key(&last.key, max_key_bytes))
         {
             let remaining = limit.saturating_sub(self.entries.len() as u64);
-            let page = Self::of_page(request(Operation::range(&next, end.clone(), remaining)).await?)?;
+            let rest = KeyRange { start: next.into(), end: end.clone() };
+            let page = Self::of_page(request(kv::Range::listing(rest, remaining)).await?)?;
             if page.revision != self.revision {
                 let message = "the store changed between two pages, and store version 1 keeps no earlier revision: stop the writers \
                                and repeat the command, or have the operators run pbft change version";
@@ -200,24 +203,29 @@ mod tests {
     use pbft_crypto::SecretKey;
     use pbft_message::{ClientId, SequenceNumber, ServiceParameters};
     use pbft_protocol::service::{Context, Service};
-    use pbft_services::kv::KeyValueStore;
+    use pbft_services::kv::{Command, KeyValueStore, Put, ResponseBody};
 
     const KEYS: [&[u8]; 8] = [b"a", b"a\0", b"a\x01", b"a\xff", b"b", b"\xff", b"\xff\0", b"\xff\xff"];
 
     /// Reads from a store with two entries per page and keys of at most two bytes. `meanwhile` runs before every page.
-    async fn read(start: &[u8], end: RangeEnd, limit: u64, meanwhile: Operation) -> Result<Output, Failure> {
+    async fn read(start: &[u8], end: RangeEnd, limit: u64, meanwhile: Command) -> Result<Output, Failure> {
         let mut store = KeyValueStore::new(&ServiceParameters { max_range_entries: 2, max_key_bytes: 2, ..Default::default() });
         let client = ClientId(SecretKey::from_seed(&[1; 32]).public());
         let context = Context { client, time: 0, sequence: SequenceNumber(1), max_result_bytes: 1 << 20 };
-        let mut execute = |operation: &Operation| KvResult::decode(&store.execute(&context, &operation.encode())).unwrap();
-        KEYS.iter().for_each(|key| drop(execute(&Operation::put(key, "value"))));
-        let mut request = async |operation: Operation| {
-            execute(&meanwhile);
-            Ok((execute(&operation), Position { sequence: 1, timestamp: 1 }))
+        let mut execute = |command: &Command| {
+            let response = Encoding::Operation.decode(&store.execute(&context, &Encoding::Operation.encode(command))).unwrap();
+            let ResponseBody::Actions(results) = response.body else { panic!("{response:?}") };
+            Executed { revision: response.revision, results, position: Position { sequence: 1, timestamp: 1 } }
         };
-        let first_page: Result<_, Failure> = request(Operation::range(start, end.clone(), limit)).await;
+        KEYS.iter().for_each(|key| drop(execute(&Put::new(key, "value").into())));
+        let mut request = async |range: kv::Range| {
+            execute(&meanwhile);
+            Ok(execute(&range.into()))
+        };
+        let keys = KeyRange { start: start.into(), end };
+        let first_page: Result<_, Failure> = request(kv::Range { limit, ..kv::Range::new(keys.clone()) }).await;
         let mut output = Output::of_page(first_page?)?;
-        output.complete_without_history(KeyRange { start: start.into(), end }, limit, 2, request).await?;
+        output.complete_without_history(keys, limit, 2, request).await?;
         Ok(output)
     }
 
@@ -233,7 +241,7 @@ mod tests {
             (b"\xff", RangeEnd::Prefix, 0, 5..8, false),
             (b"a\0", RangeEnd::before(b"\xff"), 0, 1..5, false),
         ] {
-            let output = read(start, end, limit, Operation::get("a")).await.unwrap();
+            let output = read(start, end, limit, kv::Range::new(KeyRange::key("a")).into()).await.unwrap();
             let keys: Vec<&[u8]> = output.entries.iter().map(|entry| &*entry.key).collect();
             assert_eq!((keys.as_slice(), output.more), (&KEYS[expected], more));
         }
@@ -241,7 +249,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_write_between_pages_fails_a_read_without_history() {
-        let output = read(b"", RangeEnd::Last, 0, Operation::put("a", "new")).await;
+        let output = read(b"", RangeEnd::Last, 0, Put::new("a", "new").into()).await;
         assert!(output.is_err_and(|failure| failure.code == "Compacted"));
     }
 }

@@ -1,18 +1,15 @@
-//! Sends one operation as a request, or retries an earlier request.
+//! Sends one command as a request, or retries an earlier request.
 
 use super::connection;
-use super::errors::{error_message, error_name, unexpected};
+use super::errors::unexpected;
 use super::receipt_file::{ReceiptFile, ReceiptOption, receipt_failure};
 use pbft_client::command::client_home::{ClientOptions, Cluster, timestamp_if_possibly_sent};
 use pbft_client::{Accepted, ClientError, ReceiptError};
 use pbft_kv::store_access::{require_data_access, require_no_operator};
 use pbft_kv::{Retries, Store};
 use pbft_message::{Blob, RequestRefusal, Timestamp};
-use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
-use pbft_services::kv::{
-    Action, ActionResult, Command, KvResult, Operation, Refusal, Response, ResponseBody, Setback, Step, StoreError, is_store,
-};
+use pbft_services::kv::{Action, ActionResult, Command, Encoding, Refusal, Response, ResponseBody, Setback, StoreError, is_store};
 use serde::Serialize;
 
 /// Options shared by the key-value commands and `pbft call`.
@@ -25,7 +22,7 @@ pub struct RequestOptions {
     pub timestamp: Option<u64>,
     #[command(flatten)]
     pub(super) receipt: ReceiptOption,
-    /// Whether an action leaves sealed values as they are stored.
+    /// Whether a request leaves sealed values as they are stored.
     #[arg(skip)]
     pub(super) as_stored: bool,
 }
@@ -37,43 +34,49 @@ pub struct Position {
     pub(super) timestamp: u64,
 }
 
-impl RequestOptions {
-    /// Submits an operation and waits for its result.
-    pub(super) fn execute(&self, operation: &Operation) -> Result<(KvResult, Position), Failure> {
-        self.run(async |cluster, receipts| Self::request(cluster, receipts, operation, self.timestamp).await)
-    }
+/// The outcome of an action or a transaction.
+pub(super) struct Executed {
+    /// The store's revision afterwards.
+    pub revision: u64,
+    /// As in [`ResponseBody::Actions`].
+    pub results: Vec<ActionResult>,
+    pub position: Position,
+}
 
+impl RequestOptions {
     /// Connects and runs `work`, which adds its receipts to the file if there is one.
     pub fn run<T>(&self, work: impl AsyncFnOnce(&Cluster, Option<&ReceiptFile>) -> Result<T, Failure>) -> Result<T, Failure> {
         self.receipt.collect(|receipts| self.client.run(|cluster| async move { work(&cluster, receipts).await }))
     }
 
-    /// Submits an action of store version 2 and waits for its result.
-    pub(super) fn execute_action(&self, action: Action) -> Result<(ActionResult, Position), Failure> {
-        self.run(async |cluster, receipts| self.act(cluster, receipts, action).await)
+    /// Connects, sends an action or a transaction, and waits for its results.
+    pub(super) fn execute(&self, command: &Command, encoding: Encoding) -> Result<Executed, Failure> {
+        self.run(async |cluster, receipts| self.request(cluster, receipts, command, encoding).await)
     }
 
-    /// Sends an action, and decodes its result.
-    pub(super) async fn act(
+    /// Seals and sends an action or a transaction, and opens its results.
+    pub(super) async fn request(
         &self,
         cluster: &Cluster,
         receipts: Option<&ReceiptFile>,
-        action: Action,
-    ) -> Result<(ActionResult, Position), Failure> {
-        let is_deletion = matches!(action, Action::Delete { .. });
-        let command = Command::Action(action);
-        let store = data_store(cluster)?;
+        command: &Command,
+        encoding: Encoding,
+    ) -> Result<Executed, Failure> {
+        require_data_access(&cluster.client)?;
+        let store = Store::new(cluster.client.clone());
         let store = if self.as_stored { store.as_stored() } else { store };
-        let sealed = store.seal(&command).await.map_err(|error| connection::failure(&store, error))?;
+        let sealed = store.seal(command).await.map_err(|error| connection::failure(&store, error))?;
+        let is_deletion = matches!(command, Command::Action(Action::Delete { .. }));
+        let is_listing = matches!(command, Command::Action(Action::Range(range)) if range.limit > 0);
         let mut retries = Retries::within(cluster.timeout);
         loop {
-            let sent = Self::send(cluster, receipts, sealed.encode(), self.timestamp, command.is_read()).await;
-            let (result, position) = sent.map_err(|failure| explain_reuse(failure, *sealed != command))?;
-            match Response::decode(&result) {
+            let sent = Self::send(cluster, receipts, encoding.encode(&sealed), self.timestamp, is_listing).await;
+            let (result, position) = sent.map_err(|failure| explain_reuse(failure, *sealed != *command))?;
+            match encoding.decode(&result) {
                 Ok(mut response) => {
-                    store.open_response(&command, &mut response).await.map_err(|error| connection::failure(&store, error))?;
-                    let ResponseBody::Actions(mut results) = response.body else { return Err(unexpected()) };
-                    return Ok((results.pop().ok_or_else(unexpected)?, position));
+                    store.open_response(command, &mut response).await.map_err(|error| connection::failure(&store, error))?;
+                    let Response { revision, body: ResponseBody::Actions(results) } = response else { return Err(unexpected()) };
+                    return Ok(Executed { revision, results, position });
                 }
                 Err(StoreError::Busy) if self.timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
                 Err(error) if is_deletion && error.refusal() == Some(Refusal::Work) => {
@@ -82,31 +85,6 @@ impl RequestOptions {
                     return Err(failure);
                 }
                 Err(error) => return Err(connection::refusal(&error)),
-            }
-        }
-    }
-
-    /// Sends an operation, and decodes its result.
-    pub(super) async fn request(
-        cluster: &Cluster,
-        receipts: Option<&ReceiptFile>,
-        operation: &Operation,
-        timestamp: Option<u64>,
-    ) -> Result<(KvResult, Position), Failure> {
-        let is_range = matches!(operation, Operation::Step(Step::Range { .. }));
-        let store = data_store(cluster)?;
-        let sealed = store.seal_operation(operation).await.map_err(|error| connection::failure(&store, error))?;
-        let mut retries = Retries::within(cluster.timeout);
-        loop {
-            let sent = Self::send(cluster, receipts, sealed.encode(), timestamp, is_range).await;
-            let (result, position) = sent.map_err(|failure| explain_reuse(failure, sealed != *operation))?;
-            match KvResult::decode(&result).map_err(|_| unexpected())? {
-                KvResult::Error(error) if error.is_busy() && timestamp.is_none() && retries.wait_after(Setback::Busy).await => {}
-                KvResult::Error(error) => return Err(Failure::new(ExitCode::Refused, error_name(&error), error_message(&error))),
-                mut result => {
-                    store.open_result(operation, &mut result).await.map_err(|error| connection::failure(&store, error))?;
-                    return Ok((result, position));
-                }
             }
         }
     }
@@ -142,12 +120,6 @@ impl RequestOptions {
         let position = Position { sequence: accepted.sequence.0, timestamp: accepted.timestamp.0 };
         Ok((accepted.results.into_iter().next().ok_or_else(unexpected)?, position))
     }
-}
-
-/// The store that seals and opens a request's values.
-fn data_store(cluster: &Cluster) -> Result<Store, Failure> {
-    require_data_access(&cluster.client)?;
-    Ok(Store::new(cluster.client.clone()))
 }
 
 /// Each sealing gives other bytes, so the retry of a sealed write that has run looks like another request.

@@ -1,28 +1,28 @@
-//! Formats the results of store version 2 commands for `pbft request status`.
+//! Formats the results of commands for `pbft request status`.
 
 use super::access_json::{joint_json, version_json};
-use super::errors::{COMPARE_FAILED, MISMATCH, error_message, error_name};
+use super::errors::COMPARE_FAILED;
 use super::register_text::entry_json;
 use super::registered_versions::{OlderVersion, versions_before};
-use super::response;
-use super::text::{EntryJson, StepJson, lease_hex};
+use super::store_1;
+use super::text::{EntryJson, lease_hex};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use pbft_services::kv::{ActionResult, Entry, KvResult, Response, ResponseBody, StoreError, TimedHistory};
 use serde_json::{Value, json};
 
 /// Decodes the result of a command, or returns `None` for any other bytes.
-pub fn decode(bytes: &[u8]) -> Option<Result<Response, StoreError>> {
+fn decode(bytes: &[u8]) -> Option<Result<Response, StoreError>> {
     Some(Response::decode(bytes)).filter(|result| !bytes.is_empty() && *result != Err(StoreError::Unsupported))
 }
 
 /// Whether the response is that of a transaction whose conditions did not hold.
-pub fn is_failed_transaction(response: &Response) -> bool {
+fn is_failed_transaction(response: &Response) -> bool {
     let ResponseBody::Actions(results) = &response.body else { return false };
     matches!(results.first(), Some(ActionResult::Transaction { succeeded: false, .. }))
 }
 
-pub fn response_json(Response { revision, body }: &Response) -> Value {
+fn response_json(Response { revision, body }: &Response) -> Value {
     match body {
         ResponseBody::Actions(results) => match results.as_slice() {
             [ActionResult::Transaction { succeeded, .. }, rest @ ..] => {
@@ -75,24 +75,13 @@ fn action_json(result: &ActionResult) -> Value {
 
 /// Converts an encoded result to JSON, falling back to base64 if it is not a key-value result.
 pub fn result_json(bytes: &[u8]) -> Value {
-    match KvResult::decode(bytes) {
-        Ok(KvResult::Step(step)) => json!(StepJson::from(&step)),
-        Ok(KvResult::CompareAndSwap { revision, swapped, current }) => {
-            json!({ "op": "cas", "revision": revision, "swapped": swapped, "current": current.as_ref().map(EntryJson::from) })
-        }
-        Ok(KvResult::Transaction { revision, succeeded, results }) => {
-            let results: Vec<StepJson> = results.iter().map(StepJson::from).collect();
-            json!({ "op": "txn", "revision": revision, "succeeded": succeeded, "results": results })
-        }
-        Ok(KvResult::Error(error)) => json!({ "error": { "code": error_name(&error), "message": error_message(&error) } }),
-        Err(_) => command_result_json(bytes),
-    }
+    store_1::result_json(bytes).unwrap_or_else(|| command_result_json(bytes))
 }
 
 /// Like [`result_json`], for the result of a command. A few of those are also valid results of an operation.
 pub fn command_result_json(bytes: &[u8]) -> Value {
-    match response::decode(bytes) {
-        Some(Ok(response)) => response::response_json(&response),
+    match decode(bytes) {
+        Some(Ok(response)) => response_json(&response),
         Some(Err(error)) => json!({ "error": { "code": error.name(), "message": error.to_string() } }),
         None => json!({ "base64": BASE64.encode(bytes) }),
     }
@@ -100,15 +89,11 @@ pub fn command_result_json(bytes: &[u8]) -> Value {
 
 /// The error code and message, if the encoded result is an error or a failed comparison.
 pub fn failure_reason(result: &[u8]) -> Option<(&'static str, String)> {
-    let no = match KvResult::decode(result) {
-        Ok(KvResult::Error(error)) => return Some((error_name(&error), error_message(&error))),
-        Ok(KvResult::CompareAndSwap { swapped: false, .. }) => MISMATCH,
-        Ok(KvResult::Transaction { succeeded: false, .. }) => COMPARE_FAILED,
-        Ok(_) => return None,
-        Err(_) => match response::decode(result)? {
-            Ok(response) => response::is_failed_transaction(&response).then_some(COMPARE_FAILED)?,
-            Err(error) => return Some((error.name(), error.to_string())),
-        },
-    };
-    Some((no.code, no.message.to_owned()))
+    if let Ok(result) = KvResult::decode(result) {
+        return store_1::failure_reason(&result);
+    }
+    match decode(result)? {
+        Ok(response) => is_failed_transaction(&response).then(|| (COMPARE_FAILED.code, COMPARE_FAILED.message.to_owned())),
+        Err(error) => Some((error.name(), error.to_string())),
+    }
 }

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use humantime_serde::re::humantime::format_rfc3339_micros;
-use pbft_services::kv::{Author, Entry, LeaseId, SecretId, StepResult};
+use pbft_services::kv::{ActionResult, Author, Entry, LeaseId, SecretId};
 use pbft_text::escape;
 use serde::Serialize;
 use std::time::{Duration, UNIX_EPOCH};
@@ -94,16 +94,22 @@ impl EntryJson {
     }
 }
 
-impl From<&StepResult> for StepJson {
-    fn from(result: &StepResult) -> Self {
-        match result {
-            StepResult::Put { revision, previous } => Self::Put { revision: *revision, previous_revision: *previous },
-            StepResult::Get { revision, entry } => Self::Get { revision: *revision, kv: entry.as_ref().map(EntryJson::from) },
-            StepResult::Delete { revision, deleted } => Self::Delete { revision: *revision, deleted: *deleted },
-            StepResult::Range { revision, entries, more } => {
-                Self::Range { revision: *revision, kvs: entries.iter().map(EntryJson::from).collect(), more: *more }
+impl StepJson {
+    /// `is_get` says whether a read was asked for as a `get`. Returns `None` for the start of a transaction.
+    pub fn new(result: &ActionResult, is_get: bool) -> Option<Self> {
+        Some(match *result {
+            ActionResult::Put { revision, ref previous } => {
+                Self::Put { revision, previous_revision: previous.as_ref().map(|entry| entry.mod_revision) }
             }
-        }
+            ActionResult::Delete { revision, deleted, .. } => Self::Delete { revision, deleted },
+            ActionResult::Range(ref read) if is_get => {
+                Self::Get { revision: read.revision, kv: read.entries.first().map(Into::into) }
+            }
+            ActionResult::Range(ref read) => {
+                Self::Range { revision: read.revision, kvs: read.entries.iter().map(Into::into).collect(), more: read.more }
+            }
+            _ => return None,
+        })
     }
 }
 
@@ -148,19 +154,19 @@ pub fn word(bytes: &[u8]) -> String {
     if text.contains(|char: char| char.is_whitespace() || char == '"') { quote(bytes) } else { text }
 }
 
-/// Formats a step's result as one line.
-pub fn step_line(result: &StepResult) -> String {
+/// Formats a step's result as one line. The arguments are those of [`StepJson::new`].
+pub fn step_line(result: &ActionResult, is_get: bool) -> Option<String> {
     let pair = |entry: &Entry| format!("{} = {}", word(&entry.key), word(&entry.value));
-    match result {
-        StepResult::Put { revision, .. } => format!("put: revision {revision}"),
-        StepResult::Get { entry: Some(entry), .. } => format!("get: {}", pair(entry)),
-        StepResult::Get { entry: None, .. } => "get: no such key".to_owned(),
-        StepResult::Delete { deleted, .. } => format!("delete: {deleted} deleted"),
-        StepResult::Range { entries, more, .. } => {
-            let list: Vec<String> = entries.iter().map(pair).collect();
-            format!("range: {}{}", list.join(", "), if *more { ", and more" } else { "" })
+    Some(match result {
+        ActionResult::Put { revision, .. } => format!("put: revision {revision}"),
+        ActionResult::Delete { deleted, .. } => format!("delete: {deleted} deleted"),
+        ActionResult::Range(read) if is_get => format!("get: {}", read.entries.first().map_or("no such key".to_owned(), pair)),
+        ActionResult::Range(read) => {
+            let list: Vec<String> = read.entries.iter().map(pair).collect();
+            format!("range: {}{}", list.join(", "), if read.more { ", and more" } else { "" })
         }
-    }
+        _ => return None,
+    })
 }
 
 /// Keys and values are quoted, so that they cannot pose as our text.
@@ -202,7 +208,7 @@ pub(super) fn cause_text(author: Option<&Author>, is_deletion: bool, time: Optio
 mod tests {
     use super::*;
     use crate::commands::kv::response::result_json;
-    use pbft_services::kv::KvResult;
+    use pbft_services::kv::{KvResult, RangeResult, StepResult};
     use serde_json::json;
 
     fn entry(key: &[u8], value: &[u8]) -> Entry {
@@ -230,7 +236,9 @@ mod tests {
 
     #[test]
     fn a_value_cannot_pose_as_further_entries_of_a_transactions_range() {
-        let listed = |entries: Vec<Entry>| step_line(&StepResult::Range { revision: 3, entries, more: false });
+        let listed = |entries: Vec<Entry>| {
+            step_line(&ActionResult::Range(RangeResult { entries, ..RangeResult::default() }), false).unwrap()
+        };
         assert_eq!(listed(vec![entry(b"ann", b"guest"), entry(b"eve", b"admin")]), "range: ann = guest, eve = admin");
         assert_eq!(listed(vec![entry(b"ann", b"guest, eve = admin")]), r#"range: ann = "guest, eve = admin""#);
     }

@@ -2,8 +2,8 @@
 
 use super::connection::refusal;
 use super::errors::{COMPARE_FAILED, ErrorBody, unexpected, usage};
-use super::input::{bytes, read_text};
-use super::request::{Position, RequestOptions};
+use super::input::{bytes, read_text, signed};
+use super::request::{Executed, Position, RequestOptions};
 use super::text::{StepJson, step_line};
 use crate::json::{not_null, objects, parse_json};
 use pbft_message::Blob;
@@ -11,8 +11,7 @@ use pbft_os::ExitCode;
 use pbft_os::command::failure::Failure;
 use pbft_os::command::output::{by_ok, print_stderr, print_text};
 use pbft_services::kv::{
-    Action, Compare, Condition, JointError, KeyRange, KvResult, Operand, Operation, Put, RangeEnd, Relation, Step, StepResult,
-    Target, Transaction,
+    Action, ActionResult, Command, Condition, Encoding, JointError, KeyRange, Operand, Put, Range, RangeEnd, Relation, Transaction,
 };
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
@@ -172,7 +171,7 @@ struct Output {
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<ErrorBody>,
     #[serde(skip)]
-    steps: Vec<StepResult>,
+    lines: Vec<String>,
 }
 
 impl Txn {
@@ -181,18 +180,23 @@ impl Txn {
     }
 
     fn transact(&self) -> Result<(Output, ExitCode), Failure> {
-        let operation = parse(&read_text(&self.file)?)?;
-        let (result, position) = self.options.execute(&operation)?;
-        let KvResult::Transaction { revision, succeeded, results: steps } = result else { return Err(unexpected()) };
-        let results = steps.iter().map(StepJson::from).collect();
+        let input = parse_input(&read_text(&self.file)?)?;
+        let gets = |branch: &[StepInput]| branch.iter().map(|step| step.op == OpInput::Get).collect::<Vec<bool>>();
+        let (success_gets, failure_gets) = (gets(&input.success), gets(&input.failure));
+        let command = Command::Transaction(vec![input.transaction()?]);
+        let Executed { revision, results, position } = self.options.execute(&command, Encoding::Operation)?;
+        let &[ActionResult::Transaction { succeeded, .. }, ref steps @ ..] = results.as_slice() else { return Err(unexpected()) };
+        let steps = steps.iter().zip(if succeeded { success_gets } else { failure_gets });
+        let results = steps.clone().filter_map(|(step, is_get)| StepJson::new(step, is_get)).collect();
+        let lines = steps.filter_map(|(step, is_get)| step_line(step, is_get)).collect();
         let error = (!succeeded).then_some(COMPARE_FAILED);
-        Ok(by_ok(succeeded, Output { ok: succeeded, revision, succeeded, results, position, error, steps }))
+        Ok(by_ok(succeeded, Output { ok: succeeded, revision, succeeded, results, position, error, lines }))
     }
 }
 
 fn show(output: &Output) {
-    for step in &output.steps {
-        print_text(&step_line(step));
+    for line in &output.lines {
+        print_text(line);
     }
     print_text(&format!("{}; revision {}", if output.succeeded { "succeeded" } else { "failed" }, output.revision));
     if let Some(error) = output.error {
@@ -207,33 +211,23 @@ fn parse_input(text: &str) -> Result<TxnInput, Failure> {
 /// Parses the transaction of a joint write, which may also delete ranges.
 pub(super) fn parse_joint(text: &str) -> Result<Transaction, Failure> {
     let input = parse_input(text)?;
-    let conditions = convert("compare", input.compare, CompareInput::compare)?.into_iter().map(condition).collect();
-    let success = convert("success", input.success, StepInput::action)?;
-    let failure = convert("failure", input.failure, StepInput::action)?;
+    let conditions = convert("compare", input.compare, CompareInput::condition)?;
+    let success = convert("success", input.success, StepInput::joint_action)?;
+    let failure = convert("failure", input.failure, StepInput::joint_action)?;
     let only_writes = |actions: Vec<Option<Action>>| {
         actions.into_iter().collect::<Option<Vec<Action>>>().ok_or_else(|| refusal(&JointError::NotOnlyWrites.into()))
     };
     Ok(Transaction { conditions, success: only_writes(success)?, failure: only_writes(failure)? })
 }
 
-fn condition(Compare { key, relation, target }: Compare) -> Condition {
-    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    let operand = match target {
-        Target::Version(number) => Operand::Version(signed(number)),
-        Target::CreateRevision(number) => Operand::CreateRevision(signed(number)),
-        Target::ModRevision(number) => Operand::ModRevision(signed(number)),
-        Target::Value(value) => Operand::Value(value),
-    };
-    Condition { keys: KeyRange::key(key), relation, operand }
-}
-
-fn parse(text: &str) -> Result<Operation, Failure> {
-    let input = parse_input(text)?;
-    Ok(Operation::Transaction {
-        compare: convert("compare", input.compare, CompareInput::compare)?,
-        success: convert("success", input.success, StepInput::step)?,
-        failure: convert("failure", input.failure, StepInput::step)?,
-    })
+impl TxnInput {
+    fn transaction(self) -> Result<Transaction, Failure> {
+        Ok(Transaction {
+            conditions: convert("compare", self.compare, CompareInput::condition)?,
+            success: convert("success", self.success, StepInput::action)?,
+            failure: convert("failure", self.failure, StepInput::action)?,
+        })
+    }
 }
 
 /// Converts the items of a list. An error names its item, as in `success[2]`.
@@ -259,7 +253,7 @@ fn required_field(name: &str, text: Option<&str>, base64: Option<&str>) -> Resul
 }
 
 impl CompareInput {
-    fn compare(self) -> Result<Compare, Failure> {
+    fn condition(self) -> Result<Condition, Failure> {
         let key = required_field("key", self.key.as_deref(), self.key_base64.as_deref())?;
         let relation = match self.op {
             RelationInput::Equal => Relation::Equal,
@@ -267,13 +261,13 @@ impl CompareInput {
             RelationInput::Greater => Relation::Greater,
             RelationInput::Less => Relation::Less,
         };
-        let target = match self.target {
-            TargetInput::Value => Target::Value(self.bytes()?),
-            TargetInput::Version => Target::Version(self.number()?),
-            TargetInput::CreateRevision => Target::CreateRevision(self.number()?),
-            TargetInput::ModRevision => Target::ModRevision(self.number()?),
+        let operand = match self.target {
+            TargetInput::Value => Operand::Value(self.bytes()?),
+            TargetInput::Version => Operand::Version(self.number()?),
+            TargetInput::CreateRevision => Operand::CreateRevision(self.number()?),
+            TargetInput::ModRevision => Operand::ModRevision(self.number()?),
         };
-        Ok(Compare { key, relation, target })
+        Ok(Condition { keys: KeyRange::key(key), relation, operand })
     }
 
     fn bytes(&self) -> Result<Blob, Failure> {
@@ -285,7 +279,7 @@ impl CompareInput {
         required_field("value", text, self.value_base64.as_deref())
     }
 
-    fn number(&self) -> Result<u64, Failure> {
+    fn number(&self) -> Result<i64, Failure> {
         if self.value_base64.is_some() {
             return Err(usage("value_base64 is only for a comparison with target value"));
         }
@@ -293,13 +287,13 @@ impl CompareInput {
             OperandInput::Number(number) => Some(*number),
             OperandInput::Text(text) => text.parse().ok(),
         });
-        number.ok_or_else(|| usage("the value of a comparison with a version or revision must be a number, 0 or more"))
+        number.map(signed).ok_or_else(|| usage("the value of a comparison with a version or revision must be a number, 0 or more"))
     }
 }
 
 impl StepInput {
     /// The write that the step makes, or `None` if it reads.
-    fn action(self) -> Result<Option<Action>, Failure> {
+    fn joint_action(self) -> Result<Option<Action>, Failure> {
         let is_deletion = self.op == OpInput::Delete;
         if is_deletion && self.limit > 0 {
             return Err(usage("a deletion has no limit: give its end with to"));
@@ -316,10 +310,10 @@ impl StepInput {
             return Err(usage(r#"a deletion with "all" takes no key; for the keys that begin with it, write "prefix": true"#));
         }
         // A deletion names its keys as a range does.
-        let step = if is_deletion { Self { op: OpInput::Range, ..self } } else { self }.step()?;
-        Ok(match step {
-            Step::Put { key, value } => Some(Action::Put(Put::new(key, value))),
-            Step::Range { start, end, .. } if is_deletion => {
+        let action = if is_deletion { Self { op: OpInput::Range, ..self } } else { self }.action()?;
+        Ok(match action {
+            Action::Put(_) => Some(action),
+            Action::Range(Range { keys: KeyRange { start, end }, .. }) if is_deletion => {
                 let start = if start.is_empty() { KeyRange::all().start } else { start };
                 Some(Action::Delete { keys: KeyRange { start, end }, previous: false })
             }
@@ -327,7 +321,7 @@ impl StepInput {
         })
     }
 
-    fn step(self) -> Result<Step, Failure> {
+    fn action(self) -> Result<Action, Failure> {
         let key = field("key", self.key.as_deref(), self.key_base64.as_deref())?;
         let value = field("value", self.value.as_deref(), self.value_base64.as_deref())?;
         let to = field("to", self.to.as_deref(), self.to_base64.as_deref())?;
@@ -350,14 +344,15 @@ impl StepInput {
             (None, false, false) => RangeEnd::Start,
         };
         if self.op == OpInput::Range && end != RangeEnd::Start {
-            return Ok(Step::Range { start: key.unwrap_or_default(), end, limit: self.limit });
+            let keys = KeyRange { start: key.unwrap_or_default(), end };
+            return Ok(Action::Range(Range::listing(keys, self.limit)));
         }
         let key = key.ok_or_else(|| usage(r#"key is missing; write it as in {"op": "get", "key": "a"}"#))?;
         Ok(match self.op {
-            OpInput::Put => Step::Put { key, value: value.unwrap_or_default() },
-            OpInput::Get => Step::Get { key },
-            OpInput::Delete => Step::Delete { key },
-            OpInput::Range => Step::Range { start: key, end, limit: self.limit },
+            OpInput::Put => Action::Put(Put::new(key, value.unwrap_or_default())),
+            OpInput::Delete => Action::Delete { keys: KeyRange::key(key), previous: false },
+            OpInput::Get => Action::Range(Range::new(KeyRange::key(key))),
+            OpInput::Range => Action::Range(Range::listing(KeyRange::key(key), self.limit)),
         })
     }
 }
@@ -365,6 +360,11 @@ impl StepInput {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pbft_services::kv::{Compare, Operation, Step, Target};
+
+    fn parse(text: &str) -> Result<Transaction, Failure> {
+        parse_input(text)?.transaction()
+    }
 
     #[test]
     fn a_transaction_is_read_with_all_its_operations() {
@@ -374,7 +374,7 @@ mod tests {
                         {"key_base64": "/w==", "target": "version", "op": "not_equal", "value": "2"}],
             "success": [{"op": "put", "key": "a", "value_base64": "/w=="}, {"op": "delete", "key": "b"}],
             "failure": [{"op": "get", "key": "a"}, {"op": "range", "key": "u/", "prefix": true, "limit": 3},
-                        {"op": "range", "all": true}, {"op": "range", "key": "a", "to": "c"}]
+                        {"op": "range", "all": true}, {"op": "range", "key": "a", "to": "c"}, {"op": "range", "key": "a"}]
         }"#;
         let expected = Operation::Transaction {
             compare: vec![
@@ -388,9 +388,10 @@ mod tests {
                 Step::range("u/", RangeEnd::Prefix, 3),
                 Step::range("", RangeEnd::Last, 0),
                 Step::range("a", RangeEnd::before("c"), 0),
+                Step::range("a", RangeEnd::Start, 0),
             ],
         };
-        assert_eq!(parse(text), Ok(expected));
+        assert_eq!(Encoding::Operation.encode(&Command::Transaction(vec![parse(text).unwrap()])), expected.encode());
     }
 
     #[test]

@@ -11,7 +11,7 @@ use pages::LostStore;
 use pbft_client::Client;
 use pbft_kv::{Store, Waves};
 use pbft_message::{Configuration, ServiceParameters};
-use pbft_services::kv::{Entry, Interval, KeyValueStore, Login};
+use pbft_services::kv::{Encoding, Entry, Interval, KeyValueStore, Login};
 use puts::{pack_requests, send};
 use std::collections::VecDeque;
 
@@ -96,6 +96,7 @@ impl Load {
     async fn put_all(&mut self, destination: &Destination<'_>, mut progress: impl FnMut(&Loaded)) -> Result<Loaded, LoadError> {
         let Destination { store, login, check, configuration } = destination;
         let parameters = &configuration.amended().parameters;
+        let encoding = Encoding::of_version(configuration.service_version());
         let mut loaded = Loaded::default();
         let mut next = Some(Vec::new());
         let mut waves = Waves::new(store.client());
@@ -109,10 +110,10 @@ impl Load {
                 let copied = check.remove_copied(&mut entries).await?;
                 loaded.already_there = loaded.already_there.saturating_add(copied);
                 store.seal_entries(&mut entries).await?;
-                waiting.extend(pack_requests(entries, parameters, configuration.service_version(), login.as_ref()));
+                waiting.extend(pack_requests(entries, parameters, encoding, login.as_ref()));
             }
             let Some(wave) = waves.take(&mut waiting, |request| weight(request)) else { return Ok(loaded) };
-            if let Err(cause) = send(store.client(), wave, &mut loaded).await {
+            if let Err(cause) = send(store.client(), encoding, wave, &mut loaded).await {
                 return Err(LoadError::Interrupted { written: loaded.written, cause: Box::new(cause) });
             }
             progress(&loaded);

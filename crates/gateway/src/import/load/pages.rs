@@ -4,12 +4,11 @@ use super::outcome::LoadError;
 use crate::protection::Protection;
 use pbft_message::ServiceParameters;
 use pbft_protocol::service::{OnDisk, Service};
-use pbft_services::kv::{Entry, KeyValueStore, KvResult, Operation, RangeEnd, StepResult};
+use pbft_services::kv::{Entry, KeyValueStore, RangeResult};
 
 /// A lost cluster's store.
 pub struct LostStore {
     store: KeyValueStore,
-    limits: ServiceParameters,
 }
 
 /// Consecutive entries of a lost store.
@@ -33,7 +32,7 @@ impl LostStore {
         let max_key_bytes = limits.max_key_bytes.saturating_add(1);
         let mut store = KeyValueStore::new(&ServiceParameters { max_key_bytes, ..limits.clone() });
         store.restore_stored(chunks)?;
-        Ok(Self { store, limits: limits.clone() })
+        Ok(Self { store })
     }
 
     pub fn has_permanent_records(&self) -> bool {
@@ -48,11 +47,7 @@ impl LostStore {
     /// Reads one page of entries from `start`.
     pub fn page(&mut self, start: &[u8]) -> Result<Page, LoadError> {
         // The lost cluster's limits guarantee that at least one entry fits.
-        let range = Operation::range(start, RangeEnd::Last, self.limits.max_range_entries as u64);
-        let result = self.store.apply(&range, self.limits.max_result_bytes);
-        let (KvResult::Step(StepResult::Range { entries, more, .. }), None) = (result, self.store.storage_failure()) else {
-            return Err(LoadError::Unreadable);
-        };
+        let RangeResult { entries, more, .. } = self.store.page(start).ok_or(LoadError::Unreadable)?;
         let next = entries.last().filter(|_| more).map(|last| [&last.key[..], &[0]].concat());
         let (leased, lasting) = entries.into_iter().partition(|entry| self.store.will_expire(entry));
         Ok(Page { lasting, leased, next })
@@ -63,6 +58,7 @@ impl LostStore {
 mod tests {
     use super::*;
     use pbft_message::Blob;
+    use pbft_services::kv::Operation;
 
     #[test]
     fn keys_of_maximum_length_are_read_page_by_page() {

@@ -58,7 +58,7 @@ impl Puts {
 
 /// Puts `count` values under distinct keys, up to the first failure. Returns the latencies in ascending order.
 pub async fn put_series(client: &Client, count: usize, bytes: usize) -> Vec<Duration> {
-    let operations = Operations::new(Format::Command, bytes, u64::MAX, 0);
+    let operations = Operations::new(Format::COMMAND, bytes, u64::MAX, 0);
     let mut latencies = Vec::new();
     for _ in 0..count {
         let (operation, started) = (operations.encode(operations.next()), Instant::now());

@@ -9,7 +9,7 @@ use pbft_message::{Blob, ClientId, codec};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// How often each account has withdrawn its approval of each joint write.
+/// The number of times that each account has withdrawn its approval of each joint write.
 pub(in crate::kv) type Withdrawals = BTreeMap<(LeaseId, AccountId), u64>;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use super::key_set::{Interval, KeySet};
 use super::policy::{Policy, Right};
 use std::collections::BTreeSet;
 
-/// What the earlier revisions of a policy have allowed. The default value knows nothing, and so takes everything to be in use.
+/// The rights that the earlier revisions of a policy have given. The default value knows nothing, and so takes everything to be in use.
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct PolicyPast {

@@ -37,8 +37,8 @@ pub use register::{
 pub use reports::{
     AccountStatus, AccountUsage, JointState, JointWrite, KeyHistory, KeyVersion, PolicyReport, Rights, TimedHistory,
 };
-pub use request::{Action, Command, Condition, Operand, Put, Range, Sort, SortField, Transaction};
+pub use request::{Action, Command, Condition, Operand, Put, Range, Relation, Sort, SortField, Transaction};
 pub use reseal::Reseal;
 pub use response::{ActionResult, LeaseInfo, RangeResult, Response, ResponseBody};
-pub use target::{KeyRange, LeaseId};
+pub use target::{KeyRange, LeaseId, RangeEnd};
 pub use timed::TimedRead;

@@ -1,11 +1,11 @@
 //! The commands that clients send to a store of version 2.
 
 use super::{AuthCommand, ImportPage, KeyRange, LeaseId, Purge, RegisterQuery, RegisterScope, Reseal};
-use crate::kv::Relation;
 use crate::kv::version::StoreVersion;
 use pbft_crypto::Digest;
 use pbft_message::{Blob, codec};
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
 
 /// The first bytes of an encoded command. No [`Operation`](crate::kv::Operation) starts with them.
 const PREFIX: &[u8] = b"\xfe\xff\xff\xff";
@@ -180,6 +180,19 @@ pub struct Condition {
     pub operand: Operand,
 }
 
+/// A comparison operator.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Relation {
+    /// The field equals the operand.
+    Equal,
+    /// The field differs from the operand.
+    NotEqual,
+    /// The field is greater than the operand.
+    Greater,
+    /// The field is less than the operand.
+    Less,
+}
+
 /// A field of an entry, and the value to compare it with. Numbers are signed, as in etcd.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operand {
@@ -341,6 +354,18 @@ impl From<Range> for Command {
 impl Transaction {
     pub(in crate::kv) fn actions(&self) -> impl Iterator<Item = &Action> {
         self.success.iter().chain(&self.failure)
+    }
+}
+
+impl Relation {
+    /// Whether the relation holds, given the field's order relative to the operand.
+    pub(in crate::kv) const fn holds(self, ordering: Ordering) -> bool {
+        match self {
+            Self::Equal => ordering.is_eq(),
+            Self::NotEqual => ordering.is_ne(),
+            Self::Greater => ordering.is_gt(),
+            Self::Less => ordering.is_lt(),
+        }
     }
 }
 

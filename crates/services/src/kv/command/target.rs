@@ -1,6 +1,5 @@
 //! The keys and the lease that a command concerns.
 
-use crate::kv::RangeEnd;
 use pbft_message::Blob;
 use serde::{Deserialize, Serialize};
 
@@ -14,6 +13,19 @@ pub struct KeyRange {
     pub start: Blob,
     /// The end.
     pub end: RangeEnd,
+}
+
+/// The end of a range.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RangeEnd {
+    /// The range holds only the start key.
+    Start,
+    /// The range holds all keys that have the start key as a prefix.
+    Prefix,
+    /// The range ends before this key.
+    Before(Blob),
+    /// The range extends to the store's last key.
+    Last,
 }
 
 impl KeyRange {
@@ -30,5 +42,22 @@ impl KeyRange {
     /// Whether the range holds `key`.
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &*self.start && self.end.includes(&self.start, key)
+    }
+}
+
+impl RangeEnd {
+    /// An exclusive end at `key`.
+    pub fn before(key: impl AsRef<[u8]>) -> Self {
+        Self::Before(key.as_ref().into())
+    }
+
+    /// Whether `key`, which must not be below `start`, is in the range. If it is not, no greater key is.
+    pub(in crate::kv) fn includes(&self, start: &[u8], key: &[u8]) -> bool {
+        match self {
+            Self::Start => key == start,
+            Self::Prefix => key.starts_with(start),
+            Self::Before(end) => key < &**end,
+            Self::Last => true,
+        }
     }
 }

@@ -4,9 +4,10 @@ use super::clock::{MAX_GRACE, OVERDUE, SECOND};
 use super::table::Lease;
 use crate::kv::LeaseId;
 use crate::kv::access::AccountId;
+use crate::kv::formats::store_2::MAX_EXPIRED_PER_REPORT;
 use crate::kv::state::State;
 use crate::kv::table::LeaseSize;
-use crate::kv::work::{Debtor, MAX_EXPIRED_PER_REPORT, MAX_WORK, price};
+use crate::kv::work::{Debtor, MAX_WORK, price};
 
 /// Holders renew a lease about this many times within its time to live.
 const RENEWALS_PER_TTL: u64 = 3;

@@ -2,7 +2,7 @@
 
 use super::KeyValueStore;
 use crate::kv::access::Writer;
-use crate::kv::operation_draft::Draft;
+use crate::kv::formats::store_1::draft::Draft;
 use crate::kv::refusal::Refusal;
 use crate::kv::work::Work;
 use crate::kv::{KvError, KvResult, Operation, StoreError};

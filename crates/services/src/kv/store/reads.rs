@@ -4,7 +4,7 @@ use super::KeyValueStore;
 use super::call::Call;
 use super::commands::RESPONSE_BYTES;
 use crate::kv::evaluate::{Evaluation, Outcome};
-use crate::kv::operation_draft::Draft;
+use crate::kv::formats::store_1::draft::Draft;
 use crate::kv::work::{Task, Work};
 use crate::kv::{
     Command, DeferrableRead, Invocation, KvResult, Operation, Response, ResponseBody, StepResult, StoreError, TimedRead,

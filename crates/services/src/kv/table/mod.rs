@@ -6,7 +6,7 @@
 mod entry_ref;
 mod map_table;
 
-pub(super) use super::buckets::{Bucket, BucketTable, CowBuckets, MAX_FILL_BYTES, framed_size};
+pub(super) use super::formats::buckets::{Bucket, BucketTable, CowBuckets, MAX_FILL_BYTES, framed_size};
 pub(super) use super::lease_size::LeaseSize;
 pub(super) use entry_ref::{EntryRef, merge_by_key};
 pub(super) use map_table::{MapTable, Storage};

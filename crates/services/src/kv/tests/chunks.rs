@@ -1,7 +1,7 @@
 //! Tests of the store's snapshot chunks: layout, change tracking, restore and the bucket size limit.
 
 use super::{chunks, run, store};
-use crate::kv::buckets::placement::bucket_of;
+use crate::kv::formats::buckets::placement::bucket_of;
 use crate::kv::header::Header;
 use crate::kv::snapshot::chunk_of;
 use crate::kv::{Entry, Expected, KeyValueStore, KvError, KvResult, Operation, RangeEnd, Step, StepResult};

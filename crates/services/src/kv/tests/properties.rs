@@ -1,8 +1,11 @@
 //! Property tests: the store agrees with the model, and a restored store behaves like the original.
 
 use super::{chunks, context, store};
-use crate::kv::result::{EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
-use crate::kv::{Compare, Expected, KeyValueStore, KvResult, Model, Operation, RangeEnd, Relation, Step, StepResult, Target};
+use crate::kv::formats::store_1::result::{EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
+use crate::kv::{
+    ActionResult, Command, Compare, Encoding, Expected, KeyValueStore, KvError, KvResult, Model, Operation, RangeEnd, Relation,
+    Response, ResponseBody, Step, StepResult, StoreError, Surroundings, Target,
+};
 use pbft_message::{Blob, SequenceNumber, ServiceParameters};
 use pbft_protocol::service::{Context, Service};
 use proptest::collection::vec;
@@ -80,19 +83,47 @@ fn size(result: &KvResult) -> usize {
     }
 }
 
+fn actions(response: Response) -> Vec<ActionResult> {
+    let ResponseBody::Actions(results) = response.body else { panic!("{response:?}") };
+    results
+}
+
+/// The receipt format documents the bytes of a put and a get, and a retry must repeat the bytes of any request.
+#[test]
+fn a_basic_operation_keeps_its_bytes_when_it_is_built_as_a_command() {
+    let compare = vec![Compare::new("a", Relation::Equal, Target::Version(0))];
+    for operation in [
+        Operation::put("a", "1"),
+        Operation::get("a"),
+        Operation::delete("a"),
+        Operation::range("a", RangeEnd::Prefix, 0),
+        Operation::range("a", RangeEnd::Start, 0),
+        Operation::range("a", RangeEnd::Start, 1),
+        Operation::Transaction { compare, success: vec![Step::put("a", "1")], failure: vec![Step::get("a")] },
+    ] {
+        assert_eq!(Encoding::Operation.encode(&operation.clone().into()), operation.encode(), "{operation:?}");
+    }
+    for expected in [Expected::Absent, Expected::ModRevision(0), Expected::Value(b"0"[..].into())] {
+        let swap = Operation::compare_and_swap("a", expected, "1");
+        assert_eq!(Encoding::CompareAndSwap.encode(&swap.clone().into()), swap.encode(), "{swap:?}");
+    }
+    let refusal = store().execute(&context(1000), &Encoding::Operation.encode(&Command::Status));
+    assert_eq!(Encoding::Operation.decode(&refusal), Err(StoreError::Unsupported));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(500))]
 
     #[test]
     fn the_store_and_the_model_agree(operations in vec(operation(), 1..60)) {
         let mut store = KeyValueStore::new(&parameters());
-        let mut model = Model::new(&parameters());
+        let mut model = Model::default();
         for (number, operation) in (1..).zip(operations) {
             let context = Context { sequence: SequenceNumber(number), ..context(parameters().max_result_bytes) };
             let result = store.execute(&context, &operation.encode());
             let result = KvResult::decode(&result).unwrap();
             prop_assert_eq!(size(&result), result.encode().len());
-            prop_assert_eq!(&result, &model.apply(&operation), "{:?}", operation);
+            prop_assert_eq!(&result, &model.apply_operation(&operation, &parameters()), "{:?}", operation);
             prop_assert_eq!(store.revision(), model.revision());
         }
     }
@@ -134,5 +165,40 @@ proptest! {
             prop_assert!(old == new || changed.contains(&(index as u32)), "chunk {} changed but was not reported", index);
         }
         prop_assert!(chunks(&*frozen) == state, "a snapshot changed");
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(100))]
+
+    #[test]
+    fn a_command_has_the_same_effect_in_both_encodings(operations in vec(operation(), 1..60)) {
+        let mut store = KeyValueStore::new(&parameters());
+        let mut model = Model::default();
+        for (number, operation) in (1..).zip(operations) {
+            let context = Context { sequence: SequenceNumber(number), ..context(parameters().max_result_bytes) };
+            let encoding = if matches!(operation, Operation::CompareAndSwap { .. }) { Encoding::CompareAndSwap } else { Encoding::Operation };
+            let command = Command::from(operation.clone());
+            let result = store.execute(&context, &encoding.encode(&command));
+            prop_assert!(KvResult::decode(&result) != Ok(KvResult::Error(KvError::Malformed)), "{:?}", operation);
+            // The model of commands has no limits.
+            let Ok(found) = encoding.decode(&result) else { continue };
+            let expected = model.apply(&command, Surroundings::NONE).unwrap();
+            prop_assert_eq!(found.revision, expected.revision);
+            for (found, expected) in actions(found).into_iter().zip(actions(expected)) {
+                match (found, expected) {
+                    (ActionResult::Range(found), ActionResult::Range(expected)) if found.more => {
+                        prop_assert!(expected.entries.starts_with(&found.entries) && expected.count > found.count);
+                    }
+                    (ActionResult::Put { revision, .. }, expected) => {
+                        prop_assert_eq!(ActionResult::Put { revision, previous: None }, expected);
+                    }
+                    (ActionResult::Transaction { succeeded: found, .. }, ActionResult::Transaction { succeeded, .. }) => {
+                        prop_assert_eq!(found, succeeded);
+                    }
+                    (found, expected) => prop_assert_eq!(found, expected),
+                }
+            }
+        }
     }
 }

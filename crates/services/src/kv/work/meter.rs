@@ -1,8 +1,8 @@
 //! The meter that counts one command's work against its limit.
 
 use super::prices::{MAX_WORK, Task, price};
-use super::version_2;
 use crate::kv::StoreError;
+use crate::kv::formats::store_2;
 use crate::kv::refusal::{Exceeded, Refusal};
 use std::cell::Cell;
 
@@ -19,10 +19,14 @@ impl Work {
         Self { done: Cell::new(0), limit, has_version_2_prices: false }
     }
 
+    pub const fn with_version_2_prices(limit: u64) -> Self {
+        Self { done: Cell::new(0), limit, has_version_2_prices: true }
+    }
+
     /// Charges a task, and returns whether it may be done.
     #[inline]
     pub fn afford(&self, task: Task) -> bool {
-        let units = if self.has_version_2_prices { version_2::prices::price(task) } else { Some(price(task)) };
+        let units = if self.has_version_2_prices { store_2::prices::price(task) } else { Some(price(task)) };
         units.is_none_or(|units| {
             self.done.set(self.done.get().saturating_add(units));
             !self.is_exceeded()
@@ -64,7 +68,7 @@ impl Work {
     /// The final refusal of a command that exceeds the limit, or `None` if earlier commands have lowered the limit.
     pub fn whole_limit(&self) -> Option<Exceeded> {
         let whole = if self.has_version_2_prices {
-            Refusal::Version2Work.above(version_2::prices::MAX_WORK)
+            Refusal::Version2Work.above(store_2::prices::MAX_WORK)
         } else {
             Refusal::Work.above(MAX_WORK)
         };

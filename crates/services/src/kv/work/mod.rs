@@ -2,18 +2,15 @@
 //!
 //! Each [`Task`] has a price, which is charged before the task is done. A command is refused once its [`Work`] exceeds its limit.
 //! `prices` and `debts` set the prices and limits from store version 3 on, `spare` eases the limits from version 6 on, and
-//! `version_2` has the earliest ones. They decide results, so a released version's must never change.
+//! `formats::store_2` has the earliest ones. They decide results, so a released version's must never change.
 
 mod debts;
-mod meter;
-mod prices;
+pub(super) mod meter;
+pub(super) mod prices;
 mod spare;
-mod version_2;
 
 pub(super) use debts::{ALLOWANCE, Debtor, Debts};
 pub(super) use meter::Work;
 pub(super) use prices::{MAX_DELETION_WORK, MAX_WORK, Task, charged_key_bytes, price};
 pub use spare::BATCH_PUTS;
 pub(super) use spare::Spare;
-pub(super) use version_2::MAX_EXPIRED_PER_REPORT;
-pub(super) use version_2::batch_budget::BatchBudget;

@@ -1,8 +1,8 @@
 //! Buckets. Each holds a share of the store's entries and is encoded as one snapshot chunk.
 
 use crate::kv::Entry;
-use crate::kv::buckets::placement::bucket_of;
 use crate::kv::entries::{Entries, StoredEntry};
+use crate::kv::formats::buckets::placement::bucket_of;
 use pbft_invariant::deduct;
 use pbft_message::{Blob, codec};
 

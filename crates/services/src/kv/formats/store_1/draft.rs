@@ -3,8 +3,9 @@
 use crate::kv::bounds::Bounds;
 use crate::kv::changes::Change;
 use crate::kv::entries::{Entries, Metadata, StoredEntry};
-use crate::kv::limits::{Limits, result_too_large};
-use crate::kv::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
+use crate::kv::formats::store_1::check::result_too_large;
+use crate::kv::formats::store_1::result::{EMPTY_RANGE_BYTES, EMPTY_TRANSACTION_BYTES, STEP_BYTES, compare_and_swap_size};
+use crate::kv::limits::Limits;
 use crate::kv::table::{EntryRef, Table, merge_by_key};
 use crate::kv::work::{Task, Work};
 use crate::kv::{Compare, Entry, Expected, KvError, KvResult, Operation, RangeEnd, Step, StepResult, Target};

@@ -1,11 +1,11 @@
-//! The operations that clients send to the key-value store.
+//! The requests of store version 1.
 
+use crate::kv::{RangeEnd, Relation};
 use pbft_message::Blob;
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
-use std::cmp::Ordering;
 
-/// A request to the store.
+/// A request in the format of store version 1, which every version accepts. New programs send a [`Command`](crate::kv::Command).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
     /// One read or write.
@@ -61,19 +61,6 @@ pub enum Step {
     },
 }
 
-/// The end of a range.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RangeEnd {
-    /// The range holds only the start key.
-    Start,
-    /// The range holds all keys that have the start key as a prefix.
-    Prefix,
-    /// The range ends before this key.
-    Before(Blob),
-    /// The range extends to the store's last key.
-    Last,
-}
-
 /// The condition of a compare-and-swap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expected {
@@ -108,19 +95,6 @@ pub enum Target {
     ModRevision(u64),
     /// The value, compared bytewise.
     Value(Blob),
-}
-
-/// A comparison operator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Relation {
-    /// The field equals the operand.
-    Equal,
-    /// The field differs from the operand.
-    NotEqual,
-    /// The field is greater than the operand.
-    Greater,
-    /// The field is less than the operand.
-    Less,
 }
 
 impl Operation {
@@ -202,38 +176,9 @@ impl From<Step> for Operation {
     }
 }
 
-impl RangeEnd {
-    /// An exclusive end at `key`.
-    pub fn before(key: impl AsRef<[u8]>) -> Self {
-        Self::Before(key.as_ref().into())
-    }
-
-    /// Whether `key`, which must not be below `start`, is in the range. If it is not, no greater key is.
-    pub(super) fn includes(&self, start: &[u8], key: &[u8]) -> bool {
-        match self {
-            Self::Start => key == start,
-            Self::Prefix => key.starts_with(start),
-            Self::Before(end) => key < &**end,
-            Self::Last => true,
-        }
-    }
-}
-
 impl Compare {
     /// Creates a comparison of the entry at `key` with `target`.
     pub fn new(key: impl AsRef<[u8]>, relation: Relation, target: Target) -> Self {
         Self { key: key.as_ref().into(), relation, target }
-    }
-}
-
-impl Relation {
-    /// Whether the relation holds, given the field's order relative to the operand.
-    pub(super) const fn holds(self, ordering: Ordering) -> bool {
-        match self {
-            Self::Equal => ordering.is_eq(),
-            Self::NotEqual => ordering.is_ne(),
-            Self::Greater => ordering.is_gt(),
-            Self::Less => ordering.is_lt(),
-        }
     }
 }

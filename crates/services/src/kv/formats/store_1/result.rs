@@ -1,28 +1,10 @@
-//! The results and errors that the key-value store returns, and their encoded sizes.
+//! The results and errors of operations, and their encoded sizes.
 
-use super::Denial;
-use super::refusal::{Exceeded, Refusal};
-use super::work::{ALLOWANCE, Work};
-use pbft_message::Blob;
+use crate::kv::refusal::{Exceeded, Refusal};
+use crate::kv::work::{ALLOWANCE, Work};
+use crate::kv::{Denial, Entry};
 use pbft_message::codec::{self, DecodeError};
 use serde::{Deserialize, Serialize};
-
-/// A key with its value and metadata.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    /// The key.
-    pub key: Blob,
-    /// The value.
-    pub value: Blob,
-    /// The revision that created the key, or recreated it after a deletion.
-    pub create_revision: u64,
-    /// The revision that last changed the key.
-    pub mod_revision: u64,
-    /// The number of puts since the key was created, starting at 1.
-    pub version: u64,
-    /// The lease whose end deletes the key, or 0.
-    pub lease: u64,
-}
 
 /// The result of an operation. `revision` is the store's revision after the operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,11 +93,11 @@ pub enum KvError {
 
 impl KvError {
     /// The error of an operation that has exceeded its work.
-    pub(super) fn out_of(work: &Work) -> Self {
+    pub(in crate::kv) fn out_of(work: &Work) -> Self {
         work.whole_limit().unwrap_or(Refusal::Busy.above(ALLOWANCE)).into()
     }
 
-    pub(super) fn denied(denial: Denial) -> Self {
+    pub(in crate::kv) fn denied(denial: Denial) -> Self {
         Refusal::Denied(denial).above(0).into()
     }
 
@@ -162,23 +144,23 @@ const NUMBER: usize = 8;
 const FLAG: usize = 1;
 
 /// The encoded size of a range result without entries.
-pub(super) const EMPTY_RANGE_BYTES: usize = TAG + NUMBER + NUMBER + FLAG;
+pub(in crate::kv) const EMPTY_RANGE_BYTES: usize = TAG + NUMBER + NUMBER + FLAG;
 /// The encoded size of [`KvResult::Step`] without the step's result.
-pub(super) const STEP_BYTES: usize = TAG;
+pub(in crate::kv) const STEP_BYTES: usize = TAG;
 /// The encoded size of [`KvResult::Transaction`] without results.
-pub(super) const EMPTY_TRANSACTION_BYTES: usize = TAG + NUMBER + FLAG + NUMBER;
-
-impl Entry {
-    /// The size of its encoding, in bytes.
-    pub(super) fn size(&self) -> usize {
-        const FIXED: usize = 6 * NUMBER;
-        FIXED.saturating_add(self.key.len()).saturating_add(self.value.len())
-    }
-}
+pub(in crate::kv) const EMPTY_TRANSACTION_BYTES: usize = TAG + NUMBER + FLAG + NUMBER;
 
 impl StepResult {
+    pub(super) const fn revision(&self) -> u64 {
+        let (Self::Put { revision, .. }
+        | Self::Get { revision, .. }
+        | Self::Delete { revision, .. }
+        | Self::Range { revision, .. }) = self;
+        *revision
+    }
+
     /// The size of its encoding, in bytes.
-    pub(super) fn size(&self) -> usize {
+    pub(in crate::kv) fn size(&self) -> usize {
         match self {
             Self::Put { previous: None, .. } => TAG + NUMBER + FLAG,
             Self::Put { previous: Some(_), .. } => TAG + NUMBER + FLAG + NUMBER,
@@ -190,6 +172,6 @@ impl StepResult {
 }
 
 /// The size of an encoded [`KvResult::CompareAndSwap`], in bytes.
-pub(super) fn compare_and_swap_size(current: Option<&Entry>) -> usize {
+pub(in crate::kv) fn compare_and_swap_size(current: Option<&Entry>) -> usize {
     (TAG + NUMBER + FLAG + FLAG).saturating_add(current.map_or(0, Entry::size))
 }

@@ -25,12 +25,12 @@ impl BatchBudget {
         }
         let own = MAX_WORK.saturating_sub(self.by_client.get(&context.client).copied().unwrap_or(0));
         let limit = own.min((2 * MAX_WORK).saturating_sub(self.total)).max(MIN_WORK);
-        Work { has_version_2_prices: true, ..Work::new(limit) }
+        Work::with_version_2_prices(limit)
     }
 
     /// Charges a command's work. That of small commands is free, as their bytes already bound their number.
     pub fn charge(&mut self, client: ClientId, work: &Work) {
-        let units = work.done.get();
+        let units = work.done();
         if units > MIN_WORK {
             let own = self.by_client.entry(client).or_default();
             (*own, self.total) = (own.saturating_add(units), self.total.saturating_add(units));

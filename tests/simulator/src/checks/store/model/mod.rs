@@ -1,12 +1,11 @@
-//! A reference model of the store, for the commands and operations that simulated clients send.
+//! The history, leases, rights and quota of the store, around the reference model of its keys.
 //!
-//! It shares only the types with the store. It keeps a full copy of the keys for every revision and never discards one. It has no
-//! clock: the oracle tells it when a lease has expired.
+//! It keeps a full copy of the keys for every revision and never discards one. It has no clock: the oracle tells it when a lease
+//! has expired.
 
 pub mod access;
 mod floors;
 mod joint;
-mod operations;
 mod permissions;
 mod register;
 mod registered;
@@ -16,10 +15,10 @@ pub use registered::Registered;
 
 use access::{Access, Sender, key_bit};
 use pbft_crypto::Digest;
-use pbft_message::{Blob, ClientId, ServiceSettings};
+use pbft_message::{Blob, ClientId, ServiceParameters, ServiceSettings};
 use pbft_services::kv::{
-    Action, ActionResult, Author, Command, Condition, Denial, Entry, Event, Floor, KeyRange, LeaseId, LeaseInfo, Operand, Put,
-    Range, RangeEnd, RangeResult, Relation, Response, ResponseBody, Sort, SortField, StoreError, Transaction,
+    self, ActionResult, Author, Command, Denial, Entry, Event, Floor, KeyRange, KvError, KvResult, LeaseId, LeaseInfo, Operation,
+    Range, Response, ResponseBody, StoreError, Surroundings, Transaction,
 };
 use registered::Approvals;
 use std::collections::BTreeMap;
@@ -33,11 +32,10 @@ const MIN_TTL: u64 = 2;
 
 type Keys = BTreeMap<Blob, Entry>;
 
-/// The events of one revision, and the keys after them.
+/// One revision.
 #[derive(Default)]
 struct Version {
-    keys: Keys,
-    events: Vec<Event>,
+    keys: kv::Model,
     author: Option<Author>,
     time: Option<u64>,
 }
@@ -112,23 +110,23 @@ impl Model {
 
     /// The events of a revision. A future one has none.
     pub fn events(&self, revision: u64) -> &[Event] {
-        self.versions.get(revision as usize).map_or(&[], |version| &version.events)
+        self.versions.get(revision as usize).map_or(&[], |version| version.keys.events())
     }
 
     /// The entries of a range at a revision, compacted or not.
     pub fn entries(&self, range: &KeyRange, revision: u64) -> Vec<Entry> {
-        select(&self.versions[revision as usize].keys, range)
+        self.versions[revision as usize].keys.select(range)
     }
 
     /// Runs a command. A lease's remaining time is reported as 0, and leases are listed by id.
     pub fn apply(&mut self, command: &Command) -> Result<Response, StoreError> {
-        let (mut draft, mut results) = (self.draft(), Vec::new());
+        let mut draft = self.draft();
         let account = self.sender.as_ref().map_or(0, |sender| sender.account);
         let body = match *command {
-            Command::Action(ref action) => ResponseBody::Actions(vec![self.act(&mut draft, action)?]),
-            Command::Transaction(ref all) => {
-                self.transact(&mut draft, all, 0, &mut results)?;
-                ResponseBody::Actions(results)
+            Command::Action(_) | Command::Transaction(_) => {
+                let has_lease = &|id| self.leases.contains_key(&id);
+                let earlier = &|range: &Range| self.read_earlier(range);
+                draft.keys.apply(command, Surroundings { has_lease, earlier })?.body
             }
             Command::Compact { revision } => {
                 let oldest = self.lowest_floor().compacted;
@@ -158,7 +156,7 @@ impl Model {
                 self.leases.remove(&id).ok_or(StoreError::LeaseNotFound)?;
                 self.proposals.remove(&id);
                 let unguarded = self.attached(id).into_iter().filter(|key| key_bit(key) & self.access.guarded() == 0);
-                unguarded.for_each(|key| self.write(&mut draft, key, None));
+                draft.keys.delete(unguarded);
                 ResponseBody::Done
             }
             Command::Import(_) => return Err(StoreError::NotEmpty),
@@ -176,26 +174,35 @@ impl Model {
         Ok(Response { revision: self.revision(), body })
     }
 
-    /// Makes a draft with events the next revision, if the guards and the quota allow it.
-    fn commit(&mut self, draft: Version) -> Result<(), StoreError> {
-        self.check_draft(&draft)?;
-        self.push(draft);
-        Ok(())
+    /// Runs an operation. The refusal by the quota has no text.
+    pub fn apply_operation(&mut self, operation: &Operation) -> KvResult {
+        let mut draft = self.draft();
+        let result = draft.keys.apply_operation(operation, &ServiceParameters::default());
+        match self.check_draft(&draft) {
+            Ok(()) => {
+                self.push(draft);
+                result
+            }
+            Err(StoreError::NoSpace { quota }) => KvResult::Error(KvError::TooLarge { limit: String::new(), maximum: quota }),
+            Err(error @ StoreError::Denied(_)) => {
+                KvResult::Error(KvError::TooLarge { limit: format!("{error}. The number of such requests"), maximum: 0 })
+            }
+            Err(error) => unreachable!("only a guard or a quota refuses a commit, not {error}"),
+        }
     }
 
     fn check_draft(&self, draft: &Version) -> Result<(), StoreError> {
         let is_taken = |event: &Event| event.previous.is_some() || key_bit(&event.key) & self.jointly_deleted != 0;
         let needs_approval = |event: &Event| is_taken(event) && key_bit(&event.key) & self.access.append_only != 0;
-        if self.approvals.is_none() && draft.events.iter().any(needs_approval) {
+        if self.approvals.is_none() && draft.keys.events().iter().any(needs_approval) {
             return Err(Denial::Guarded.into());
         }
         self.check_account(draft, 0)?;
-        self.check_quota(self.usage(&draft.keys) + self.register_growth(draft))
+        self.check_quota(self.usage(draft.keys.entries()) + self.register_growth(draft))
     }
 
-    fn push(&mut self, mut draft: Version) {
-        if let Some(last) = draft.events.last_mut() {
-            last.ends_revision = true;
+    fn push(&mut self, draft: Version) {
+        if !draft.keys.events().is_empty() {
             self.versions.push(draft);
         }
     }
@@ -213,21 +220,18 @@ impl Model {
     }
 
     fn current(&self) -> &Keys {
-        &self.versions[self.revision() as usize].keys
+        self.versions[self.revision() as usize].keys.entries()
     }
 
     /// The start of the next revision.
     fn draft(&self) -> Version {
+        let mut keys = self.versions[self.revision() as usize].keys.clone();
+        keys.begin();
         Version {
-            keys: self.current().clone(),
-            events: Vec::new(),
+            keys,
             author: self.sender.as_ref().map(|sender| sender.author.clone()),
             time: (self.version() >= 4).then_some(self.time),
         }
-    }
-
-    fn revision_with(&self, draft: &Version) -> u64 {
-        self.revision() + u64::from(!draft.events.is_empty())
     }
 
     fn check_revision(&self, revision: u64, oldest: u64) -> Result<(), StoreError> {
@@ -247,111 +251,8 @@ impl Model {
         Ok(ResponseBody::Lease(LeaseInfo { id, granted_ttl, ttl: 0, keys }))
     }
 
-    fn transact(
-        &self,
-        draft: &mut Version,
-        all: &[Transaction],
-        index: usize,
-        results: &mut Vec<ActionResult>,
-    ) -> Result<(), StoreError> {
-        let Transaction { conditions, success, failure } = &all[index];
-        let succeeded = conditions.iter().all(|condition| self.holds(condition));
-        let actions = if succeeded { success } else { failure };
-        results.push(ActionResult::Transaction { succeeded, actions: actions.len() as u32 });
-        for action in actions {
-            match action {
-                Action::Nested(nested) => self.transact(draft, all, *nested as usize, results)?,
-                _ => results.push(self.act(draft, action)?),
-            }
-        }
-        Ok(())
-    }
-
-    fn holds(&self, Condition { keys, relation, operand }: &Condition) -> bool {
-        let (field, given): (fn(&Entry) -> u64, i64) = match *operand {
-            Operand::Version(given) => (|entry| entry.version, given),
-            Operand::CreateRevision(given) => (|entry| entry.create_revision, given),
-            Operand::ModRevision(given) => (|entry| entry.mod_revision, given),
-            Operand::Lease(given) => (|entry| entry.lease, given),
-            Operand::Value(_) => unreachable!("no gateway compares values"),
-        };
-        let related = |found: u64| is_related(*relation, &(found as i64), &given);
-        let entries = select(self.current(), keys);
-        if entries.is_empty() { related(0) } else { entries.iter().map(field).all(related) }
-    }
-
-    fn act(&self, draft: &mut Version, action: &Action) -> Result<ActionResult, StoreError> {
-        match action {
-            Action::Range(range) => self.read(draft, range).map(ActionResult::Range),
-            Action::Put(put) => self.put(draft, put),
-            Action::Delete { keys, previous } => {
-                let entries = select(&draft.keys, keys);
-                entries.iter().for_each(|entry| self.write(draft, entry.key.clone(), None));
-                let (revision, deleted) = (self.revision_with(draft), entries.len() as u64);
-                Ok(ActionResult::Delete { revision, deleted, previous: if *previous { entries } else { Vec::new() } })
-            }
-            _ => unreachable!("no gateway sends {action:?}"),
-        }
-    }
-
-    fn put(&self, draft: &mut Version, put: &Put) -> Result<ActionResult, StoreError> {
-        let lease = put.lease.or(draft.keys.get(&put.key).map(|old| old.lease)).ok_or(StoreError::KeyNotFound)?;
-        if put.lease.is_some_and(|id| id != 0 && !self.leases.contains_key(&id)) {
-            return Err(StoreError::LeaseNotFound);
-        }
-        let old = self.put_value(draft, &put.key, put.value.as_ref().expect("every put of a gateway has a value"), lease);
-        Ok(ActionResult::Put { revision: self.revision() + 1, previous: old.filter(|_| put.previous) })
-    }
-
-    /// Writes a value, and returns the entry that it replaces.
-    fn put_value(&self, draft: &mut Version, key: &Blob, value: &Blob, lease: LeaseId) -> Option<Entry> {
-        let (old, revision) = (draft.keys.get(key).cloned(), self.revision() + 1);
-        let (create_revision, version) = old.as_ref().map_or((revision, 1), |old| (old.create_revision, old.version + 1));
-        let entry = Entry { key: key.clone(), value: value.clone(), create_revision, mod_revision: revision, version, lease };
-        self.write(draft, key.clone(), Some(entry));
-        old
-    }
-
-    fn write(&self, draft: &mut Version, key: Blob, entry: Option<Entry>) {
-        let previous = match &entry {
-            Some(entry) => draft.keys.insert(key.clone(), entry.clone()),
-            None => draft.keys.remove(&key),
-        };
-        draft.events.push(Event { revision: self.revision() + 1, key, entry, previous, ends_revision: false });
-    }
-
-    fn read(&self, draft: &Version, range: &Range) -> Result<RangeResult, StoreError> {
-        let mut entries = match range.revision {
-            0 => select(&draft.keys, &range.keys),
-            past => self.check_revision(past, self.floor_of(&range.keys).compacted).map(|()| self.entries(&range.keys, past))?,
-        };
-        let count = entries.len() as u64;
-        entries.retain(|entry| (range.create_revisions.0..=range.create_revisions.1).contains(&entry.create_revision));
-        if range.sort == Some(Sort { field: SortField::CreateRevision, descending: true }) {
-            entries.sort_by_key(|entry| std::cmp::Reverse(entry.create_revision));
-        }
-        let limit = if range.limit == 0 { usize::MAX } else { range.limit as usize };
-        let more = entries.len() > limit;
-        entries.truncate(limit);
-        Ok(RangeResult { revision: self.revision_with(draft), entries, count, more, is_partial: false })
-    }
-}
-
-fn select(keys: &Keys, KeyRange { start, end }: &KeyRange) -> Vec<Entry> {
-    let is_inside = |key: &Blob| match end {
-        RangeEnd::Start => key == start,
-        RangeEnd::Prefix => key.starts_with(start),
-        RangeEnd::Before(end) => start <= key && key < end,
-        RangeEnd::Last => start <= key,
-    };
-    keys.values().filter(|entry| is_inside(&entry.key)).cloned().collect()
-}
-
-pub(super) fn is_related<T: Ord>(relation: Relation, found: &T, given: &T) -> bool {
-    match relation {
-        Relation::Equal => found == given,
-        Relation::NotEqual => found != given,
-        Relation::Greater => found > given,
-        Relation::Less => found < given,
+    fn read_earlier(&self, range: &Range) -> Result<Vec<Entry>, StoreError> {
+        self.check_revision(range.revision, self.floor_of(&range.keys).compacted)?;
+        Ok(self.entries(&range.keys, range.revision))
     }
 }

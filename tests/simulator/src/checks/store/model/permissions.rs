@@ -64,7 +64,7 @@ impl Model {
         let usage = |version: &Version| {
             let author = |revision: u64| self.versions.get(revision as usize).unwrap_or(draft).author.as_ref();
             let is_own = |author: &Author| author.account == account.name;
-            let own = version.keys.values().filter(|entry| author(entry.mod_revision).is_some_and(is_own));
+            let own = version.keys.entries().values().filter(|entry| author(entry.mod_revision).is_some_and(is_own));
             own.map(|entry| (entry.key.len() * 2 + entry.value.len()) as u64 + OVERHEAD_BYTES).sum::<u64>()
                 + leases * OVERHEAD_BYTES
                 + account.register_bytes
@@ -77,9 +77,9 @@ impl Model {
     /// The changes of a key since the last compaction, and the version that the key had then.
     pub(super) fn history(&self, key: &Blob) -> KeyHistory {
         let Floor { compacted, oldest_event } = self.floor_of(&KeyRange::key(key));
-        let oldest = self.versions[compacted as usize].keys.get(key).map_or(oldest_event, |entry| entry.mod_revision);
+        let oldest = self.versions[compacted as usize].keys.entries().get(key).map_or(oldest_event, |entry| entry.mod_revision);
         let change = |version: &Version| {
-            let event = version.events.iter().find(|event| event.key == *key)?;
+            let event = version.keys.events().iter().find(|event| event.key == *key)?;
             Some(KeyVersion { revision: event.revision, entry: event.entry.clone(), author: version.author.clone() })
         };
         let versions = self.versions[oldest as usize..].iter().rev().filter_map(change).collect();

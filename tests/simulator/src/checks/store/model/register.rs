@@ -46,7 +46,7 @@ impl Model {
         let Some(approvals) = self.approvals.as_ref().filter(|_| self.version() >= 5) else { return 0 };
         let author = draft.author.as_ref().expect("a joint write has a proposer");
         let mut bytes = JOINT_WRITE_BYTES + codec::encoded_size(author) + approvals.keys.len() * KEY_BYTES;
-        for event in &draft.events {
+        for event in draft.keys.events() {
             let replaced = event.previous.as_ref().map(|entry| &self.versions[entry.mod_revision as usize]);
             bytes += CHANGED_KEY_BYTES + event.key.len() + event.previous.iter().chain(&event.entry).count() * VERSION_BYTES;
             bytes += codec::encoded_size(&replaced.and_then(|version| version.author.as_ref()));
@@ -66,7 +66,7 @@ impl Model {
         Rc::make_mut(&mut self.access).accounts[account].register_bytes += growth;
         let version = |entry: &Option<Entry>| entry.as_ref().map(|entry| (entry.mod_revision, Digest::plain_sha256(&entry.value)));
         let mut keys = Vec::new();
-        for event in &draft.events {
+        for event in draft.keys.events() {
             let replaced_author =
                 event.previous.as_ref().and_then(|entry| self.versions[entry.mod_revision as usize].author.clone());
             keys.push(Effect {
@@ -79,7 +79,7 @@ impl Model {
                 self.jointly_deleted |= key_bit(&event.key) & self.access.append_only;
             }
         }
-        let (number, time, revision) = (self.register_len() + 1, self.time, self.revision_with(draft));
+        let (number, time, revision) = (self.register_len() + 1, self.time, draft.keys.revision());
         let sender = author.client;
         self.register.push(Registered {
             number,
