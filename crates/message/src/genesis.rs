@@ -3,6 +3,7 @@
 //! `docs/reference/configuration.md` is generated from the field comments in this file.
 
 use crate::call::MIN_RESULT_BYTES;
+use crate::genesis_name::GenesisName;
 use crate::{ClientId, QUOTA_BYTES, ReplicaId, Request, RequestRefusal, Signed, View, codec};
 use pbft_crypto::{Digest, PublicKey};
 use pbft_text::size;
@@ -20,7 +21,7 @@ pub const MIN_REPLICAS: usize = 4;
 #[non_exhaustive]
 pub struct Genesis {
     /// A display name. Suffixes such as `(store 4, quota 2147483648)` hold the first store version, quota and protocol version.
-    pub name: String,
+    pub name: GenesisName,
     /// Marks a test cluster, which allows development keys and Byzantine replicas.
     pub test_network: bool,
     /// Protocol parameters.
@@ -280,7 +281,7 @@ impl Genesis {
     /// `name` also holds the versions, so assigning to that field later would lose them.
     pub fn new(name: &str, service: ServiceParameters, replicas: Vec<ReplicaEntry>) -> Self {
         let mut genesis = Self {
-            name: name.to_owned(),
+            name: name.into(),
             test_network: false,
             parameters: Parameters::default(),
             service,

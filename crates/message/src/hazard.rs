@@ -121,7 +121,7 @@ mod tests {
 
     fn cluster(replicas: u8, operators: u8, parameters: Parameters) -> Arc<Configuration> {
         let (replicas, operators) = ((0..replicas).map(replica).collect(), (0..operators).map(operator).collect());
-        let (name, service) = Default::default();
+        let (name, service) = ("".into(), Default::default());
         let genesis = Genesis { name, test_network: true, parameters, service, replicas, operators, clients: vec![] };
         Arc::new(Configuration::of_genesis(Arc::new(genesis)))
     }

@@ -24,6 +24,7 @@ mod evidence;
 mod fetch;
 mod genesis;
 mod genesis_name;
+mod genesis_settings;
 mod hazard;
 mod hello;
 mod hex_lines;
@@ -70,8 +71,8 @@ pub use epoch::{
 };
 pub use evidence::{Evidence, EvidenceKind, Lie};
 pub use fetch::{Fetch, FetchAnswer, MAX_FETCH_BYTES};
-#[doc(hidden)]
 pub use genesis::{ClientEntry, Genesis, GenesisError, MIN_REPLICAS, Parameters, ReplicaEntry, ServiceParameters};
+pub use genesis_name::GenesisName;
 pub use hazard::Hazard;
 pub use hello::{Hello, HelloRefused, Role, alpn};
 pub use ids::{ClientId, Epoch, ReplicaId, SequenceNumber, Timestamp, View};

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 /// All that the operators have signed: the chain's changes, and a succession in epoch 0.
 static SIGNED: LazyLock<Vec<Subject>> = LazyLock::new(|| {
     let mut changed = Genesis::clone(&cluster().genesis);
-    changed.name = "successor".to_owned();
+    changed.name = "successor".into();
     let (id, successor) = (chain().cluster_id(), changed);
     let succession = Succession { cluster: id, epoch: Epoch(0), configuration: id, sequence: SequenceNumber(9), successor };
     let changes = chain().hand_offs().iter().map(|hand_off| Subject::Change(hand_off.change.change.clone()));

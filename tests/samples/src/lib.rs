@@ -9,7 +9,7 @@ use pbft_message::{
 /// The genesis of a test network with the first versions of the protocol and the store, whose id no new version changes.
 pub fn first_genesis(name: &str, replicas: Vec<ReplicaEntry>) -> Genesis {
     let mut genesis = Genesis::new(name, ServiceParameters::default(), replicas);
-    name.clone_into(&mut genesis.name);
+    genesis.name = name.into();
     genesis.test_network = true;
     genesis
 }

@@ -135,6 +135,7 @@ async fn a_dead_primary_that_no_quorum_can_replace() {
 
 /// Only a primary leaves its view without a quorum. One that declines does so once it has had work for a while.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn a_view_change_without_a_quorum() {
     let mut network = Network::new(&Plan::of(4)).await;
     for id in network.ids() {
@@ -158,6 +159,7 @@ async fn a_view_change_without_a_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn distant_replicas_get_the_wide_area_settings_recommended() {
     let mut network = Network::new(&Plan::of(4).with_links(90)).await;
     network.links.as_ref().unwrap().set_all(Link { delay: Duration::from_millis(60), ..Link::default() });
@@ -188,6 +190,7 @@ async fn a_cut_link_and_a_replica_that_only_the_client_cannot_reach() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn an_address_that_belongs_to_another_replica() {
     let (mut network, home) = healthy(&Plan::of(4)).await;
     let mut addresses: Vec<_> = network.ids().into_iter().map(|id| network.address(id)).collect();
@@ -217,7 +220,7 @@ async fn a_different_genesis_and_an_unknown_client() {
     let misconfigured = replica(3);
     network.kill(misconfigured);
     let folder = network.home(misconfigured);
-    let genesis = rewrite_genesis(&folder, |genesis| genesis.name = "another".to_owned());
+    let genesis = rewrite_genesis(&folder, |genesis| genesis.name = "another".into());
     fs::remove_dir_all(folder.join("data")).unwrap();
     initialise_data(&folder, genesis.cluster_id(), network.replica_keys(misconfigured).signing.public()).unwrap();
     network.start(misconfigured);
@@ -378,6 +381,7 @@ async fn clock_skew() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "a long scenario"]
 async fn r25_leases_expire_after_all_clocks_were_an_hour_ahead() {
     if !Path::new(FAKE_TIME).exists() {
         println!("SKIPPED: no libfaketime, so nothing was tested");

@@ -89,7 +89,7 @@ async fn a_new_journal_passes_the_check_and_stays_unbound() {
     fs::remove_dir_all(home.join("data")).unwrap();
     initialise_data(&home, Digest::ZERO, network.replica_keys(replica(0)).signing.public()).unwrap();
     assert_eq!(run_pbftd(&home, &["check"]).await.0, 0);
-    rewrite_genesis(&home, |genesis| genesis.name = "another".to_owned());
+    rewrite_genesis(&home, |genesis| genesis.name = "another".into());
     assert_eq!(run_pbftd(&home, &["check"]).await.0, 0);
 }
 
@@ -160,7 +160,7 @@ async fn r16_another_replicas_data_directory_is_refused() {
 #[tokio::test]
 async fn r01_another_clusters_data_directory_is_refused() {
     let (_network, home) = home().await;
-    rewrite_genesis(&home, |genesis| genesis.name = "another".to_owned());
+    rewrite_genesis(&home, |genesis| genesis.name = "another".into());
     assert_invalid_config(&home, &["not to this replica", "genesis"]).await;
 }
 

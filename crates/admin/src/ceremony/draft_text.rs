@@ -14,7 +14,7 @@ const FINAL_HEADER: &str = "# Finalised genesis: changing any value makes it the
 pub fn empty() -> Result<String, toml::ser::Error> {
     let mut genesis = Genesis::new("", ServiceParameters::default(), Vec::new());
     // People edit this name, and may choose another service. Finalising the draft adds the versions.
-    "cluster".clone_into(&mut genesis.name);
+    genesis.name = "cluster".into();
     with_header(DRAFT_HEADER, &genesis)
 }
 

@@ -14,7 +14,7 @@ fn key(number: u8) -> SecretKey {
 fn cluster(name: &str) -> Configuration {
     let operator = |number| ClientEntry { signing_key: ClientId(key(number).public()), transport_key: key(number).public() };
     Configuration::of_genesis(Arc::new(Genesis {
-        name: name.to_owned(),
+        name: name.into(),
         test_network: true,
         parameters: Parameters::default(),
         service: ServiceParameters::default(),

@@ -59,7 +59,7 @@ fn r27_each_forgery_is_refused_with_its_reason() {
     assert_eq!(with_second(sign(&good, 3, domain, 50)), bad_signature(3), "a foreign key");
     assert_eq!(with_second(sign(&good, 3, Domain { epoch: Epoch(1), ..domain }, 3)), bad_signature(3), "another epoch");
     let mut elsewhere = Genesis::clone(&genesis());
-    elsewhere.name = "other".to_owned();
+    elsewhere.name = "other".into();
     assert_eq!(with_second(sign(&good, 3, Domain { cluster: elsewhere.cluster_id(), epoch }, 3)), bad_signature(3));
     assert_eq!(with_second(good.signatures[0]), InvalidReceipt::RepeatedSigner(ReplicaId(1)));
     assert_eq!(with_second(sign(&good, 4, domain, 4)), InvalidReceipt::UnknownSigner { replica: ReplicaId(4), epoch });

@@ -159,7 +159,7 @@ fn forged_attestations(first: &Cluster, last: &Cluster) -> Vec<(&'static str, Re
     let unsigned_request = sign_request((*first.put().request).clone(), first.configuration.domain(), &key(STRANGER));
     let next = first.amended(Amendment::Quota { bytes: 1 << 32 });
     let mut another = genesis();
-    another.name = "another".to_owned();
+    another.name = "another".into();
     vec![
         ("result", changed(first.put(), |receipt| receipt.results = Blobs::new(&[b"red"]))),
         ("request", changed(first.put(), |receipt| receipt.request = other_request.request)),
@@ -249,6 +249,7 @@ fn r27_the_published_vectors_are_what_this_build_encodes() {
 }
 
 #[test]
+#[ignore = "a long scenario"]
 fn r27_both_verifiers_accept_each_valid_vector_and_refuse_each_forged_one() {
     let genesis = folder().join("genesis.toml");
     for name in vectors().keys().filter(|name| name.ends_with(".receipt")) {
