@@ -38,8 +38,8 @@ impl EventParams {
     fn of(driver: &Driver, input: &mut Input<'_>) -> Self {
         let (slot_byte, sender_byte) = (input.byte(), input.byte());
         let ahead = [0, 0, 0, 0, -1, 1, 2, 5][usize::from(sender_byte >> 5)];
-        let view = View(driver.replica.view().0.saturating_add_signed(ahead));
-        let sequence = driver.replica.low_watermark().plus(u64::from(slot_byte % 20));
+        let view = View(driver.replica().view().0.saturating_add_signed(ahead));
+        let sequence = driver.replica().low_watermark().plus(u64::from(slot_byte % 20));
         let choice = usize::from(slot_byte / 20) % 3;
         Self { view, sequence, from: ReplicaId(u32::from(sender_byte % 4)), choice, digest: cluster().digest(choice) }
     }
@@ -129,8 +129,8 @@ fn run_normal_case(driver: &mut Driver, params: &EventParams) {
 }
 
 fn view_change(driver: &Driver, params: &EventParams, from: ReplicaId) -> Signed<ViewChange> {
-    let low = SequenceNumber(driver.replica.low_watermark().0 * u64::from(params.choice != 2));
-    let stable = driver.replica.stable_certificate().filter(|_| low.0 > 0).map(|stable| (**stable).clone());
+    let low = SequenceNumber(driver.replica().low_watermark().0 * u64::from(params.choice != 2));
+    let stable = driver.replica().stable_certificate().filter(|_| low.0 > 0).map(|stable| (**stable).clone());
     let older = View(params.view.0.saturating_sub(1));
     let inside = params.sequence > low && params.sequence.0 <= low.0 + 16 && params.view > older;
     let prepared = inside.then(|| cluster().prepared(older, params.sequence, params.digest));
@@ -157,7 +157,7 @@ fn status(driver: &Driver, params: &EventParams, bits: u8) -> Status {
         view: params.view,
         active: params.choice == 0,
         low_watermark: SequenceNumber(params.sequence.0 / 4 * 4),
-        executed: driver.replica.executed().plus(u64::from(bits % 3)),
+        executed: driver.replica().executed().plus(u64::from(bits % 3)),
         oldest_served: SequenceNumber(u64::from(bits % 9)),
         prepared: vec![bits; usize::from(bits % 4)],
         committed: vec![!bits; 2],

@@ -7,10 +7,9 @@ use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_mai
 use pbft_crypto::{Digest, SecretKey};
 use pbft_message::*;
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{Action, Config, Limits, Persist, Record, Replica, Timing};
+use pbft_protocol::agreement::{Action, Config, Limits, MemoryDriver, Replica, Timing};
 use pbft_samples::first_genesis;
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::sync::Arc;
 
 const REPLICAS: u8 = 4;
@@ -19,29 +18,10 @@ const REQUESTS: u64 = 100;
 /// Four replicas on a network without delay.
 struct Cluster {
     authenticator: Authenticator,
-    replicas: Vec<Replica>,
+    drivers: Vec<MemoryDriver>,
     sent: VecDeque<(usize, usize, Message)>,
     now: Now,
     timestamp: u64,
-}
-
-/// A journal that discards its records.
-struct NullDisk;
-
-impl Persist for NullDisk {
-    type Error = Infallible;
-
-    fn append(&mut self, records: &[Record]) -> Result<usize, Infallible> {
-        Ok(records.len())
-    }
-
-    fn begin_base(&mut self, _records: &[Record]) -> Result<(), Infallible> {
-        Ok(())
-    }
-
-    fn adopt_base(&mut self) -> Result<(), Infallible> {
-        Ok(())
-    }
 }
 
 fn key(number: u8) -> SecretKey {
@@ -58,8 +38,8 @@ impl Cluster {
         let config = Config { authenticator: authenticator.clone(), timing: Timing::default(), limits: Limits::default() };
         let now = Now { wall: 1_700_000_000_000_000, ..Now::default() };
         let signer = |id: u8| authenticator.signer(ReplicaId(id.into()), key(id));
-        let replicas = (0..REPLICAS).map(|id| Replica::new(config.clone(), signer(id), now)).collect();
-        Self { authenticator, replicas, sent: VecDeque::new(), now, timestamp: 0 }
+        let drivers = (0..REPLICAS).map(|id| MemoryDriver::new(Replica::new(config.clone(), signer(id), now))).collect();
+        Self { authenticator, drivers, sent: VecDeque::new(), now, timestamp: 0 }
     }
 
     /// The next batch of requests, already verified, as the primary's core receives them.
@@ -75,49 +55,51 @@ impl Cluster {
         self.authenticator.verify_requests(requests).into_iter().map(Result::unwrap).collect()
     }
 
+    fn replica(&mut self, id: usize) -> &mut Replica {
+        self.drivers[id].replica.as_mut().unwrap()
+    }
+
     fn agree(&mut self, requests: Vec<Verified<Signed<Request>>>) {
+        let now = self.now;
         for request in requests {
-            self.replicas[0].handle_request(self.now, request).unwrap();
+            self.replica(0).handle_request(now, request).unwrap();
         }
-        let before = self.replicas[3].executed();
+        let before = self.replica(3).executed();
         self.settle(0);
         while let Some((from, to, message)) = self.sent.pop_front() {
             let sender = ReplicaId(u32::try_from(from).unwrap());
             let message = self.authenticator.verify_message(sender, message).unwrap();
             // Votes that arrive after the quorum may be rejected.
-            let _ = self.replicas[to].handle_message(self.now, sender, message);
+            let _ = self.replica(to).handle_message(now, sender, message);
             self.settle(to);
         }
-        assert!(self.replicas[3].executed() > before);
+        assert!(self.replica(3).executed() > before);
     }
 
     /// Carries out a replica's effects until it has no more.
     fn settle(&mut self, id: usize) {
-        loop {
-            let effects = self.replicas[id].poll_effects();
-            if effects.is_empty() {
-                return;
-            }
-            let (at_once, rest) = effects.split();
-            let (after, position) = rest.persist(&mut NullDisk).unwrap();
-            for action in at_once.into_iter().chain(after) {
+        while let Some(at_once) = self.drivers[id].poll() {
+            let write = self.drivers[id].sync(self.now).unwrap_or_default();
+            for action in at_once.into_iter().chain(write.after) {
                 self.act(id, action);
             }
-            self.replicas[id].handle_durable(self.now, position);
         }
+        // No replica restarts, and the journal would grow with every iteration.
+        self.drivers[id].journal.clear();
     }
 
     fn act(&mut self, id: usize, action: Action) {
         match action {
             Action::Broadcast(message) => {
-                let others = (0..self.replicas.len()).filter(|to| *to != id);
+                let others = (0..self.drivers.len()).filter(|to| *to != id);
                 self.sent.extend(others.map(|to| (id, to, message.clone())));
             }
             Action::Send(to, message) => self.sent.push_back((id, to.0 as usize, message)),
             Action::Execute(ordered) => {
                 let is_checkpoint = ordered.sequence.0.is_multiple_of(Parameters::default().checkpoint_interval);
                 let state = is_checkpoint.then(|| Digest::of("state", &[&ordered.sequence.0.to_le_bytes()]));
-                self.replicas[id].handle_executed(self.now, ordered.sequence, state);
+                let now = self.now;
+                self.replica(id).handle_executed(now, ordered.sequence, state);
             }
             _ => {}
         }

@@ -93,8 +93,8 @@ impl Write for DebugHasher {
 impl Cache {
     fn intern(&mut self, node: Node) -> InternedNode {
         let mut hasher = DebugHasher(DefaultHasher::new());
-        let facts = (&node.sent, &node.executed, node.timeouts, &node.promises, node.journal.len(), node.crashed);
-        write!(hasher, "{facts:?} {:?} {:?}", node.replica, node.unpersisted).unwrap();
+        let facts = (&node.sent, &node.executed, node.timeouts, &node.promises, node.memory.journal.len(), node.crashed);
+        write!(hasher, "{facts:?} {:?} {:?}", node.memory.replica, node.memory.pending).unwrap();
         let candidates = self.nodes.entry(hasher.0.finish()).or_default();
         if let Some(known) = candidates.iter().find(|known| *known.node == node) {
             return known.clone();
@@ -182,14 +182,14 @@ impl PbftModel {
         for local in state {
             let node = &*local.node;
             let replica = node.id;
-            if node.replica.is_none() {
+            if node.memory.replica.is_none() {
                 steps.push(Step { replica, happening: Event::Recover });
                 continue;
             }
             let delivered = sent.iter().filter(|(from, to, _)| *from != replica && to.is_none_or(|to| to == replica));
             let ids = byzantine.iter().copied().chain(delivered.map(|(.., id)| *id));
             steps.extend(ids.map(|id| Step { replica, happening: Event::Deliver(id) }));
-            if !node.unpersisted.is_empty() {
+            if !node.memory.pending.is_empty() {
                 steps.push(Step { replica, happening: Event::Durable });
             }
             if node.timeouts < self.scenario.timeouts {

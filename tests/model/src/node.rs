@@ -4,10 +4,8 @@ use crate::scenario::{Driver, Scenario};
 use crate::table::{MessageId, Table};
 use crate::world::{REPLICAS, World};
 use pbft_crypto::Digest;
-use pbft_message::{
-    Message, NULL_DIGEST, RecoveryResponse, ReplicaId, SequenceNumber, Status, VerifiedMessage, View, Votes, batch_digest, codec,
-};
-use pbft_protocol::agreement::{Action, Alarm, JournalPosition, Persist, Record, Replica, Unpersisted, verify_records};
+use pbft_message::{Message, NULL_DIGEST, ReplicaId, SequenceNumber, Status, VerifiedMessage, View, batch_digest, codec};
+use pbft_protocol::agreement::{Action, Alarm, MemoryDriver, Record, Replica};
 use pbft_protocol::execution::Ordered;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,15 +44,11 @@ pub type Promise = (&'static str, View, SequenceNumber);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Node {
     pub(crate) id: u32,
-    /// `None` between a crash and the restart.
-    pub(crate) replica: Option<Replica>,
+    /// Its journal is kept empty once the replica can no longer crash, so that more states are equal.
+    pub(crate) memory: MemoryDriver,
     /// Number of timeouts so far.
     pub(crate) timeouts: u8,
     pub(crate) may_crash: bool,
-    /// Record groups that are not durable yet.
-    pub(crate) unpersisted: Vec<Group>,
-    /// The durable records. Empty once the replica can no longer crash, so that more states are equal.
-    pub(crate) journal: Vec<Record>,
     /// Every message sent so far. The network may deliver each any number of times.
     pub(crate) sent: BTreeSet<MessageId>,
     /// Every digest sent or persisted so far, across restarts.
@@ -69,35 +63,6 @@ pub(crate) struct Node {
     pub(crate) violations: BTreeSet<Violation>,
 }
 
-/// Records that become durable together, and the actions that wait for them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Group {
-    records: Vec<Record>,
-    after: Vec<Action>,
-    position: JournalPosition,
-}
-
-/// Collects records without making them durable; the model decides when that happens.
-#[derive(Default)]
-pub struct RecordBuffer(pub Vec<Record>);
-
-impl Persist for RecordBuffer {
-    type Error = std::convert::Infallible;
-
-    fn append(&mut self, records: &[Record]) -> Result<usize, Self::Error> {
-        self.0.extend_from_slice(records);
-        Ok(records.len())
-    }
-
-    fn begin_base(&mut self, _: &[Record]) -> Result<(), Self::Error> {
-        panic!("the model saves no snapshot, so the journal is never compacted")
-    }
-
-    fn adopt_base(&mut self) -> Result<(), Self::Error> {
-        panic!("the model saves no snapshot, so the journal is never compacted")
-    }
-}
-
 /// The shared data that a node needs to take a step.
 pub(crate) struct Context<'a> {
     pub(crate) world: &'a World,
@@ -110,11 +75,9 @@ impl Node {
         let replica = Replica::new(context.world.config.clone(), context.world.signer(id), World::now(0));
         let mut node = Self {
             id,
-            replica: Some(replica),
+            memory: MemoryDriver::new(replica),
             timeouts: 0,
             may_crash: context.scenario.crashes.contains(&id),
-            unpersisted: Vec::new(),
-            journal: Vec::new(),
             sent: BTreeSet::new(),
             promises: BTreeMap::new(),
             prepared: BTreeMap::new(),
@@ -124,9 +87,10 @@ impl Node {
             violations: BTreeSet::new(),
         };
         node.settle(context);
-        while !node.unpersisted.is_empty() {
+        while !node.memory.pending.is_empty() {
             node.persist(context);
         }
+        node.forget_needless_journal();
         node
     }
 
@@ -142,13 +106,13 @@ impl Node {
                     return None;
                 }
                 // The real driver also drops messages that the core rejects.
-                let _ = next.replica.as_mut()?.handle_message(now, ReplicaId(entry.from), entry.verified.clone());
+                let _ = next.memory.replica.as_mut()?.handle_message(now, ReplicaId(entry.from), entry.verified.clone());
             }
             Event::Request(index) => {
-                next.replica.as_mut()?.handle_request(now, context.world.requests[index].clone()).ok()?;
+                next.memory.replica.as_mut()?.handle_request(now, context.world.requests[index].clone()).ok()?;
             }
             Event::Durable => {
-                if self.unpersisted.is_empty() || self.replica.is_none() {
+                if self.memory.pending.is_empty() || self.memory.replica.is_none() {
                     return None;
                 }
                 next.persist(context);
@@ -158,20 +122,24 @@ impl Node {
             Event::Recover => next.recover(context)?,
         }
         next.settle(context);
-        if !next.may_crash {
-            next.journal.clear();
-        }
+        next.forget_needless_journal();
         Some(next)
+    }
+
+    fn forget_needless_journal(&mut self) {
+        if !self.may_crash {
+            self.memory.journal.clear();
+        }
     }
 
     /// Number of records that are written but not yet acknowledged as durable.
     pub(crate) fn pending_records(&self) -> usize {
-        self.unpersisted.iter().map(|group| group.records.len()).sum()
+        self.memory.pending.iter().map(|group| group.records.len()).sum()
     }
 
     fn expire(&mut self, context: &Context<'_>) -> Option<()> {
         let later = World::now(self.timeouts + 1);
-        let replica = self.replica.as_mut()?;
+        let replica = self.memory.replica.as_mut()?;
         if self.timeouts >= context.scenario.timeouts || replica.poll_timeout()? > later.monotonic {
             return None;
         }
@@ -184,47 +152,43 @@ impl Node {
         if !self.may_crash {
             return None;
         }
-        self.replica.take()?;
-        let waiting: Vec<Record> = std::mem::take(&mut self.unpersisted).into_iter().flat_map(|group| group.records).collect();
-        for record in waiting.into_iter().take(durable) {
-            self.write(record);
-        }
+        self.memory.replica.as_ref()?;
+        let written: Vec<Record> = self.memory.pending.iter().flat_map(|write| &write.records).take(durable).cloned().collect();
+        self.memory.crash();
+        self.note_durable(&written);
+        self.memory.journal.extend(written);
         if context.scenario.driver == Driver::LosesVotes {
             let vote = |record: &Record| {
                 matches!(record, Record::PrePrepare(_) | Record::Prepare(_) | Record::Prepared(_) | Record::Commit(_))
             };
-            self.journal.retain(|record| !vote(record));
+            self.memory.journal.retain(|record| !vote(record));
         }
         self.crashed = true;
         Some(())
     }
 
     fn recover(&mut self, context: &mut Context<'_>) -> Option<()> {
-        if self.replica.is_some() {
+        if self.memory.replica.is_some() {
             return None;
         }
         self.may_crash = false;
         let (world, now) = (context.world, World::now(self.timeouts));
         let restored = (SequenceNumber::GENESIS, world.windows());
-        let records = std::mem::take(&mut self.journal);
-        let left = records.iter().filter_map(view_of).max().unwrap_or_default();
-        let replayable = replayable(&records);
-        let records = verify_records(&world.config.authenticator, records).unwrap();
-        let mut replica = Replica::recover(world.config.clone(), world.signer(self.id), now, restored, records);
+        let left = self.memory.journal.iter().filter_map(view_of).max().unwrap_or_default();
+        let replayable = replayable(&self.memory.journal);
+        self.memory.restart(&world.config, world.signer(self.id), now, restored).unwrap();
         // The model never rolls a disk back, so the peers' recovery responses report no votes (R16).
-        if let Some(asked) = replica.status().asks {
+        if let Some(response) = self.memory.empty_recovery_response() {
             for peer in (0..REPLICAS).filter(|peer| *peer != self.id).map(ReplicaId) {
-                let nothing = Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() }));
-                let verified = world.config.authenticator.verify_message(peer, nothing).unwrap();
-                replica.handle_message(now, peer, verified).unwrap();
+                let verified = world.config.authenticator.verify_message(peer, response.clone()).unwrap();
+                self.memory.replica.as_mut()?.handle_message(now, peer, verified).unwrap();
             }
         }
-        if replica.view() < left {
+        if self.view() < left {
             self.violations.insert(Violation::ViewWentBack);
         }
-        self.replica = Some(replica);
         self.settle(context);
-        let replica = self.replica.as_mut()?;
+        let replica = self.memory.replica.as_mut()?;
         if replica.executed() < replayable {
             self.violations.insert(Violation::ReplayDiffers);
         }
@@ -249,69 +213,59 @@ impl Node {
     fn settle(&mut self, context: &mut Context<'_>) {
         let now = World::now(self.timeouts);
         loop {
-            let Some(replica) = self.replica.as_mut() else { return };
+            let Some(replica) = self.memory.replica.as_mut() else { return };
             if replica.poll_timeout().is_some_and(|due| due <= now.monotonic) {
                 replica.handle_timeout(now);
             }
-            let effects = replica.poll_effects();
-            if effects.is_empty() {
-                return;
-            }
-            let (at_once, rest) = effects.split();
-            self.buffer_records(rest, context);
+            let pending = self.memory.pending.len();
+            let Some(at_once) = self.memory.poll() else { return };
+            self.inspect_write(pending, context);
             for action in at_once {
                 self.perform(action, context);
             }
             if !self.may_crash {
-                while !self.unpersisted.is_empty() {
+                while !self.memory.pending.is_empty() {
                     self.persist(context);
                 }
             }
         }
     }
 
-    fn buffer_records(&mut self, rest: Unpersisted, context: &mut Context<'_>) {
-        if rest.is_empty() {
-            return;
-        }
-        let mut waiting = RecordBuffer::default();
-        let Ok((mut after, position)) = rest.persist(&mut waiting);
-        for record in &waiting.0 {
+    /// Notes what the pending write at `index` prepares, if there is such a write.
+    fn inspect_write(&mut self, index: usize, context: &mut Context<'_>) {
+        let Some(write) = self.memory.pending.get_mut(index) else { return };
+        assert_eq!(write.base, None, "the model saves no snapshot, so the journal is never compacted");
+        for record in &write.records {
             if let Record::Prepared(entry) = record {
                 self.prepared.entry((entry.view, entry.sequence)).or_default().insert(entry.digest);
             }
         }
         if context.scenario.driver == Driver::SendsBeforePersisting {
-            for action in std::mem::take(&mut after) {
+            for action in std::mem::take(&mut write.after) {
                 self.perform(action, context);
             }
         }
-        self.unpersisted.push(Group { records: waiting.0, after, position });
     }
 
-    /// Makes the next group durable, then performs the actions that waited for it (R15).
+    /// Makes the next write durable, then performs the actions that waited for it (R15).
     fn persist(&mut self, context: &mut Context<'_>) {
-        let Group { records, after, position } = self.unpersisted.remove(0);
-        for record in records {
-            self.write(record);
-        }
-        for action in after {
+        let Some(write) = self.memory.sync(World::now(self.timeouts)) else { return };
+        self.note_durable(&write.records);
+        for action in write.after {
             self.perform(action, context);
         }
-        if let Some(replica) = self.replica.as_mut() {
-            replica.handle_durable(World::now(self.timeouts), position);
-        }
     }
 
-    fn write(&mut self, record: Record) {
-        match &record {
-            Record::Prepare(vote) => self.promise(("prepare", vote.view, vote.sequence), vote.digest),
-            Record::Commit(vote) => self.promise(("commit", vote.view, vote.sequence), vote.digest),
-            _ => {}
-        }
-        if self.may_crash {
-            // Round-trip through the codec, as a real journal does.
-            self.journal.push(codec::decode(&codec::encode(&record)).unwrap());
+    fn note_durable(&mut self, records: &[Record]) {
+        for record in records {
+            if self.may_crash {
+                assert_eq!(codec::decode(&codec::encode(record)).as_ref(), Ok(record));
+            }
+            match record {
+                Record::Prepare(vote) => self.promise(("prepare", vote.view, vote.sequence), vote.digest),
+                Record::Commit(vote) => self.promise(("commit", vote.view, vote.sequence), vote.digest),
+                _ => {}
+            }
         }
     }
 
@@ -376,18 +330,18 @@ impl Node {
         if known != digest {
             self.violations.insert(Violation::ReplayDiffers);
         }
-        if let Some(replica) = self.replica.as_mut() {
+        if let Some(replica) = self.memory.replica.as_mut() {
             replica.handle_executed(World::now(self.timeouts), ordered.sequence, None);
         }
     }
 
     /// The alarm that stopped the replica from voting permanently. There must be none with at most f Byzantine replicas.
     pub(crate) fn halted(&self) -> Option<Alarm> {
-        self.replica.as_ref().and_then(Replica::halted)
+        self.memory.replica.as_ref().and_then(Replica::halted)
     }
 
     pub(crate) fn view(&self) -> View {
-        self.replica.as_ref().map_or(self.target_view, Replica::view)
+        self.memory.replica.as_ref().map_or(self.target_view, Replica::view)
     }
 }
 

@@ -73,7 +73,7 @@ fn nothing_goes_back(_: &PbftModel, state: &State) -> bool {
 }
 
 fn evidence_is_true(model: &PbftModel, state: &State) -> bool {
-    let held = nodes(state).filter_map(|node| node.replica.as_ref()).flat_map(|replica| replica.evidence());
+    let held = nodes(state).filter_map(|node| node.memory.replica.as_ref()).flat_map(|replica| replica.evidence());
     held.map(|evidence| evidence.accused().0).all(|accused| model.scenario.byzantine.contains(&accused.0))
 }
 
@@ -99,14 +99,14 @@ fn decisive_commits<'a>(model: &'a PbftModel, state: &'a State) -> impl Iterator
 
 fn reads_are_fresh(model: &PbftModel, state: &State) -> bool {
     decisive_commits(model, state).all(|(node, _, sequence)| {
-        node.replica.as_ref().and_then(|replica| replica.read_barrier()).is_none_or(|barrier| barrier.sequence() >= sequence)
+        node.memory.replica.as_ref().and_then(|replica| replica.read_barrier()).is_none_or(|barrier| barrier.sequence() >= sequence)
     })
 }
 
 fn read_waits_in_later_view(model: &PbftModel, state: &State) -> bool {
     decisive_commits(model, state).any(|(node, view, sequence)| {
         let waits = |replica: &Replica| replica.view() > view && replica.executed() < sequence && replica.read_barrier().is_some();
-        node.replica.as_ref().is_some_and(waits)
+        node.memory.replica.as_ref().is_some_and(waits)
     })
 }
 
@@ -131,7 +131,7 @@ fn carried_over(_: &PbftModel, state: &State) -> bool {
 }
 
 fn lie_proven(_: &PbftModel, state: &State) -> bool {
-    nodes(state).filter_map(|node| node.replica.as_ref()).any(|replica| !replica.evidence().is_empty())
+    nodes(state).filter_map(|node| node.memory.replica.as_ref()).any(|replica| !replica.evidence().is_empty())
 }
 
 fn two_values_prepared(_: &PbftModel, state: &State) -> bool {
@@ -142,7 +142,7 @@ fn two_values_prepared(_: &PbftModel, state: &State) -> bool {
 }
 
 fn commits_after_crash(_: &PbftModel, state: &State) -> bool {
-    nodes(state).any(|node| node.crashed && node.replica.as_ref().is_some_and(|replica| replica.executed().0 > 0))
+    nodes(state).any(|node| node.crashed && node.memory.replica.as_ref().is_some_and(|replica| replica.executed().0 > 0))
 }
 
 impl Model for PbftModel {

@@ -159,7 +159,7 @@ impl Cluster {
     }
 
     fn report_losses(&mut self, mut lost: Vec<Envelope>) {
-        lost.retain(|envelope| self.nodes.get(envelope.to.0 as usize).is_some_and(|node| node.running.is_some()));
+        lost.retain(|envelope| self.nodes.get(envelope.to.0 as usize).is_some_and(|node| node.driver.replica.is_some()));
         for Group { replica, text, envelopes } in self.grouped(lost, |envelope| envelope.from) {
             let Some(text) = text else { continue };
             let mut recipients: Vec<ReplicaId> = envelopes.iter().map(|envelope| envelope.to).collect();
@@ -172,11 +172,13 @@ impl Cluster {
 
     fn receive(&mut self, Group { replica, text, envelopes }: Group) {
         let now = self.now();
-        let Some(node) = self.nodes.get_mut(replica.0 as usize).filter(|node| node.running.is_some()) else { return };
+        let Some(node) = self.nodes.get_mut(replica.0 as usize).filter(|node| node.driver.replica.is_some()) else { return };
         let name = envelopes.first().map(|envelope| envelope.message.name().to_uppercase());
         let senders: BTreeSet<ReplicaId> = envelopes.iter().map(|envelope| envelope.from).collect();
-        let rejections: Vec<Option<Rejection>> =
-            envelopes.into_iter().map(|envelope| node.receive(&self.config, now, envelope.from, envelope.message)).collect();
+        let rejections: Vec<Option<Rejection>> = envelopes
+            .into_iter()
+            .map(|envelope| node.driver.receive(&self.config.authenticator, now, envelope.from, envelope.message).err())
+            .collect();
         // Later copies of a message that had its effect are of no interest.
         let rejection = if rejections.contains(&None) { None } else { rejections.into_iter().flatten().next() };
 
@@ -211,18 +213,18 @@ impl Cluster {
     }
 
     fn next_timeout(&self) -> Option<Duration> {
-        self.nodes.iter().filter_map(|node| node.running.as_ref()?.core.poll_timeout()).min()
+        self.nodes.iter().filter_map(|node| node.driver.replica.as_ref()?.poll_timeout()).min()
     }
 
     fn expire_timers(&mut self, id: ReplicaId) {
         let now = self.now();
-        let Some(running) = self.node(id).ok().and_then(|node| node.running.as_mut()) else { return };
-        if running.core.poll_timeout().is_none_or(|due| due > now.monotonic) {
+        let Some(core) = self.node(id).ok().and_then(|node| node.driver.replica.as_mut()) else { return };
+        if core.poll_timeout().is_none_or(|due| due > now.monotonic) {
             return;
         }
-        let had_suspicion = running.core.progress().suspicion.is_some();
-        running.core.handle_timeout(now);
-        let suspicion = running.core.progress().suspicion.filter(|_| !had_suspicion);
+        let had_suspicion = core.progress().suspicion.is_some();
+        core.handle_timeout(now);
+        let suspicion = core.progress().suspicion.filter(|_| !had_suspicion);
 
         let mut effects = Vec::from_iter(suspicion.map(|reason| format!("suspects the primary: {reason}")));
         effects.extend(self.settle(id));
@@ -245,7 +247,7 @@ fn genesis(settings: &Settings) -> Genesis {
     let interval = settings.checkpoint_interval;
     let mut genesis = Genesis::new("trace", ServiceParameters::default(), (0..settings.replicas).map(replica).collect());
     // The name holds the versions. With the first version of the store, the recorded digests outlast a release.
-    "trace".clone_into(&mut genesis.name);
+    genesis.name = "trace".into();
     genesis.test_network = true;
     genesis.parameters = Parameters { checkpoint_interval: interval, log_window: 4 * interval, ..Parameters::default() };
     genesis.clients = vec![client];

@@ -60,11 +60,11 @@ impl Stage {
                 self.cluster.losses.push(loss);
             }
             Act::Heal => self.cluster.losses.clear(),
-            Act::Crash(id) => self.cluster.node(id)?.running = None,
+            Act::Crash(id) => self.cluster.node(id)?.driver.crash(),
             Act::Restart(id) => self.restart(id)?,
             Act::Corrupt(id) => {
                 let node = self.cluster.node(id)?;
-                node.running = None;
+                node.driver.crash();
                 node.is_corrupt = true;
             }
             Act::Forge(forgery) => self.forge(&forgery)?,
@@ -104,11 +104,11 @@ impl Stage {
         let request = self.request(name)?;
         for id in self.resolve(to)? {
             let now = self.cluster.now();
-            let Some(running) = &mut self.cluster.node(id)?.running else {
+            let Some(core) = &mut self.cluster.node(id)?.driver.replica else {
                 self.cluster.transcript.write(format!("replica {id} is not running, so it misses REQUEST({name})"), Vec::new());
                 continue;
             };
-            let refusal = running.core.handle_request(now, request.clone()).err();
+            let refusal = core.handle_request(now, request.clone()).err();
             let mut effects = Vec::from_iter(refusal.map(|refusal| format!("refuses it: {refusal}")));
             effects.extend(self.cluster.settle(id));
             self.cluster.transcript.write(format!("replica {id} receives REQUEST({name}) from the client"), effects);
@@ -170,11 +170,11 @@ impl Stage {
 
     fn show_state(&mut self) {
         for (id, node) in self.cluster.members().replica_ids().zip(&self.cluster.nodes) {
-            let role = match &node.running {
+            let role = match &node.driver.replica {
                 None if node.is_corrupt => "is corrupt".to_owned(),
                 None => "is down".to_owned(),
-                Some(running) if running.core.is_active() => format!("is in view {}", running.core.view()),
-                Some(running) => format!("waits for view {}", running.core.view()),
+                Some(core) if core.is_active() => format!("is in view {}", core.view()),
+                Some(core) => format!("waits for view {}", core.view()),
             };
             let history = self.cluster.transcript.history_of(id);
             let history = if history.is_empty() { "nothing".to_owned() } else { history.join(", ") };

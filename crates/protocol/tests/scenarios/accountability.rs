@@ -58,7 +58,7 @@ fn leave_view(cluster: &mut Cluster, view: u64) {
 
 /// A backup other than the observer whose commit is in the observer's commit certificate.
 fn certified_committer(cluster: &Cluster) -> u32 {
-    let journal = &cluster.nodes[OBSERVER as usize].journal;
+    let journal = &cluster.nodes[OBSERVER as usize].driver.journal;
     let found = journal.iter().find_map(|record| match record {
         Record::Committed(certificate) => Some(&certificate.commits),
         _ => None,
@@ -80,7 +80,7 @@ fn assert_caught(mut cluster: Cluster, faulty: u32, kind: EvidenceKind, second: 
     deliver(&mut cluster, from, message);
     cluster.run(20);
     assert_eq!(cluster.evidence(OBSERVER), [(faulty, kind)], "{case}");
-    let journal = &cluster.nodes[OBSERVER as usize].journal;
+    let journal = &cluster.nodes[OBSERVER as usize].driver.journal;
     assert_eq!(journal.iter().filter(|record| matches!(record, Record::Evidence(_))).count(), 1, "{case}");
     for id in (0..4).filter(|id| *id != OBSERVER) {
         assert!(cluster.evidence(id).contains(&(faulty, kind)), "{case}: {id} did not get the evidence");

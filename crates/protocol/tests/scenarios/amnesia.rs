@@ -31,8 +31,8 @@ fn rolled_back(keep: impl Fn(&[Record]) -> usize) -> Cluster {
     let mut cluster = Cluster::new(4);
     cluster.submit_batches(3);
     cluster.crash(2);
-    let length = keep(&cluster.nodes[2].journal);
-    cluster.nodes[2].journal.truncate(length);
+    let length = keep(&cluster.nodes[2].driver.journal);
+    cluster.nodes[2].driver.journal.truncate(length);
     cluster.sent.clear();
     cluster.restart(2);
     cluster
@@ -44,7 +44,7 @@ fn is_rolled_back(cluster: &Cluster, id: u32) -> bool {
 
 /// Restarts a replica without the first lost record and all later ones, and waits for it to halt.
 fn assert_halts_without(cluster: &mut Cluster, id: u32, is_lost: fn(&Record) -> bool) {
-    let journal = &mut cluster.nodes[id as usize].journal;
+    let journal = &mut cluster.nodes[id as usize].driver.journal;
     journal.truncate(journal.iter().position(is_lost).unwrap());
     cluster.sent.clear();
     cluster.reboot(id);
@@ -98,7 +98,7 @@ fn r16_a_lost_checkpoint_halts_even_if_all_votes_are_below_the_low_watermark() {
     cluster.submit_batches(4);
     cluster.run_until(500, |cluster| cluster.alive().iter().all(|id| cluster.replica(*id).low_watermark() == SequenceNumber(4)));
     cluster.crash(2);
-    cluster.nodes[2].journal.clear();
+    cluster.nodes[2].driver.journal.clear();
     // The others restart too, so they know replica 2's prepares and commits only from their certificates.
     [0, 1, 3].into_iter().for_each(|id| cluster.reboot(id));
     cluster.run(300);
@@ -118,9 +118,9 @@ fn r16_a_lost_prepare_halts_even_if_only_prepared_certificates_hold_it() {
     });
     cluster.submit(0, "a").unwrap();
     cluster.run(10);
-    assert!(cluster.nodes[0].journal.iter().any(|record| matches!(record, Record::Prepared(_))));
+    assert!(cluster.nodes[0].driver.journal.iter().any(|record| matches!(record, Record::Prepared(_))));
     cluster.crash(2);
-    cluster.nodes[2].journal.clear();
+    cluster.nodes[2].driver.journal.clear();
     cluster.drop_messages(|_, _, message| message.name() == "prepare");
     [0, 1, 3].into_iter().for_each(|id| cluster.reboot(id));
     cluster.restart(2);
@@ -136,7 +136,7 @@ fn r16_a_lost_commit_halts_even_if_no_certificate_holds_it() {
     });
     cluster.submit(0, "a").unwrap();
     cluster.run(20);
-    for record in [0, 1, 3].iter().flat_map(|id| &cluster.nodes[*id].journal) {
+    for record in [0, 1, 3].iter().flat_map(|id| &cluster.nodes[*id].driver.journal) {
         let Record::Committed(certificate) = record else { continue };
         assert!(certificate.commits.iter().all(|(signer, _)| *signer != ReplicaId(2)));
     }
@@ -276,7 +276,7 @@ fn r16_a_learner_follows_and_never_votes_even_as_the_next_primary() {
     let mut cluster = Cluster::new(4);
     cluster.submit_batches(3);
     cluster.crash(1);
-    cluster.nodes[1].journal = vec![Record::Learner];
+    cluster.nodes[1].driver.journal = vec![Record::Learner];
     cluster.sent.clear();
     cluster.restart(1);
     cluster.run_until(2_000, |cluster| cluster.requests_executed(1) == 3);
@@ -301,7 +301,7 @@ fn r16_a_learner_follows_and_never_votes_even_as_the_next_primary() {
 fn r16_a_repair_does_not_clear_a_rollback() {
     let mut cluster = diverged();
     cluster.crash(3);
-    let journal = &mut cluster.nodes[3].journal;
+    let journal = &mut cluster.nodes[3].driver.journal;
     let length = journal.iter().position(|record| matches!(record, Record::Prepare(_))).unwrap();
     journal.truncate(length);
     journal.extend([Record::Halted(Alarm::Diverged(SequenceNumber(4))), Record::Repair]);
@@ -320,7 +320,7 @@ fn r16_a_repair_does_not_clear_a_rollback() {
 #[test]
 fn r16_losing_only_the_last_checkpoint_halts() {
     let mut cluster = crashed_after_own_checkpoint();
-    let journal = &mut cluster.nodes[2].journal;
+    let journal = &mut cluster.nodes[2].driver.journal;
     let lost = journal.iter().rposition(|record| matches!(record, Record::Checkpoint(_))).unwrap();
     assert!(!journal[lost..].iter().any(|record| matches!(record, Record::Prepare(_) | Record::Commit(_))));
     journal.truncate(lost);

@@ -251,7 +251,7 @@ fn r14_a_replica_that_chases_newer_states_drops_the_batches_that_it_skips() {
     cluster.submit_spaced(42, 50, "");
     let committed = |cluster: &Cluster| -> Vec<u64> {
         let sequence_of = |record: &Record| if let Record::Committed(known) = record { Some(known.sequence.0) } else { None };
-        cluster.nodes[3].journal.iter().filter_map(sequence_of).collect()
+        cluster.nodes[3].driver.journal.iter().filter_map(sequence_of).collect()
     };
     assert!(committed(&cluster).contains(&81));
     cluster.with_replica(3, |replica, now| replica.handle_transfer_stalled(now));
@@ -282,7 +282,7 @@ fn served_by_one() -> Cluster {
 /// Makes replica 0 send replica 3 the next batch that it needs.
 fn serve_next(cluster: &mut Cluster) {
     let next = cluster.replica(3).executed().next();
-    let journal = &cluster.nodes[0].journal;
+    let journal = &cluster.nodes[0].driver.journal;
     let known = journal.iter().find_map(|record| match record {
         Record::Committed(known) if known.sequence == next => Some(known.clone()),
         _ => None,

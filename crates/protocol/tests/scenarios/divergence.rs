@@ -39,7 +39,7 @@ fn r09_a_diverged_replica_is_rarely_sent_batches() {
 fn installed() -> Cluster {
     let mut cluster = diverged();
     cluster.crash(3);
-    cluster.nodes[3].journal.push(Record::Repair);
+    cluster.nodes[3].driver.journal.push(Record::Repair);
     cluster.sent.clear();
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
@@ -57,7 +57,7 @@ fn r09_a_repaired_replica_votes_again_once_a_certified_state_is_durable() {
         (cluster.replica(3).non_voting_reason(), cluster.count_events(3, |event| matches!(event, Event::Repaired { .. }))),
         (None, 1)
     );
-    assert!(!cluster.nodes[3].journal.iter().any(|record| matches!(record, Record::Halted(_) | Record::Repair)));
+    assert!(!cluster.nodes[3].driver.journal.iter().any(|record| matches!(record, Record::Halted(_) | Record::Repair)));
     // Its vote is needed now.
     cluster.crash(2);
     cluster.submit(0, "more").unwrap();
@@ -77,12 +77,12 @@ fn r09_a_repair_that_is_interrupted_goes_on_after_a_restart() {
 fn r09_a_repair_is_complete_if_its_certified_snapshot_was_durable_before_a_crash() {
     let mut cluster = diverged();
     cluster.crash(3);
-    cluster.nodes[3].journal.push(Record::Repair);
+    cluster.nodes[3].driver.journal.push(Record::Repair);
     let certified = cluster.nodes[0].executor.clone();
     cluster.restart_from(3, certified);
     cluster.run_until(1_000, |cluster| cluster.replica(3).non_voting_reason().is_none());
     assert_eq!(cluster.count_events(3, |event| matches!(event, Event::Repaired { .. })), 1);
-    assert!(cluster.nodes[3].journal.contains(&Record::Repaired));
+    assert!(cluster.nodes[3].driver.journal.contains(&Record::Repaired));
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn r10_a_replica_repaired_between_views_joins_the_view_that_others_asked_for_mea
     cluster.crash(3);
     let stable = cluster.replica(0).stable_certificate().map(|stable| (**stable).clone());
     let change = cluster.signer(3).sign(ViewChange { view: View(1), stable, prepared: vec![], replica: ReplicaId(3) });
-    cluster.nodes[3].journal.extend([Record::ViewChange(change.into_inner()), Record::Repair]);
+    cluster.nodes[3].driver.journal.extend([Record::ViewChange(change.into_inner()), Record::Repair]);
     cluster.restart(3);
     cluster.run_until(2_000, |cluster| cluster.replica(3).executed() == SequenceNumber(4));
     // View 1 fails, and replica 2 crashes after it has wished for view 2, before it can ask for it. That view needs replica 3.
@@ -186,7 +186,7 @@ fn stalled(states: [u8; 4]) -> (Cluster, ChainExecutor) {
 fn correct(cluster: &mut Cluster, id: u32, executor: &ChainExecutor) {
     let last = cluster.replica(id).executed();
     cluster.crash(id);
-    cluster.nodes[id as usize].journal.extend([Record::Withdrawn(last), Record::Repaired]);
+    cluster.nodes[id as usize].driver.journal.extend([Record::Withdrawn(last), Record::Repaired]);
     cluster.restart_from(id, executor.clone());
     cluster.run(3_000);
 }

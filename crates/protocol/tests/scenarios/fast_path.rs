@@ -149,7 +149,7 @@ fn r31_fast_certificates_serve_replay_and_catching_up() {
     cluster.reboot(3);
     cluster.run(5);
     assert_eq!(cluster.requests_executed(3), WARM_UP + 1);
-    let first = cluster.nodes[3].journal.iter().find(|record| matches!(record, Record::FastPath | Record::Prepare(_)));
+    let first = cluster.nodes[3].driver.journal.iter().find(|record| matches!(record, Record::FastPath | Record::Prepare(_)));
     assert_eq!(first, Some(&Record::FastPath));
 }
 
@@ -210,10 +210,10 @@ fn r33_a_waiting_vote_still_becomes_evidence() {
 #[test]
 fn r33_a_waiting_vote_exposes_a_journal_that_has_lost_it() {
     let mut cluster = warm(4);
-    let old = cluster.nodes[3].journal.clone();
+    let old = cluster.nodes[3].driver.journal.clone();
     cluster.drop_messages(|from, to, _| from == 0 && to != 3);
     cluster.submit_batches(1);
-    cluster.nodes[3].journal = old;
+    cluster.nodes[3].driver.journal = old;
     cluster.reboot(3);
     cluster.run(300);
     assert!(matches!(cluster.replica(3).halted(), Some(Alarm::RolledBack(_))));

@@ -263,14 +263,14 @@ fn r15_a_vote_is_not_sent_before_it_is_durable() {
     let mut cluster = Cluster::new(4);
     cluster.nodes[1].sync = MS * 100;
     let prepares = |cluster: &Cluster| cluster.count_sent(|from, _, message| from == 1 && message.name() == "prepare");
-    let before = cluster.nodes[1].journal.len();
+    let before = cluster.nodes[1].driver.journal.len();
     cluster.submit(0, "a").unwrap();
     // The proposal arrives after 1 ms.
     cluster.run(100);
     assert_eq!(prepares(&cluster), 0, "a prepare waits for the journal");
     cluster.run(1);
     assert!(matches!(
-        cluster.nodes[1].journal[before..],
+        cluster.nodes[1].driver.journal[before..],
         [Record::Body(_), Record::PrePrepare(_), Record::FastPath, Record::Prepare(_)]
     ));
     assert!(prepares(&cluster) > 0);
@@ -344,7 +344,7 @@ fn r06_a_commit_from_a_later_view_replaces_an_earlier_one_but_not_the_reverse() 
     }
     cluster.run(5);
     let committed = |record: &Record| matches!(record, Record::Committed(certificate) if certificate.digest == other);
-    assert!(cluster.nodes[3].journal.iter().any(committed));
+    assert!(cluster.nodes[3].driver.journal.iter().any(committed));
 }
 
 #[test]
@@ -409,7 +409,7 @@ fn r06_an_accepted_proposal_gets_no_commit_once_another_batch_is_known_committed
     }
     cluster.run(10);
     assert_eq!(cluster.requests_executed(3), 1);
-    let votes = |of: fn(&Record) -> bool| cluster.nodes[3].journal.iter().filter(|record| of(record)).count();
+    let votes = |of: fn(&Record) -> bool| cluster.nodes[3].driver.journal.iter().filter(|record| of(record)).count();
     assert_eq!(votes(|record| matches!(record, Record::Prepare(_))), 1);
     assert_eq!(votes(|record| matches!(record, Record::Prepared(_) | Record::Commit(_))), 0);
 }
@@ -423,7 +423,7 @@ fn r06_a_primary_does_not_propose_at_a_sequence_number_committed_in_a_later_view
     cluster.submit(0, "another").unwrap();
     cluster.run(10);
     assert!(cluster.entered([0], 0));
-    assert!(!cluster.nodes[0].journal.iter().any(|record| matches!(record, Record::PrePrepare(_))));
+    assert!(!cluster.nodes[0].driver.journal.iter().any(|record| matches!(record, Record::PrePrepare(_))));
 }
 
 #[test]

@@ -97,8 +97,8 @@ fn r32_a_restarted_replica_serves_a_reported_vote_that_its_abandoned_new_view_om
         }
         cluster.run(15);
     }
-    let [.., Record::NewView(abandoned), Record::ViewChange(change)] = &cluster.nodes[1].journal[..] else {
-        panic!("{:?}", cluster.nodes[1].journal);
+    let [.., Record::NewView(abandoned), Record::ViewChange(change)] = &cluster.nodes[1].driver.journal[..] else {
+        panic!("{:?}", cluster.nodes[1].driver.journal);
     };
     assert_eq!((abandoned.pre_prepares.len(), change.votes().map(|vote| vote.digest).collect()), (0, vec![digest]));
 
@@ -161,7 +161,7 @@ fn r32_a_backup_votes_for_all_candidates_although_they_exceed_its_memory_limit()
         cluster.inject(1, 3, message);
         cluster.run(5);
     }
-    assert_eq!(cluster.nodes[3].journal.iter().filter(|record| matches!(record, Record::Prepare(_))).count(), 7);
+    assert_eq!(cluster.nodes[3].driver.journal.iter().filter(|record| matches!(record, Record::Prepare(_))).count(), 7);
 }
 
 #[test]

@@ -27,7 +27,7 @@ fn r09_a_compaction_point_is_adopted_only_once_its_snapshot_is_durable() {
     });
     cluster.run(20);
     let committed = |cluster: &Cluster| -> Vec<u64> {
-        let records = cluster.nodes[3].journal.iter();
+        let records = cluster.nodes[3].driver.journal.iter();
         records
             .filter_map(|record| if let Record::Committed(certificate) = record { Some(certificate.sequence.0) } else { None })
             .collect()
@@ -90,7 +90,7 @@ fn r15_a_replica_killed_between_a_certificate_and_its_body_fetches_the_body_afte
     });
     cluster.submit(0, "a").unwrap();
     cluster.run(30);
-    assert!(cluster.nodes[3].journal.iter().any(|record| matches!(record, Record::Committed(_))));
+    assert!(cluster.nodes[3].driver.journal.iter().any(|record| matches!(record, Record::Committed(_))));
     cluster.reboot(3);
     cluster.clear_filter();
     cluster.run_until(300, |cluster| cluster.requests_executed(3) == 1);
@@ -109,7 +109,8 @@ fn r15_executed_batches_replay_without_peers_even_if_the_first_body_came_late() 
         _ => vec![message],
     });
     cluster.submit_spaced(16, 6, "");
-    let committed = |cluster: &Cluster| cluster.nodes[3].journal.iter().filter(|r| matches!(r, Record::Committed(_))).count();
+    let committed =
+        |cluster: &Cluster| cluster.nodes[3].driver.journal.iter().filter(|r| matches!(r, Record::Committed(_))).count();
     assert_eq!((committed(&cluster), cluster.requests_executed(3)), (16, 0), "{}", cluster.describe());
     let first = cluster.sent.iter().find_map(|(_, _, message)| match message {
         Message::PrePrepare { header, body } if header.sequence.0 == 1 => Some(body.clone()),
@@ -137,7 +138,7 @@ fn r15_a_replica_killed_during_a_view_change_resends_the_same_message() {
     cluster.run_until(2_000, |cluster| cluster.replica(2).view() == View(1));
     cluster.run(5);
     let wanted = |cluster: &Cluster| {
-        cluster.nodes[2].journal.iter().rev().find_map(|record| match record {
+        cluster.nodes[2].driver.journal.iter().rev().find_map(|record| match record {
             Record::ViewChange(change) => Some(change.clone()),
             _ => None,
         })
@@ -176,7 +177,8 @@ fn r15_an_own_commit_counts_only_once_it_is_durable_for_its_view() {
             [signed::prepare_message(&cluster, 1, digest, from), Message::Commit(signed::commit(&cluster, 1, digest, from))];
         votes.into_iter().for_each(|vote| cluster.inject(from, 3, vote));
     }
-    let commits = |cluster: &Cluster| cluster.nodes[3].journal.iter().filter(|record| matches!(record, Record::Commit(_))).count();
+    let commits =
+        |cluster: &Cluster| cluster.nodes[3].driver.journal.iter().filter(|record| matches!(record, Record::Commit(_))).count();
     cluster.run(90);
     assert_eq!((commits(&cluster), cluster.requests_executed(3)), (1, 0));
     cluster.run(20);
@@ -191,8 +193,9 @@ fn r15_a_body_dropped_by_compaction_is_journaled_again_before_a_vote() {
     let (digest, proposal) = signed::proposal(&mut cluster, 0, "a");
     cluster.inject(0, 3, proposal);
     cluster.run(5);
-    let count =
-        |cluster: &Cluster, name| cluster.nodes[3].journal.iter().filter(|record| format!("{record:?}").starts_with(name)).count();
+    let count = |cluster: &Cluster, name| {
+        cluster.nodes[3].driver.journal.iter().filter(|record| format!("{record:?}").starts_with(name)).count()
+    };
     assert_eq!(["Body(", "Prepare("].map(|name| count(&cluster, name)), [1, 1]);
     let prepared = signed::prepared(&cluster, 0, digest, &[2, 3]);
     let cites = |view| signed::view_change(&cluster, view, vec![prepared.clone()], 0);

@@ -200,7 +200,8 @@ fn r10_a_replica_sends_no_commit_in_a_view_that_it_has_left() {
     }
     cluster.run(5);
     assert_eq!((cluster.replica(3).view(), cluster.replica(3).is_active()), (View(1), false));
-    let count = |name: &str| cluster.nodes[3].journal.iter().filter(|record| format!("{record:?}").starts_with(name)).count();
+    let count =
+        |name: &str| cluster.nodes[3].driver.journal.iter().filter(|record| format!("{record:?}").starts_with(name)).count();
     assert_eq!((count("Prepare("), count("Commit("), count("ViewChange(")), (1, 0, 1));
 }
 
@@ -220,7 +221,7 @@ fn r10_a_replica_accepts_no_proposal_in_a_view_that_it_has_left() {
         }
         cluster.run(50);
         assert_eq!(cluster.replica(3).view(), View(u64::from(leaves)));
-        cluster.nodes[3].journal.iter().any(|record| matches!(record, Record::Prepare(_) | Record::PrePrepare(_)))
+        cluster.nodes[3].driver.journal.iter().any(|record| matches!(record, Record::Prepare(_) | Record::PrePrepare(_)))
     };
     assert_eq!((accepted(false), accepted(true)), (true, false));
 }

@@ -86,7 +86,7 @@ fn r11_a_prepared_batch_survives_into_the_next_view() {
         cluster.drop_messages(|_, _, message| matches!(message, Message::Commit(_)));
         cluster.submit(0, "prepared").unwrap();
         cluster.run(20);
-        let digest = cluster.nodes[1].journal.iter().find_map(|record| match record {
+        let digest = cluster.nodes[1].driver.journal.iter().find_map(|record| match record {
             Record::Prepared(certificate) => Some(certificate.digest),
             _ => None,
         });

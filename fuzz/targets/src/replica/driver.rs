@@ -3,16 +3,12 @@
 use crate::cluster::{CHECKPOINT_INTERVAL, LOG_WINDOW, cluster};
 use pbft_crypto::Digest;
 use pbft_message::{
-    ClientId, Evidence, Message, NULL_DIGEST, RecoveryResponse, ReplicaId, Request, SequenceNumber, Signed, StableCertificate,
-    Verified, View, Votes, codec,
+    ClientId, Evidence, Message, NULL_DIGEST, ReplicaId, Request, SequenceNumber, Signed, StableCertificate, Verified, View, codec,
 };
 use pbft_protocol::Now;
-use pbft_protocol::agreement::{
-    Action, Config, Limits, Persist, Record, Replica, Timing, Unpersisted, UnverifiedVote, verify_records,
-};
+use pbft_protocol::agreement::{Action, Config, Limits, MemoryDriver, Record, Replica, Timing};
 use pbft_protocol::execution::{Ordered, RequestWindow};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::convert::Infallible;
 use std::time::Duration;
 
 /// The message type, view and sequence number for which a replica may sign only one digest.
@@ -20,13 +16,10 @@ type Promise = (&'static str, View, SequenceNumber);
 
 pub struct Driver {
     pub id: ReplicaId,
-    pub replica: Replica,
+    memory: MemoryDriver,
     now: Duration,
-    journal: Vec<Record>,
-    compaction_point: Option<usize>,
     /// The number of records written since the last compaction point.
     appended: usize,
-    unpersisted: VecDeque<Unpersisted>,
     executor: Executor,
     /// Every promise that the replica has sent, with the digest of its content.
     promised: BTreeMap<Promise, Digest>,
@@ -52,42 +45,6 @@ struct Executor {
     snapshot: SequenceNumber,
     transfer: Option<Verified<StableCertificate>>,
     stable: BTreeSet<SequenceNumber>,
-}
-
-struct Disk<'a> {
-    journal: &'a mut Vec<Record>,
-    /// The journal index of a compaction point that has been started but not adopted.
-    compaction_point: &'a mut Option<usize>,
-    appended: &'a mut usize,
-    durable: &'a mut BTreeSet<(Promise, Digest)>,
-    id: ReplicaId,
-}
-
-impl Persist for Disk<'_> {
-    type Error = Infallible;
-
-    fn append(&mut self, records: &[Record]) -> Result<usize, Infallible> {
-        for record in records {
-            self.durable.extend(promise_of_record(record));
-            let read: Record = codec::decode(&codec::encode(record)).expect("an encoded record decodes");
-            assert_eq!(&read, record, "replica {:?}", self.id);
-            self.journal.push(read);
-        }
-        *self.appended += records.len();
-        Ok(records.len())
-    }
-
-    fn begin_base(&mut self, records: &[Record]) -> Result<(), Infallible> {
-        *self.compaction_point = Some(self.journal.len());
-        self.append(records)?;
-        *self.appended = 0;
-        Ok(())
-    }
-
-    fn adopt_base(&mut self) -> Result<(), Infallible> {
-        self.journal.drain(..self.compaction_point.take().unwrap_or(0));
-        Ok(())
-    }
 }
 
 fn promise_of_record(record: &Record) -> Option<(Promise, Digest)> {
@@ -171,12 +128,9 @@ impl Driver {
         let replica = Replica::new(config(), cluster().signer(id).clone(), Now::default());
         let mut driver = Self {
             id,
-            replica,
+            memory: MemoryDriver::new(replica),
             now: Duration::ZERO,
-            journal: Vec::new(),
-            compaction_point: None,
             appended: 0,
-            unpersisted: VecDeque::new(),
             executor: Executor::new(),
             promised: BTreeMap::new(),
             durable: BTreeSet::new(),
@@ -193,6 +147,17 @@ impl Driver {
         self.executor.saved.get(&sequence).map(|(state, _)| *state)
     }
 
+    pub fn replica(&self) -> &Replica {
+        self.memory.replica.as_ref().expect("a crash is followed by a restart at once")
+    }
+
+    /// Gives the core an input, and carries out its effects.
+    fn tell(&mut self, input: impl FnOnce(&mut Replica, Now)) {
+        let now = self.clock();
+        input(self.memory.replica.as_mut().expect("a crash is followed by a restart at once"), now);
+        self.settle();
+    }
+
     fn clock(&self) -> Now {
         Now { monotonic: self.now, wall: 1_700_000_000_000_000 + self.now.as_micros() as u64 }
     }
@@ -200,12 +165,7 @@ impl Driver {
     /// Delivers a message. As in a real node, it is dropped if it fails verification.
     pub fn deliver(&mut self, from: ReplicaId, message: Message) {
         let message: Message = codec::decode(&codec::encode(&message)).expect("an encoded message decodes");
-        if let Some(vote) = UnverifiedVote::of(&message) {
-            let _ = self.replica.handle_vote(self.clock(), from, vote);
-            return self.settle();
-        }
-        let Ok(verified) = cluster().authenticator.verify_message(from, message) else { return };
-        let _ = self.replica.handle_message(self.clock(), from, verified);
+        let _ = self.memory.receive(&cluster().authenticator, self.clock(), from, message);
         self.settle();
     }
 
@@ -216,44 +176,36 @@ impl Driver {
 
     pub fn request(&mut self, request: Signed<Request>) {
         if let Some(Ok(request)) = cluster().authenticator.verify_requests(vec![request]).pop() {
-            let _ = self.replica.handle_request(self.clock(), request);
-            self.settle();
+            self.tell(|replica, now| _ = replica.handle_request(now, request));
         }
     }
 
     pub fn timeout(&mut self) {
-        self.now = self.replica.poll_timeout().map_or(self.now, |at| at.max(self.now));
-        self.replica.handle_timeout(self.clock());
-        self.settle();
+        self.now = self.replica().poll_timeout().map_or(self.now, |at| at.max(self.now));
+        self.tell(|replica, now| replica.handle_timeout(now));
     }
 
     pub fn wait(&mut self, milliseconds: u64) {
         self.now += Duration::from_millis(milliseconds);
-        self.replica.handle_timeout(self.clock());
-        self.settle();
+        self.tell(|replica, now| replica.handle_timeout(now));
     }
 
     pub fn peer_up(&mut self, peer: ReplicaId) {
         if peer != self.id {
-            self.replica.handle_peer_up(self.clock(), peer);
-            self.settle();
+            self.tell(|replica, now| replica.handle_peer_up(now, peer));
         }
     }
 
     /// Makes up to `groups` pending record groups durable.
-    pub fn persist(&mut self, mut groups: usize) {
-        while let Some(rest) = (groups > 0).then(|| self.unpersisted.pop_front()).flatten() {
-            groups -= 1;
-            let mut disk = Disk {
-                journal: &mut self.journal,
-                compaction_point: &mut self.compaction_point,
-                appended: &mut self.appended,
-                durable: &mut self.durable,
-                id: self.id,
-            };
-            let Ok((actions, position)) = rest.persist(&mut disk);
-            actions.into_iter().for_each(|action| self.perform(action));
-            self.replica.handle_durable(self.clock(), position);
+    pub fn persist(&mut self, groups: usize) {
+        for _ in 0..groups {
+            let Some(write) = self.memory.sync(self.clock()) else { return };
+            for record in write.records.iter().chain(write.base.iter().flatten()) {
+                assert_eq!(codec::decode(&codec::encode(record)).as_ref(), Ok(record), "replica {:?}", self.id);
+                self.durable.extend(promise_of_record(record));
+            }
+            self.appended = if write.base.is_some() { 0 } else { self.appended + write.records.len() };
+            write.after.into_iter().for_each(|action| self.perform(action));
             self.settle();
         }
     }
@@ -266,8 +218,7 @@ impl Driver {
                 continue;
             }
             let checkpoint = self.executor.execute(&ordered);
-            self.replica.handle_executed(self.clock(), ordered.sequence, checkpoint);
-            self.settle();
+            self.tell(|replica, now| replica.handle_executed(now, ordered.sequence, checkpoint));
         }
     }
 
@@ -278,25 +229,21 @@ impl Driver {
         }
         let newest = self.executor.stable.iter().rev().find(|sequence| self.executor.saved.contains_key(sequence)).copied();
         let Some(sequence) = newest.filter(|sequence| *sequence > self.executor.snapshot) else { return };
-        self.replica.handle_snapshot_started(self.clock(), sequence);
-        self.settle();
+        self.tell(|replica, now| replica.handle_snapshot_started(now, sequence));
         self.executor.snapshot = sequence;
-        self.replica.handle_snapshot(self.clock(), sequence);
-        self.settle();
+        self.tell(|replica, now| replica.handle_snapshot(now, sequence));
     }
 
     fn install(&mut self, certificate: &StableCertificate) {
         let sequence = certificate.sequence;
         if sequence <= self.executor.executed {
-            self.replica.handle_transfer_failed(self.clock());
-            return self.settle();
+            return self.tell(|replica, now| replica.handle_transfer_failed(now));
         }
         self.executor.waiting.clear();
         (self.executor.executed, self.executor.state) = (sequence, certificate.digest);
         let windows = self.executor.windows.clone();
         self.executor.saved.insert(sequence, (certificate.digest, windows.clone()));
-        self.replica.handle_installed(self.clock(), sequence, windows);
-        self.settle();
+        self.tell(|replica, now| replica.handle_installed(now, sequence, windows));
         self.executor.stable.insert(sequence);
         self.snapshot_or_install();
     }
@@ -305,7 +252,7 @@ impl Driver {
     pub fn roll_back(&mut self, records: usize) {
         let lost = records.min(self.appended);
         self.appended -= lost;
-        self.journal.truncate(self.journal.len() - lost);
+        self.memory.journal.truncate(self.memory.journal.len() - lost);
         // No peer reports the lost votes, so the replica may contradict them (R16).
         self.promised.clear();
         self.restart();
@@ -313,50 +260,42 @@ impl Driver {
 
     /// Crashes and restarts the replica. Only durable state survives.
     pub fn restart(&mut self) {
-        self.unpersisted.clear();
         self.executor.restart();
         let restored = (self.executor.executed, self.executor.windows.clone());
         let signer = cluster().signer(self.id).clone();
-        self.compaction_point = None;
-        let records = verify_records(&config().authenticator, self.journal.clone());
-        let records = records.expect("a replica's own journal must verify");
-        self.replica = Replica::recover(config(), signer, self.clock(), restored, records);
+        self.memory.restart(&config(), signer, self.clock(), restored).expect("a replica's own journal must verify");
         let voted_view = self.promised.keys().map(|(_, view, _)| *view).max().unwrap_or_default();
         assert!(
-            self.replica.view() >= voted_view,
+            self.replica().view() >= voted_view,
             "r15: restarted in view {} after voting in view {voted_view}",
-            self.replica.view()
+            self.replica().view()
         );
-        let stable = self.journal.iter().filter_map(|record| match record {
+        let stable = self.memory.journal.iter().filter_map(|record| match record {
             Record::Stable(certificate) => Some(certificate.sequence),
             _ => None,
         });
         let stable = stable.max().unwrap_or_default();
-        assert!(self.replica.low_watermark() >= stable, "r15: the low watermark decreased across a restart");
-        (self.view, self.low) = (self.replica.view(), self.replica.low_watermark());
+        assert!(self.replica().low_watermark() >= stable, "r15: the low watermark decreased across a restart");
+        (self.view, self.low) = (self.replica().view(), self.replica().low_watermark());
         self.settle();
         // The peers report no votes: any vote in this replica's name that its journal lacks was forged by the fuzzer (R16).
-        let asked = self.replica.status().asks.expect("a restarted replica requests recovery responses");
+        let response = self.memory.empty_recovery_response().expect("a restarted replica requests recovery responses");
         let own = self.id;
         for peer in (0..4).map(ReplicaId).filter(|peer| *peer != own) {
-            self.deliver(peer, Message::Witness(Box::new(RecoveryResponse { asked, votes: Votes::default() })));
+            self.deliver(peer, response.clone());
         }
     }
 
     fn settle(&mut self) {
         loop {
-            let effects = self.replica.poll_effects();
-            let (view, low) = (self.replica.view(), self.replica.low_watermark());
+            let at_once = self.memory.poll();
+            let (view, low) = (self.replica().view(), self.replica().low_watermark());
             assert!(view >= self.view && low >= self.low, "the view or the low watermark decreased");
             (self.view, self.low) = (view, low);
-            if effects.is_empty() {
-                assert_eq!(self.replica.check_invariants(), Ok(()));
+            let Some(at_once) = at_once else {
+                assert_eq!(self.replica().check_invariants(), Ok(()));
                 return;
-            }
-            let (at_once, rest) = effects.split();
-            if !rest.is_empty() {
-                self.unpersisted.push_back(rest);
-            }
+            };
             at_once.into_iter().for_each(|action| self.perform(action));
         }
     }
@@ -380,7 +319,7 @@ impl Driver {
             assert_eq!(known, digest, "two different messages for {promise:?}");
             let at_once = promise.0 == "pre-prepare";
             assert!(at_once || self.durable.contains(&(promise, digest)), "r15: {promise:?} was sent before it was durable");
-            let opened = || self.journal.iter().any(|record| matches!(record, Record::Opened(view) if *view == promise.1));
+            let opened = || self.memory.journal.iter().any(|record| matches!(record, Record::Opened(view) if *view == promise.1));
             let entered = || self.durable.iter().any(|((kind, view, _), _)| (*kind, *view) == ("new-view", promise.1));
             assert!(!at_once || opened() || entered(), "r15: a proposal in a view that is not durably opened");
             assert!(promise.2 <= self.low.plus(LOG_WINDOW), "a promise above the high watermark");

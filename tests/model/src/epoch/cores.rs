@@ -5,10 +5,9 @@ use super::executors::{Command, CommandId, ExecutorId, Executors, ReportId};
 use super::inputs::Input;
 use super::records::{RecordId, Records};
 use super::votes::{Vote, Votes};
-use crate::node::RecordBuffer;
 use crate::world::World;
 use pbft_message::{Epoch, ReplicaId, VerifiedMessage, View};
-use pbft_protocol::agreement::{Action, Event, JournalPosition, Replica};
+use pbft_protocol::agreement::{Action, Event, JournalPosition, MemoryDriver, Replica, Write};
 use pbft_replica::{Route, Throttle, executor_command, route};
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -143,30 +142,31 @@ impl Cores {
     }
 
     /// Fires due timers and collects the core's effects until there are none left.
-    fn settle(&mut self, mut core: Core, previous: Option<CoreId>) -> Arc<CoreStep> {
-        let (now, mut step) = (World::now(core.timeouts), CoreStep::default());
+    fn settle(&mut self, Core { replica, timeouts }: Core, previous: Option<CoreId>) -> Arc<CoreStep> {
+        let (now, mut step) = (World::now(timeouts), CoreStep::default());
+        let mut driver = MemoryDriver::new(replica);
         loop {
-            if core.replica.poll_timeout().is_some_and(|due| due <= now.monotonic) {
-                core.replica.handle_timeout(now);
+            if let Some(replica) = &mut driver.replica
+                && replica.poll_timeout().is_some_and(|due| due <= now.monotonic)
+            {
+                replica.handle_timeout(now);
             }
-            let effects = core.replica.poll_effects();
-            if effects.is_empty() {
-                break;
-            }
-            let (at_once, rest) = effects.split();
+            let Some(at_once) = driver.poll() else { break };
             for action in at_once {
                 step.commands.extend(command(&action).map(|command| self.executors.intern(command)));
                 step.at_once.extend(self.output(action));
             }
-            let mut buffer = RecordBuffer::default();
-            let Ok((after, position)) = rest.persist(&mut buffer);
+            // The search decides when a write becomes durable, so that is not part of the core's state.
+            let Some(Write { records, base, after, position, .. }) = driver.pending.pop_front() else { continue };
+            assert_eq!(base, None, "the model saves no snapshot, so the journal is never compacted");
             let records: Vec<_> =
-                buffer.0.into_iter().map(|record| self.records.intern(&self.cluster, &mut self.votes, record)).collect();
+                records.into_iter().map(|record| self.records.intern(&self.cluster, &mut self.votes, record)).collect();
             let after: Vec<_> = after.into_iter().filter_map(|action| self.output(action)).collect();
             if !records.is_empty() || !after.is_empty() {
                 step.groups.push(Arc::new(Group { records, after, position }));
             }
         }
+        let core = Core { replica: driver.replica.expect("the core has not crashed"), timeouts };
         step.next = previous.filter(|previous| self.states[*previous] == core).unwrap_or_else(|| self.intern(core));
         Arc::new(step)
     }

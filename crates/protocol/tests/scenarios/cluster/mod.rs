@@ -46,10 +46,7 @@ pub struct Cluster {
 }
 
 pub struct Node {
-    pub replica: Option<Replica>,
-    pub journal: Vec<Record>,
-    /// The journal index of a compaction point that is written but not yet adopted.
-    compaction_point: Option<usize>,
+    pub driver: MemoryDriver,
     pub executor: ChainExecutor,
     /// The number of crashes so far. Writes that an earlier incarnation queued are lost.
     incarnation: u32,
@@ -61,31 +58,8 @@ pub struct Node {
 
 enum Scheduled {
     Message { from: u32, to: u32, message: Box<Message> },
-    Durable { node: u32, incarnation: u32, rest: Unpersisted },
+    Durable { node: u32, incarnation: u32 },
     Execute { node: u32 },
-}
-
-/// An in-memory journal: a node's records and its pending compaction point.
-struct Disk<'a>(&'a mut Vec<Record>, &'a mut Option<usize>);
-
-impl Persist for Disk<'_> {
-    type Error = std::convert::Infallible;
-
-    fn append(&mut self, records: &[Record]) -> Result<usize, Self::Error> {
-        // Round-trip each record through the codec, as a real journal would.
-        self.0.extend(records.iter().map(|record| codec::decode::<Record>(&codec::encode(record)).unwrap()));
-        Ok(records.len())
-    }
-
-    fn begin_base(&mut self, records: &[Record]) -> Result<(), Self::Error> {
-        *self.1 = Some(self.0.len());
-        self.append(records).map(|_| ())
-    }
-
-    fn adopt_base(&mut self) -> Result<(), Self::Error> {
-        self.0.drain(..self.1.take().unwrap_or(0));
-        Ok(())
-    }
 }
 
 /// Reports to the replica that a snapshot at `sequence` was started and is now durable.
@@ -161,9 +135,7 @@ impl Cluster {
             let replica = Replica::new(cluster.config.clone(), cluster.signer(id), cluster.clock(0));
             let executor = ChainExecutor::new(&cluster.genesis);
             cluster.nodes.push(Node {
-                replica: Some(replica),
-                journal: vec![],
-                compaction_point: None,
+                driver: MemoryDriver::new(replica),
                 executor,
                 incarnation: 0,
                 wall_offset: 0,
@@ -191,11 +163,11 @@ impl Cluster {
     }
 
     pub fn replica(&self, id: u32) -> &Replica {
-        self.nodes[id as usize].replica.as_ref().unwrap()
+        self.nodes[id as usize].driver.replica.as_ref().unwrap()
     }
 
     pub fn alive(&self) -> Vec<u32> {
-        (0..self.nodes.len()).filter(|id| self.nodes[*id].replica.is_some()).map(|id| u32::try_from(id).unwrap()).collect()
+        (0..self.nodes.len()).filter(|id| self.nodes[*id].driver.replica.is_some()).map(|id| u32::try_from(id).unwrap()).collect()
     }
 
     /// The views of the running replicas.
@@ -211,30 +183,27 @@ impl Cluster {
     /// Calls `act` on a replica and carries out the resulting effects. Returns `None` if the replica is down.
     pub fn with_replica<R>(&mut self, id: u32, act: impl FnOnce(&mut Replica, Now) -> R) -> Option<R> {
         let now = self.clock(self.nodes[id as usize].wall_offset);
-        let result = act(self.nodes[id as usize].replica.as_mut()?, now);
+        let result = act(self.nodes[id as usize].driver.replica.as_mut()?, now);
         self.settle(id);
         Some(result)
     }
 
     fn settle(&mut self, id: u32) {
         loop {
-            let Some(replica) = self.nodes[id as usize].replica.as_mut() else { return };
-            let effects = replica.poll_effects();
-            if effects.is_empty() {
-                // A check after every step would take most of the tests' time.
-                if self.serial.is_multiple_of(32) {
-                    assert_eq!(replica.check_invariants(), Ok(()), "replica {id}");
-                }
-                break;
-            }
-            let (at_once, rest) = effects.split();
-            if !rest.is_empty() {
-                let Node { incarnation, sync, .. } = self.nodes[id as usize];
-                self.enqueue(sync, Scheduled::Durable { node: id, incarnation, rest });
+            let node = &mut self.nodes[id as usize];
+            let pending = node.driver.pending.len();
+            let Some(at_once) = node.driver.poll() else { break };
+            if node.driver.pending.len() > pending {
+                let Node { incarnation, sync, .. } = *node;
+                self.enqueue(sync, Scheduled::Durable { node: id, incarnation });
             }
             for action in at_once {
                 self.act(id, action);
             }
+        }
+        // A check after every step would take most of the tests' time.
+        if self.serial.is_multiple_of(32) {
+            assert_eq!(self.replica(id).check_invariants(), Ok(()), "replica {id}");
         }
         self.assert_agreement();
     }
@@ -359,37 +328,38 @@ impl Cluster {
         match self.queue.remove(&key).unwrap() {
             Scheduled::Message { from, to, message } => self.deliver(from, to, *message),
             Scheduled::Execute { node } => self.execute_waiting(node),
-            Scheduled::Durable { node, incarnation, rest } => self.make_durable(node, incarnation, rest),
+            Scheduled::Durable { node, incarnation } => self.make_durable(node, incarnation),
         }
         true
     }
 
     fn deliver(&mut self, from: u32, to: u32, message: Message) {
-        if self.nodes[to as usize].replica.is_none() {
+        let now = self.clock(self.nodes[to as usize].wall_offset);
+        let driver = &mut self.nodes[to as usize].driver;
+        if driver.replica.is_none() {
             return;
         }
         let message: Message = codec::decode(&codec::encode(&message)).unwrap();
-        let result = if let Some(vote) = UnverifiedVote::of(&message) {
-            self.with_replica(to, |replica, now| replica.handle_vote(now, ReplicaId(from), vote))
-        } else {
-            let Ok(verified) = self.config.authenticator.verify_message(ReplicaId(from), message) else { return };
-            self.with_replica(to, |replica, now| replica.handle_message(now, ReplicaId(from), verified))
-        };
-        if let Some(Err(rejection)) = result {
+        if let Err(rejection) = driver.receive(&self.config.authenticator, now, ReplicaId(from), message) {
             self.rejections.push((to, rejection));
         }
+        self.settle(to);
     }
 
-    fn make_durable(&mut self, id: u32, incarnation: u32, rest: Unpersisted) {
+    fn make_durable(&mut self, id: u32, incarnation: u32) {
+        let now = self.clock(self.nodes[id as usize].wall_offset);
         let node = &mut self.nodes[id as usize];
-        if node.incarnation != incarnation || node.replica.is_none() {
+        if node.incarnation != incarnation {
             return;
         }
-        let Ok((actions, position)) = rest.persist(&mut Disk(&mut node.journal, &mut node.compaction_point));
-        for action in actions {
+        let Some(write) = node.driver.sync(now) else { return };
+        for record in write.records.iter().chain(write.base.iter().flatten()) {
+            assert_eq!(codec::decode(&codec::encode(record)).as_ref(), Ok(record));
+        }
+        for action in write.after {
             self.act(id, action);
         }
-        self.with_replica(id, |replica, now| replica.handle_durable(now, position));
+        self.settle(id);
     }
 
     /// Asks a replica to hand over leadership before a shutdown. Returns whether it may stop now.
@@ -407,9 +377,8 @@ impl Cluster {
     /// Kills a replica. Everything that is not durable is lost.
     pub fn crash(&mut self, id: u32) {
         let node = &mut self.nodes[id as usize];
-        node.replica = None;
+        node.driver.crash();
         node.incarnation += 1;
-        node.compaction_point = None;
         node.executor = ChainExecutor::new(&self.genesis);
     }
 
@@ -427,12 +396,10 @@ impl Cluster {
     /// Restarts a replica from its journal and a snapshot, for which `executor` stands in.
     pub fn restart_from(&mut self, id: u32, executor: ChainExecutor) {
         let restored = (SequenceNumber(executor.executed.len() as u64), executor.windows.clone());
-        let records = verify_records(&self.config.authenticator, self.nodes[id as usize].journal.clone()).unwrap();
-        let now = self.clock(0);
-        let replica = Replica::recover(self.config.clone(), self.signer(u64::from(id)), now, restored, records);
+        let (signer, now) = (self.signer(u64::from(id)), self.clock(0));
         let node = &mut self.nodes[id as usize];
+        node.driver.restart(&self.config, signer, now, restored).unwrap();
         node.executor = executor;
-        node.replica = Some(replica);
         self.settle(id);
     }
 
