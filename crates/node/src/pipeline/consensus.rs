@@ -252,7 +252,6 @@ impl Core {
         if let CoreMessage::Message { from, message, .. } = &message
             && matches!(**message, VerifiedMessage::Status(_))
         {
-            self.replica.enable_notices(*from);
             self.replica.handle_round_trip(*from, self.sender.round_trip(*from).unwrap_or_default());
         }
         match message {

@@ -302,11 +302,4 @@ impl Replica {
         }
         self.context.local_delays.round_trip = self.peers.quorum_round_trip(self.context.members());
     }
-
-    /// Starts to send notices to `peer` (R24). Call it when the peer's status arrives. Until then, the peer is sent whole bodies.
-    pub fn enable_notices(&mut self, peer: ReplicaId) {
-        if let Some(peer) = self.peers.get_mut(&peer) {
-            peer.takes_notices = true;
-        }
-    }
 }

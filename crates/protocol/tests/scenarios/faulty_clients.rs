@@ -105,18 +105,10 @@ fn r24_a_faulty_backup_cannot_frame_the_primary_with_a_queue_of_large_requests()
     assert_eq!(cluster.suspicions(), 0);
 }
 
-fn cluster_with_offers() -> Cluster {
-    let mut cluster = Cluster::with(4, Parameters::default());
-    for id in 0..4 {
-        cluster.with_replica(id, |replica, _| (0..4).for_each(|peer| replica.enable_notices(ReplicaId(peer))));
-    }
-    cluster
-}
-
 #[test]
 fn r24_the_offers_of_one_client_do_not_crowd_out_those_of_another() {
     for bytes in [1 << 10, LARGE_BODY_BYTES] {
-        let mut cluster = cluster_with_offers();
+        let mut cluster = Cluster::with(4, Parameters::default());
         (0..256).for_each(|_| cluster.submit_as(0, [1], &"x".repeat(1 << 10)));
         cluster.submit_as(1, [1], &"x".repeat(bytes));
         cluster.run(4);
@@ -126,7 +118,7 @@ fn r24_the_offers_of_one_client_do_not_crowd_out_those_of_another() {
 
 #[test]
 fn r10_clients_that_flood_each_backup_with_offers_depose_no_primary() {
-    let mut cluster = cluster_with_offers();
+    let mut cluster = Cluster::with(4, Parameters::default());
     let timeouts = |cluster: &Cluster| [0, 1, 2, 3].map(|id| cluster.replica(id).progress().timeout);
     let before = timeouts(&cluster);
     let offered = "x".repeat(1 << 10);
@@ -146,7 +138,7 @@ fn r10_clients_that_flood_each_backup_with_offers_depose_no_primary() {
 
 #[test]
 fn r18_a_backlog_that_the_primary_has_refused_is_relayed_again_beside_a_trickle_of_other_requests() {
-    let mut cluster = cluster_with_offers();
+    let mut cluster = Cluster::with(4, Parameters::default());
     cluster.delay = Box::new(|_, _, _| MS * 10);
     cluster.drop_messages(|_, to, message| to == 0 && message.name() == "request");
     (0..100).for_each(|_| cluster.submit_as(1, 1..4, "refused"));

@@ -58,7 +58,7 @@ fn r10_a_replica_that_lacks_settled_reproposals_catches_up_without_votes() {
 
 /// Gives replica 3 the commit certificates that replica 1 has, and no bodies.
 fn send_certificates(cluster: &mut Cluster) {
-    for record in cluster.nodes[1].journal.clone() {
+    for record in cluster.nodes[1].driver.journal.clone() {
         if let Record::Committed(certificate) = record {
             cluster.inject(1, 3, Message::Certified(certificate));
         }
@@ -87,7 +87,6 @@ fn r24_a_peer_that_trickles_the_next_batch_holds_up_execution_for_half_a_timeout
         cluster.with_replica(id, |replica, _| {
             // A peer may take two seconds for the batch.
             replica.set_min_bandwidth(Bandwidth::new(32 << 10));
-            (0..4).for_each(|peer| replica.enable_notices(ReplicaId(peer)));
         });
     }
     cluster.isolate(3, true);

@@ -10,23 +10,15 @@ use pbft_protocol::agreement::*;
 const BYTES: usize = 64 << 10;
 const BANDWIDTH: Bandwidth = Bandwidth::new(32 << 10);
 
-/// Four replicas whose links carry large bodies at the minimum bandwidth. Those in `current` are known to take notices.
-fn slow_cluster_with(current: &[u32]) -> Cluster {
+/// Four replicas whose links carry large bodies at the minimum bandwidth.
+fn slow_cluster() -> Cluster {
     let mut cluster = Cluster::with(4, Parameters::default());
     for id in 0..4 {
-        cluster.with_replica(id, |replica, _| {
-            replica.set_min_bandwidth(BANDWIDTH);
-            let peers = current.iter().filter(|_| current.contains(&id));
-            peers.for_each(|peer| replica.enable_notices(ReplicaId(*peer)));
-        });
+        cluster.with_replica(id, |replica, _| replica.set_min_bandwidth(BANDWIDTH));
     }
     cluster.delay =
         Box::new(|_, _, message| if has_body(message) { 10 * MS + BANDWIDTH.transmission_time(BYTES) } else { 10 * MS });
     cluster
-}
-
-fn slow_cluster() -> Cluster {
-    slow_cluster_with(&[0, 1, 2, 3])
 }
 
 fn has_body(message: &Message) -> bool {
@@ -158,16 +150,6 @@ fn r24_a_request_known_to_one_backup_reaches_the_others_if_the_primary_ignores_i
 }
 
 #[test]
-fn r24_a_peer_that_takes_no_notices_gets_whole_messages_only() {
-    let mut cluster = slow_cluster_with(&[1, 2, 3]);
-    cluster.submit(2, &large()).unwrap();
-    cluster.run_until(4_200, |cluster| cluster.all_executed(1));
-    let lacks_body = |message: &Message| matches!(message, Message::Notice(_) | Message::Certified(_));
-    assert_eq!(cluster.count_sent(|from, to, message| (from == 0 || to == 0) && lacks_body(message)), 0);
-    assert_eq!(cluster.count_events(0, |event| matches!(event, Event::ViewEntered { .. })), 0);
-}
-
-#[test]
 fn r24_false_notices_are_rejected() {
     let mut cluster = slow_cluster();
     let body = Descriptor::new(Digest::ZERO, BYTES);
@@ -272,7 +254,7 @@ fn r19_a_peer_cannot_pull_without_limit() {
     assert_eq!([3, 3, 2].map(|from| answered(&mut cluster, from)), [33, 0, 33]);
 }
 
-/// Four replicas that take notices, on fast links.
+/// Four replicas on fast links.
 fn fast_cluster() -> Cluster {
     let mut cluster = slow_cluster();
     (0..4).for_each(|id| _ = cluster.with_replica(id, |replica, _| replica.set_min_bandwidth(Bandwidth::LAN)));

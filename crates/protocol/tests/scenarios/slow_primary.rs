@@ -84,7 +84,7 @@ fn r18_a_large_request_in_transit_is_not_blamed_on_the_primary_or_relayed_repeat
     (1..4).for_each(|id| cluster.send_request(id, &large).unwrap());
     cluster.submit_batches(38);
     let copies = cluster.count_sent(|_, to, message| to == 0 && is_large(message));
-    assert_eq!((cluster.views(), copies), (vec![0; 4], 6), "each backup sends a relay and a reminder");
+    assert_eq!((cluster.views(), copies), (vec![0; 4], 1), "all backups offer it, and the primary pulls one copy");
 }
 
 /// The favoured client sends the backups a decoy with a far higher timestamp, which becomes their oldest pending request.

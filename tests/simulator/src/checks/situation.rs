@@ -37,7 +37,6 @@ situations! {
     FastPathSwitchedOn, "a change raises the protocol version from 1";
     RotationSwitchedOn, "a change raises the protocol version from 2";
     Rotation, "a primary's term ends";
-    WireUpgraded, "a replica restarts with a later wire version";
     InvalidChange, "an invalid change is ordered";
     VoidBatch, "a batch is committed beyond the end of its epoch";
     ViewChangeWhileEpochEnds, "a view changes between a change and the end of its epoch";

@@ -12,11 +12,10 @@ const PERCENT: u64 = 10;
 impl World {
     /// Sometimes asks for the receipt of a request that was just submitted. A client waits for one at a time.
     pub(super) fn order_receipt(&mut self, id: u32, timestamp: Timestamp) {
-        let can_attest = self.plan.activities.has_queries && self.processes.iter().all(|node| !node.is_limited);
         // A client that reaches only one replica cannot collect attestations.
         let is_alone = self.healed && self.plan.lone_client && id == 0;
         let client = &mut self.clients[id as usize];
-        if can_attest && !is_alone && client.receipt.is_none() && self.rng.percent(PERCENT) {
+        if self.plan.activities.has_queries && !is_alone && client.receipt.is_none() && self.rng.percent(PERCENT) {
             let request = client.session.request(client.session.client(), timestamp).expect("it is in flight").clone();
             client.session.pin_result(timestamp);
             client.receipt = Some(AwaitedReceipt { request, accepted: None, attestations: Vec::new() });

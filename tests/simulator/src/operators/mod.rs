@@ -10,7 +10,6 @@ mod postings;
 pub use keys::Operators;
 pub use policy::draw_policy_edits;
 
-use crate::checks::Situation;
 use crate::clients::Purpose;
 use crate::genesis::{client_entry, replica_entry, replica_key};
 use crate::plan::SMALL_QUOTAS;
@@ -46,10 +45,6 @@ impl World {
         if self.plan.activities.learner.is_some_and(|learner| !self.processes[learner as usize].is_learner) {
             return;
         }
-        // A limited replica answers no question about a change.
-        if let Some(old) = self.processes.iter().position(|process| process.is_limited) {
-            return self.upgrade(old as u32);
-        }
         let current = self.chain().head().clone();
         if self.rng.percent(25) {
             return self.submit_invalid_change(&current);
@@ -62,15 +57,6 @@ impl World {
             self.operators.changes_left -= 1;
             self.send_requests_behind_change();
             self.check_forgeries();
-        }
-    }
-
-    fn upgrade(&mut self, process: u32) {
-        self.processes[process as usize].is_limited = false;
-        if self.processes[process as usize].running.is_some() {
-            self.situations.reach(Situation::WireUpgraded);
-            self.crash(process);
-            self.reset_view_counts();
         }
     }
 

@@ -17,7 +17,6 @@ impl Plan {
             timing: Timing::default(),
             is_wide_area: false,
             min_bandwidth: Bandwidth::LAN,
-            old_replicas: [].into(),
             snapshot_bytes: 64 << 10,
             transfer_bytes_per_second: 32 << 20,
             segment_bytes: 16 << 10,

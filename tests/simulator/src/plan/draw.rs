@@ -40,9 +40,7 @@ impl Plan {
 
 /// Draws the activities of a plan, and gives some of its liars the lies that bear on them.
 fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: Workload) {
-    // Later versions of the store need questions that a limited replica does not answer.
     let version = match rng.below(16) {
-        _ if !plan.old_replicas.is_empty() => 1,
         0 => 1,
         1 | 2 => 2,
         3 => 3,
@@ -61,7 +59,7 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
     let calm_time = Duration::from_secs(if workload == Workload::Store { 9 } else { rng.pick(&[1, 3, 5]) });
     plan.activities = Activities {
         store: ServiceSettings { version, quota_bytes },
-        protocol: protocol_with(plan, version),
+        protocol: protocol_with(version),
         changes,
         has_queries: workload != Workload::Any || rng.percent(if changes > 0 { 60 } else { 25 }),
         coalesces: !plan.is_wide_area && rng.percent(40),
@@ -83,9 +81,8 @@ fn add_activities(plan: &mut Plan, rng: &mut Rng, options: &Options, workload: W
 }
 
 /// The protocol version of a cluster with this store. An earlier store was started by a release with an earlier protocol.
-fn protocol_with(plan: &Plan, store_version: u32) -> u16 {
+const fn protocol_with(store_version: u32) -> u16 {
     match store_version {
-        _ if !plan.old_replicas.is_empty() => FAST_PATH_PROTOCOL,
         1 | 2 => 1,
         3 | 4 => FAST_PATH_PROTOCOL,
         _ => NEWEST_PROTOCOL,
@@ -104,7 +101,6 @@ fn add_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
     };
     // The reference model knows the roles of added clients only for the store.
     plan.operators = 0;
-    plan.old_replicas.clear();
     favour_wrong_replier(plan, rng, options);
     add_faulty_program(plan, rng, options);
 }
@@ -125,7 +121,6 @@ fn add_faulty_program(plan: &mut Plan, rng: &mut Rng, options: &Options) {
 fn add_accounts(plan: &mut Plan) {
     plan.activities = Activities { store: Activities::NONE.store, gateways: 0, has_accounts: true, ..plan.activities };
     plan.activities.has_queries = true;
-    plan.old_replicas.clear();
     (plan.clients, plan.keys) = (plan.lying_clients + 5, 8);
     // With about one batch a second, tiny batches could not carry the clock reports.
     (plan.parameters.max_clients, plan.limits.batch_requests) = (64, 64);

@@ -34,9 +34,6 @@ pub struct Plan {
     pub is_wide_area: bool,
     /// The bandwidth from which replicas and clients compute their deadlines.
     pub min_bandwidth: Bandwidth,
-    /// The replicas that are limited until an operator restarts them for a change. They exchange whole bodies instead of notices
-    /// and transfers, and answer only a client's requests and its simplest questions. They leave views as release 6b563197 does.
-    pub old_replicas: BTreeSet<u32>,
     /// The journal growth between two snapshots, in bytes.
     pub snapshot_bytes: u64,
     /// The rate at which each replica serves state transfers.
@@ -254,7 +251,6 @@ impl Plan {
             timing: Timing::default(),
             is_wide_area: false,
             min_bandwidth: Bandwidth::LAN,
-            old_replicas: draw_old_replicas(&mut Rng::new(seed ^ 0x5EED_0F9B_F700_000B), replicas as u32),
             snapshot_bytes: if slow_executor.is_some() { 4 << 10 } else { snapshot_bytes },
             slow_executor,
             rotten_chunks: None,
@@ -341,12 +337,6 @@ fn draw_limits(rng: &mut Rng, wide: Limits) -> (Limits, usize) {
     }
     let tight = Limits { pending_requests: 4, pending_bytes: 4 << 10, body_bytes: 64 << 10, ..wide };
     (tight, rng.pick(&[200, 1000, 3000]))
-}
-
-/// In some runs, a rolling upgrade has reached only some of the replicas.
-fn draw_old_replicas(rng: &mut Rng, replicas: u32) -> BTreeSet<u32> {
-    let is_mixed = rng.percent(10);
-    (0..replicas).filter(|_| is_mixed && rng.percent(50)).collect()
 }
 
 /// In some runs a round trip permanently exceeds the base timeout, so timeouts must grow beyond it (R10).

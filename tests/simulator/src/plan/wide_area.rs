@@ -33,9 +33,7 @@ pub fn draw(seed: u64, options: &Options) -> Option<Plan> {
         plan.liars.extend(replica.map(|replica| (replica, trickler)));
     }
 
-    // Replicas that send whole bodies cannot cope with slow links.
-    let min_bandwidth =
-        if plan.old_replicas.is_empty() { rng.pick(&[Bandwidth::new(32 << 10), Bandwidth::WAN]) } else { Bandwidth::LAN };
+    let min_bandwidth = rng.pick(&[Bandwidth::new(32 << 10), Bandwidth::WAN]);
     // The links are a quarter faster than the configured minimum.
     let bandwidth = Some(u64::from(min_bandwidth.bytes_per_second()) * 5 / 4 / 1000);
     let one_way = rng.pick(&[25_000, 75_000, 150_000]);

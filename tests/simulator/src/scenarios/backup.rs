@@ -32,7 +32,7 @@ fn handles(disk: MemoryDisk) -> (SharedDisk, SharedDisk) {
 /// Starts a run without faults.
 fn started_run() -> World {
     let options = Options { lies: vec![], faults: BTreeSet::new(), replicas: Some(4), requests: Some(200) };
-    let plan = Plan { snapshot_bytes: 4 << 10, activities: Activities::NONE, old_replicas: [].into(), ..Plan::draw(1, &options) };
+    let plan = Plan { snapshot_bytes: 4 << 10, activities: Activities::NONE, ..Plan::draw(1, &options) };
     let mut world = World::new(1, plan, &[0, 1, 2, 3], |_| false, false);
     start_all(&mut world);
     world

@@ -96,7 +96,7 @@ impl World {
         if self.plan.value_bytes == 0 && !revokes_early && !self.may_queue_for_the_patience() {
             self.expect_quiet();
         }
-        if self.plan.is_wide_area && !self.plan.activities.has_queries && self.plan.old_replicas.is_empty() {
+        if self.plan.is_wide_area && !self.plan.activities.has_queries {
             self.expect_few_copies();
             self.expect_one_relay();
         }

@@ -34,7 +34,7 @@ impl World {
 
     /// Checks that a converged cluster answers an unordered read. A lying primary may prevent that, as R21 allows.
     pub(super) fn expect_read_succeeds(&mut self) {
-        let can_answer = self.processes.iter().all(|process| process.outbound.is_none() && !process.is_limited);
+        let can_answer = self.processes.iter().all(|process| process.outbound.is_none());
         if !self.plan.activities.has_queries || self.plan.activities.has_accounts || !can_answer || self.network.is_slow() {
             return;
         }

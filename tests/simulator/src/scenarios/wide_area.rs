@@ -126,9 +126,8 @@ mod tests {
     }
 
     #[test]
-    fn r24_whole_bodies_with_the_default_bandwidth_are_sent_too_often() {
-        let plan =
-            Plan { old_replicas: (0..4).collect(), min_bandwidth: Bandwidth::LAN, ..slow_plan(FAULTLESS_SEED, Plan::is_faultless) };
+    fn r24_with_too_high_a_minimum_bandwidth_bodies_are_sent_too_often() {
+        let plan = Plan { min_bandwidth: Bandwidth::LAN, ..slow_plan(FAULTLESS_SEED, Plan::is_faultless) };
         let mut world = world(plan);
         start_all(&mut world);
         world.heal();

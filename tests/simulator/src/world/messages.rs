@@ -101,8 +101,7 @@ impl World {
             self.large_proposals.insert(body.digest, (*sequence, body.bytes() as u64));
         }
         for other in self.processes_of(seat.authenticator.chain(), to) {
-            let has_transfers = self.has_transfers(process, other);
-            let (route, lane) = ((Endpoint::Process(process), Endpoint::Process(other)), |message| lane(message, has_transfers));
+            let route = (Endpoint::Process(process), Endpoint::Process(other));
             let arrival = Event::Frame { from: process, to: other, frame: frame.clone() };
             self.carry(route, frame.bytes.len(), || message.map_or(Lane::Votes, lane), arrival);
         }
@@ -195,8 +194,7 @@ impl World {
         if let Some(running) = self.processes[to as usize].running.as_mut().filter(|_| is_observed) {
             running.blame.valid_message(message, running.replica.low_watermark());
         }
-        let result =
-            self.deliver_unverified(sender, to, message, true).unwrap_or_else(|| self.deliver((from, sender), to, verified));
+        let result = self.deliver_unverified(sender, to, message, true).unwrap_or_else(|| self.deliver(sender, to, verified));
         let checker = self.checkers.of(epoch);
         if let Some(replica) = self.processes[to as usize].replica().filter(|replica| is_observed && checker.is_current(replica)) {
             checker.expect_accused(id, &lies, replica);
@@ -216,8 +214,8 @@ impl World {
     }
 
     /// Routes a verified message to the executor or the consensus core, and returns the core's verdict.
-    fn deliver(&mut self, (process, from): (u32, ReplicaId), to: u32, message: VerifiedMessage) -> Result<(), Rejection> {
-        let (has_transfers, node) = (self.has_transfers(process, to), &mut self.processes[to as usize]);
+    fn deliver(&mut self, from: ReplicaId, to: u32, message: VerifiedMessage) -> Result<(), Rejection> {
+        let node = &mut self.processes[to as usize];
         let local = node.now(self.now);
         let Some(running) = &mut node.running else { return Err(Rejection::NotForAgreement) };
         let command = match message {
@@ -228,9 +226,6 @@ impl World {
             }
             message => {
                 if matches!(message, VerifiedMessage::Status(_)) {
-                    if has_transfers {
-                        running.replica.enable_notices(from);
-                    }
                     running.replica.handle_round_trip(from, self.network.round_trip());
                 }
                 let result = running.replica.handle_message(local, from, message);

@@ -15,7 +15,6 @@ pub mod network;
 pub mod process;
 mod queries;
 mod records;
-mod released;
 mod replica;
 mod requests;
 pub mod seat;

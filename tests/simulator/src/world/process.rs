@@ -41,8 +41,6 @@ pub struct Process {
     pub next_secret: Option<SecretKey>,
     /// The authenticator has the chain that the process is given at each start.
     pub config: Config,
-    /// Whether it is still one of the plan's [`old_replicas`](crate::plan::Plan::old_replicas).
-    pub is_limited: bool,
     /// The model of what a replay of its disk would reach.
     pub replay: Replay,
     /// The sequence number of the last snapshot that it reported as durable, or 0.
@@ -171,7 +169,6 @@ impl Process {
             secret,
             next_secret: None,
             config,
-            is_limited: plan.old_replicas.contains(&index),
             replay: Replay::default(),
             saved_snapshot: 0,
             identity,

@@ -235,9 +235,6 @@ impl World {
             Action::Broadcast(message) => {
                 self.check_sent(process, seat, &message);
                 self.broadcast(process, seat, &message);
-                if let Message::Suspect { view } = message {
-                    self.leave_as_released(process, seat, view);
-                }
             }
             Action::Send(to, message) => {
                 self.check_sent(process, seat, &message);
@@ -262,7 +259,7 @@ impl World {
 
     /// Tells a client of a view that the replica has entered (R2).
     pub fn announce_view(&mut self, process: u32, client: u32, view: View) {
-        if view > View(0) && !self.processes[process as usize].is_limited {
+        if view > View(0) {
             self.answer(process, client, ReplicaMessage::View(view));
         }
     }

@@ -9,12 +9,6 @@ use pbft_message::{ClientId, ClientMessage, ReplicaId, ReplicaMessage, Request, 
 use pbft_protocol::Traffic;
 use std::rc::Rc;
 
-/// Whether a limited replica answers the message too.
-const fn is_simple(message: &ClientMessage) -> bool {
-    use ClientMessage::{Evidence, Report, Request, RequestStatus};
-    matches!(message, Request(_) | RequestStatus { .. } | Report { .. } | Evidence { .. })
-}
-
 impl World {
     /// Sends a client's message to a replica of the epoch that the client knows.
     pub fn send_to_replica(&mut self, client: u32, replica: ReplicaId, message: &ClientMessage) {
@@ -23,10 +17,8 @@ impl World {
             self.count_payload((request.client, request.timestamp, false), bytes.len());
         }
         for to in self.processes_of(self.clients[client as usize].session.chain(), replica) {
-            if is_simple(message) || !self.processes[to as usize].is_limited {
-                let arrival = Event::Request { client, to, bytes: bytes.clone() };
-                self.carry((Endpoint::Client(client), Endpoint::Process(to)), bytes.len(), || Lane::Votes, arrival);
-            }
+            let arrival = Event::Request { client, to, bytes: bytes.clone() };
+            self.carry((Endpoint::Client(client), Endpoint::Process(to)), bytes.len(), || Lane::Votes, arrival);
         }
     }
 

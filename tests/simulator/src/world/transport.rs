@@ -15,9 +15,9 @@ const CLIENT_QUEUE_BYTES: usize = 4 << 20;
 const REPLICA_QUEUE_MESSAGES: usize = 4;
 
 /// The lane that the daemon chooses for a message.
-pub fn lane(message: &Message, has_transfers: bool) -> Lane {
+pub fn lane(message: &Message) -> Lane {
     match (message.transfer_digest(), message) {
-        (Some(digest), _) if has_transfers => Lane::Transfer(digest),
+        (Some(digest), _) => Lane::Transfer(digest),
         (_, Message::PrePrepare { .. } | Message::Body(_) | Message::Committed { .. } | Message::Request(_)) => Lane::Bodies,
         (_, Message::State(_) | Message::Evidence(_)) => Lane::Bulk,
         _ => Lane::Votes,
@@ -25,11 +25,6 @@ pub fn lane(message: &Message, has_transfers: bool) -> Lane {
 }
 
 impl World {
-    /// Whether two processes exchange notices and transfers (R24).
-    pub fn has_transfers(&self, one: u32, other: u32) -> bool {
-        !self.processes[one as usize].is_limited && !self.processes[other as usize].is_limited
-    }
-
     /// Sends a frame of `bytes` whose arrival is `event`. `lane` is called only if the bandwidth is limited.
     pub(super) fn carry(&mut self, route: Route, bytes: usize, lane: impl FnOnce() -> Lane, event: Event) {
         let Some(bandwidth) = self.network.conditions.bandwidth else { return self.propagate(route, event) };

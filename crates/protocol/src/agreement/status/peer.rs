@@ -31,8 +31,6 @@ pub(crate) struct Peer {
     pub has_forged: bool,
     /// The round-trip time to it, or zero if the driver has not reported one.
     pub round_trip: Duration,
-    /// Whether it is sent notices instead of large bodies (R24).
-    pub takes_notices: bool,
     /// The bodies expected from it (R24).
     pub downloads: Downloads,
     /// The time until which the peer's pulls have used up its rate (R19).
@@ -46,10 +44,6 @@ pub(crate) struct Peers(BTreeMap<ReplicaId, Peer>);
 impl Peers {
     pub fn new(ids: impl Iterator<Item = ReplicaId>) -> Self {
         Self(ids.map(|id| (id, Peer::default())).collect())
-    }
-
-    pub fn takes_notices(&self, peer: ReplicaId) -> bool {
-        self.get(&peer).is_some_and(|peer| peer.takes_notices)
     }
 
     /// Whether a weak quorum reports a stable checkpoint above `low`.

@@ -113,7 +113,7 @@ impl Responder<'_> {
         let (mut served, mut sent) = (status.executed, 0_usize);
         let cutoff = self.context.now.monotonic.saturating_sub(self.retransmit_delay());
         let from_here = self.serve_from(from, status.executed);
-        let horizon = self.catch_up_horizon(from, status.executed);
+        let horizon = self.catch_up_horizon(status.executed);
         let in_reach =
             self.ordering.committed_above(from_here).take_while(|certificate| horizon.is_none_or(|end| certificate.sequence < end));
         for certificate in in_reach.take(MAX_ANSWER_SLOTS) {
@@ -134,7 +134,7 @@ impl Responder<'_> {
                 break;
             }
             remaining = remaining.saturating_sub(body.len().saturating_add(512));
-            let answer = self.committed_batch(from, certificate, body);
+            let answer = Self::committed_batch(certificate, body);
             sent = sent.saturating_add(if let Message::Committed { body, .. } = &answer { body.len() } else { 0 });
             answers.push(answer);
             served = sequence;
@@ -197,7 +197,7 @@ impl Responder<'_> {
                         break;
                     }
                     remaining = remaining.saturating_sub(body.len());
-                    messages.push(self.repeated_proposal(peer, header, body));
+                    messages.push(Self::repeated_proposal(header, body));
                 }
                 if let Some((prepare, pre_prepare)) = slot.prepares.get(&id) {
                     messages.push(Message::Prepare { prepare: (**prepare).clone(), pre_prepare: *pre_prepare });

@@ -5,7 +5,7 @@ use crate::agreement::effects::{Action, Output};
 use crate::agreement::status::peer::Peers;
 use pbft_message::{Descriptor, Item, Message, Notice, ReplicaId, Request, SequenceNumber, Signed};
 
-/// Sends notices to the peers that take them, and whole requests to the others.
+/// Sends notices and requests to the peers.
 pub(crate) struct Sender<'a> {
     pub context: &'a Context,
     pub peers: &'a Peers,
@@ -14,18 +14,12 @@ pub(crate) struct Sender<'a> {
 
 impl Sender<'_> {
     pub fn notify(&mut self, to: ReplicaId, notice: Notice) {
-        if self.peers.takes_notices(to) {
-            self.output.at_once(Action::Send(to, Message::Notice(notice)));
-        }
-    }
-
-    fn is_offered(&self, to: ReplicaId, request: &Signed<Request>) -> bool {
-        request.size() >= OFFERED_REQUEST_BYTES && self.peers.takes_notices(to)
+        self.output.at_once(Action::Send(to, Message::Notice(notice)));
     }
 
     /// Relays a request to one replica, as an offer unless it is small.
     pub fn relay_to(&mut self, to: ReplicaId, request: Signed<Request>) {
-        if self.is_offered(to, &request) {
+        if is_offered(&request) {
             return self
                 .notify(to, Notice::Offer(Item::Request(request.client, request.timestamp), Descriptor::of_request(&request)));
         }
@@ -35,18 +29,17 @@ impl Sender<'_> {
     /// Relays a request to all replicas. Backups would pull an offered request although its proposal is about to bring it, so
     /// they get the offer only once the primary is slow.
     pub fn relay_to_all(&mut self, request: Signed<Request>) {
-        if !self.peers.keys().any(|peer| self.is_offered(*peer, &request)) {
+        if !is_offered(&request) {
             return self.output.at_once(Action::Broadcast(Message::Request(request)));
         }
-        let is_due =
-            |peer: &ReplicaId| !self.context.is_active() || *peer == self.context.primary() || !self.is_offered(*peer, &request);
+        let is_due = |peer: &ReplicaId| !self.context.is_active() || *peer == self.context.primary();
         let recipients: Vec<ReplicaId> = self.peers.keys().copied().filter(is_due).collect();
         recipients.into_iter().for_each(|peer| self.relay_to(peer, request.clone()));
     }
 
     /// Offers a request to the backups that [`relay_to_all`](Self::relay_to_all) left out.
     pub fn offer_to_backups(&mut self, request: &Signed<Request>) {
-        let is_due = |peer: &ReplicaId| *peer != self.context.primary() && self.is_offered(*peer, request);
+        let is_due = |peer: &ReplicaId| *peer != self.context.primary() && is_offered(request);
         let recipients: Vec<ReplicaId> = self.peers.keys().copied().filter(is_due).collect();
         recipients.into_iter().for_each(|peer| self.relay_to(peer, request.clone()));
     }
@@ -65,4 +58,8 @@ impl Sender<'_> {
             self.notify(to, Notice::Sending(body));
         }
     }
+}
+
+fn is_offered(request: &Signed<Request>) -> bool {
+    request.size() >= OFFERED_REQUEST_BYTES
 }

@@ -15,27 +15,24 @@ const MAX_PULL_RATE: Bandwidth = Bandwidth::new(32 << 20);
 
 impl Responder<'_> {
     /// The retransmission of a proposal: only an offer if it is large, because the first copy may be in transit.
-    pub fn repeated_proposal(&self, to: ReplicaId, header: &Signed<PrePrepare>, body: Blob) -> Message {
+    pub fn repeated_proposal(header: &Signed<PrePrepare>, body: Blob) -> Message {
         let descriptor = Descriptor::new(header.digest, body.len());
-        if descriptor.is_large() && self.peers.takes_notices(to) {
+        if descriptor.is_large() {
             return Message::Notice(Notice::Offer(Item::Proposal(header.view, header.sequence), descriptor));
         }
         Message::PrePrepare { header: header.clone(), body }
     }
 
     /// A committed batch for a lagging peer. All replicas answer its status, so it fetches a large body from one of them.
-    pub fn committed_batch(&self, to: ReplicaId, certificate: CommitCertificate, body: Blob) -> Message {
-        if Descriptor::new(certificate.digest, body.len()).is_large() && self.peers.takes_notices(to) {
+    pub fn committed_batch(certificate: CommitCertificate, body: Blob) -> Message {
+        if Descriptor::new(certificate.digest, body.len()).is_large() {
             return Message::Certified(certificate);
         }
         Message::Committed { certificate, body }
     }
 
     /// The first batch that a peer at `executed` is not told of yet, if any. It fetches the bodies of all certificates at once.
-    pub fn catch_up_horizon(&self, peer: ReplicaId, executed: SequenceNumber) -> Option<SequenceNumber> {
-        if !self.peers.takes_notices(peer) {
-            return None;
-        }
+    pub fn catch_up_horizon(&self, executed: SequenceNumber) -> Option<SequenceNumber> {
         let mut bytes: usize = 0;
         for certificate in self.ordering.committed_above(executed) {
             if bytes >= CATCH_UP_WINDOW_BYTES {

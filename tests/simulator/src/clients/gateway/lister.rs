@@ -19,10 +19,9 @@ const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 impl World {
     pub(super) fn tend_lister(&mut self, id: u32) {
         let epoch = self.clients[id as usize].session.chain().epoch();
-        let all_fetch = self.processes.iter().all(|process| !process.is_limited);
-        let may_start = all_fetch && self.gateways.are_active(self.now);
+        let may_start = self.gateways.are_active(self.now);
         let open = &mut self.gateways.gateways[id as usize].lister.open;
-        open.take_if(|open| open.epoch != epoch || !all_fetch);
+        open.take_if(|open| open.epoch != epoch);
         match open {
             Some(open) if open.due <= self.now => {
                 open.due = self.now + REPEAT_INTERVAL;
