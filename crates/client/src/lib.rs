@@ -9,10 +9,16 @@
 //!
 //! # Example
 //!
-//! This program needs a running cluster. The test suite runs it against four replicas.
+//! This example calls a service program. `crates/cli/examples/put.rs` is a complete client of the store.
 //!
 //! ```no_run
-#![doc = include_str!("../doc/put.rs")]
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let client = pbft_client::Client::open("net/client-0")?;
+//! let answer = client.call("pay bob 5").await?;
+//! println!("{answer:?}");
+//! client.close().await;
+//! # Ok(())
+//! # }
 //! ```
 
 mod client;

@@ -5,10 +5,16 @@
 //!
 //! # Example
 //!
-//! This program needs a running cluster. The test suite runs it against four replicas.
+//! `crates/cli/examples/store.rs` is a complete program, with a lock, a transaction and a watch.
 //!
 //! ```no_run
-#![doc = include_str!("../doc/store.rs")]
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! let store = pbft_kv::Store::new(pbft_client::Client::open("net/client-0")?);
+//! let revision = store.put("jobs/1", "waiting").await?;
+//! let entry = store.get("jobs/1").await?.ok_or("the job was deleted")?;
+//! assert!(entry.mod_revision >= revision);
+//! # Ok(())
+//! # }
 //! ```
 
 mod access;

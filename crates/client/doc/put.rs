@@ -1,1 +1,0 @@
-../../cli/examples/put.rs
