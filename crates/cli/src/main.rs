@@ -16,8 +16,6 @@ use commands::{
     audit, doctor, drain, evidence, genesis, journal, keygen, kv, manual, replica, request, snapshot, status, top, version,
 };
 use pbft_os::command::{output, usage};
-// Cargo.toml says why this crate is linked.
-use regex_syntax as _;
 
 // jemalloc is faster than glibc's allocator and retains less memory (docs/internals/performance.md).
 #[cfg(target_os = "linux")]
