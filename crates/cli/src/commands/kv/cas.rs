@@ -1,7 +1,7 @@
 //! `pbft cas`: atomic compare-and-swap of one key.
 
 use super::errors::{ErrorBody, MISMATCH, unexpected};
-use super::input::{bytes, signed, value_bytes};
+use super::input::{bytes, value_bytes};
 use super::request::{Executed, Position, RequestOptions};
 use super::text::{EntryJson, line};
 use pbft_os::ExitCode;
@@ -97,7 +97,7 @@ impl Expectation {
         if let Some(value) = &self.expect_value {
             return Ok(Operand::Value(bytes("--expect-value", value, is_base64)?.into()));
         }
-        Ok(self.expect_revision.map_or(Operand::Version(0), |revision| Operand::ModRevision(signed(revision))))
+        Ok(self.expect_revision.map_or(Operand::Version(0), |revision| Operand::ModRevision(Operand::number(revision))))
     }
 }
 

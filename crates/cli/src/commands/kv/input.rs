@@ -50,8 +50,3 @@ pub fn input_failure(path: &Path, error: &ReadError) -> Failure {
         ReadError::Invalid(_) => usage(message),
     }
 }
-
-/// A version or revision in a comparison. No entry has one above the largest signed number.
-pub(super) fn signed(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}

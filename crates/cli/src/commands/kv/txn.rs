@@ -2,7 +2,7 @@
 
 use super::connection::refusal;
 use super::errors::{COMPARE_FAILED, ErrorBody, unexpected, usage};
-use super::input::{bytes, read_text, signed};
+use super::input::{bytes, read_text};
 use super::request::{Executed, Position, RequestOptions};
 use super::text::{StepJson, step_line};
 use crate::json::{not_null, objects, parse_json};
@@ -287,7 +287,9 @@ impl CompareInput {
             OperandInput::Number(number) => Some(*number),
             OperandInput::Text(text) => text.parse().ok(),
         });
-        number.map(signed).ok_or_else(|| usage("the value of a comparison with a version or revision must be a number, 0 or more"))
+        number
+            .map(Operand::number)
+            .ok_or_else(|| usage("the value of a comparison with a version or revision must be a number, 0 or more"))
     }
 }
 

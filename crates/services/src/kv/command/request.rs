@@ -208,6 +208,13 @@ pub enum Operand {
     Lease(i64),
 }
 
+impl Operand {
+    /// Converts a version or a revision. No entry has one above the largest signed number, so that stands for all above it.
+    pub fn number(unsigned: u64) -> i64 {
+        i64::try_from(unsigned).unwrap_or(i64::MAX)
+    }
+}
+
 /// A write of one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Put {

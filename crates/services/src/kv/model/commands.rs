@@ -8,7 +8,7 @@ use crate::kv::{
 use pbft_message::Blob;
 use std::cmp::Reverse;
 
-/// What an action needs to know of a store beyond its current keys.
+/// The leases and the history of a store, which the model of its current keys lacks.
 #[derive(Clone, Copy)]
 pub struct Surroundings<'a> {
     /// Whether a lease exists.

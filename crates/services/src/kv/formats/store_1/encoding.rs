@@ -146,7 +146,7 @@ impl From<Expected> for Operand {
         match expected {
             Expected::Absent => Self::Version(0),
             Expected::Value(value) => Self::Value(value),
-            Expected::ModRevision(revision) => Self::ModRevision(signed(revision)),
+            Expected::ModRevision(revision) => Self::ModRevision(Operand::number(revision)),
         }
     }
 }
@@ -154,9 +154,9 @@ impl From<Expected> for Operand {
 impl From<Compare> for Condition {
     fn from(Compare { key, relation, target }: Compare) -> Self {
         let operand = match target {
-            Target::Version(version) => Operand::Version(signed(version)),
-            Target::CreateRevision(revision) => Operand::CreateRevision(signed(revision)),
-            Target::ModRevision(revision) => Operand::ModRevision(signed(revision)),
+            Target::Version(version) => Operand::Version(Operand::number(version)),
+            Target::CreateRevision(revision) => Operand::CreateRevision(Operand::number(revision)),
+            Target::ModRevision(revision) => Operand::ModRevision(Operand::number(revision)),
             Target::Value(value) => Operand::Value(value),
         };
         Self { keys: KeyRange::key(key), relation, operand }
@@ -211,9 +211,4 @@ impl From<KvError> for StoreError {
             KvError::TooLarge { limit, maximum } => Self::TooLarge { limit, maximum },
         }
     }
-}
-
-/// No version or revision is above the largest signed number, so the largest stands for all above it.
-fn signed(number: u64) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
 }
