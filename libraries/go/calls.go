@@ -60,7 +60,9 @@ type request struct {
 	Version uint64
 	Time    uint64
 	Forget  bool
-	Calls   []Call
+	// Whether the replica wants each call's writes apart.
+	SeparateWrites bool `json:"separate_writes"`
+	Calls          []Call
 }
 
 type result struct {
@@ -69,12 +71,15 @@ type result struct {
 	ok   bool
 	// The call came in a read, but wrote or used the time.
 	notRead bool
+	// The call's own writes, if the done has separate ones.
+	writes []write
 }
 
 // done is valid until the next message, which reuses the memory of writes.
 type done struct {
 	results  []result
 	writes   []write
+	separate bool
 	tooLarge bool
 }
 
@@ -104,6 +109,8 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 
 	results := make([]result, len(request.Calls))
 	resultBytes := 0
+	var own []write
+	ownBytes := 0
 	for i := range request.Calls {
 		if read {
 			*askedTime = false
@@ -114,16 +121,28 @@ func runCalls(state *State, service Service, request *request, read bool) done {
 		} else {
 			results[i] = result{text: text, ok: ok}
 		}
+		if request.SeparateWrites && results[i].ok {
+			start := len(own)
+			own = writes.appendOfCall(own)
+			results[i].writes = own[start:]
+			for _, write := range results[i].writes {
+				ownBytes += len(write.key) + len(write.value.text)
+			}
+		}
 		writes.endCall(results[i].ok)
 		resultBytes += len(results[i].text)
-		if resultBytes+writes.bytes > maxDoneBytes || len(writes.list) > maxWrites {
+		count, writeBytes := len(writes.list), writes.bytes
+		if request.SeparateWrites {
+			count, writeBytes = len(own), ownBytes
+		}
+		if resultBytes+writeBytes > maxDoneBytes || count > maxWrites {
 			return done{tooLarge: true}
 		}
 	}
 	for _, write := range writes.list {
 		stored.cache.put(write.key, write.value)
 	}
-	return done{results: results, writes: writes.list}
+	return done{results: results, writes: writes.list, separate: request.SeparateWrites}
 }
 
 // runCall returns the call's result and true, or its refusal and false.

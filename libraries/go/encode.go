@@ -14,11 +14,26 @@ func appendDone(line []byte, outcome done) []byte {
 		}
 		line = appendResult(line, result)
 	}
+	if outcome.separate {
+		line = append(line, `],"separate_writes":[`...)
+		for i, result := range outcome.results {
+			if i > 0 {
+				line = append(line, ',')
+			}
+			line = appendWrites(line, result.writes)
+		}
+		return append(line, `]}}`...)
+	}
 	if len(outcome.writes) == 0 {
 		return append(line, `]}}`...)
 	}
-	line = append(line, `],"writes":{`...)
-	for i, write := range outcome.writes {
+	line = append(line, `],"writes":`...)
+	return append(appendWrites(line, outcome.writes), `}}`...)
+}
+
+func appendWrites(line []byte, writes []write) []byte {
+	line = append(line, '{')
+	for i, write := range writes {
 		if i > 0 {
 			line = append(line, ',')
 		}
@@ -30,7 +45,7 @@ func appendDone(line []byte, outcome done) []byte {
 			line = append(line, "null"...)
 		}
 	}
-	return append(line, `}}}`...)
+	return append(line, '}')
 }
 
 func appendResult(line []byte, result result) []byte {

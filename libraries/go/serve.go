@@ -37,7 +37,11 @@ func Serve(service Service) {
 	if service.Version == 0 {
 		service.Version = 1
 	}
-	replica.send(map[string]any{"hello": map[string]any{"protocol": protocol, "service": service.Name, "version": service.Version}})
+	hello := map[string]any{"protocol": protocol, "service": service.Name, "version": service.Version}
+	if build, err := buildDigest(); err == nil {
+		hello["build"] = build
+	}
+	replica.send(map[string]any{"hello": hello})
 	state := newState(replica)
 	for {
 		message := decodeWork(replica.receive())

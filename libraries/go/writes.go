@@ -76,6 +76,14 @@ func (w *writes) callHasWritten() bool {
 	return len(w.list) > w.kept || len(w.undo) > 0
 }
 
+// appendOfCall appends the last value that the current call has given to each key.
+func (w *writes) appendOfCall(own []write) []write {
+	for _, old := range w.undo {
+		own = append(own, w.list[old.position])
+	}
+	return append(own, w.list[w.kept:]...)
+}
+
 // endCall keeps or undoes the current call's writes.
 func (w *writes) endCall(keep bool) {
 	for i, old := range w.undo {

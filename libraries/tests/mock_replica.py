@@ -69,7 +69,7 @@ class Replica:
     def run(self, kind, operations, fields):
         self.send({kind: {"version": 1, **fields, "calls": [{"client": "a1", "operation": text} for text in operations]}})
         done = self.answer_until_done()
-        for key, value in done.get("writes", {}).items():
+        for key, value in (write for writes in [done.get("writes", {}), *done.get("separate_writes", [])] for write in writes.items()):
             if value is None:
                 self.state.pop(key, None)
             else:

@@ -54,6 +54,7 @@ class WithReplica:
 
 class Library(WithReplica):
     def test_the_hello_and_the_fields_of_a_call(self):
+        self.assertRegex(self.replica.hello["hello"].pop("build"), "^[0-9a-f]{32}$")
         self.assertEqual(self.replica.hello, {"hello": {"protocol": 1, "service": "scripted", "version": 2}})
         self.assertEqual(self.replica.execute("call", "time", "", version=2, unknown=[]), {"results": ok("a1 2", str(TIME), "")})
 
@@ -61,6 +62,16 @@ class Library(WithReplica):
         self.replica.state = {"old": "1"}
         done = self.replica.execute("set a 2;get a", "delete old;get a;get old", "get old")
         self.assertEqual(done, {"results": ok(",2", ",2,absent", "absent"), "writes": {"a": "2", "old": None}})
+
+    def test_each_call_has_its_own_writes_if_the_replica_asks_for_that(self):
+        done = self.replica.execute("set a 1;set b 1", "set a 2;refuse", "get a", "set a 3;set c 4;delete a", separate_writes=True)
+        writes = [{"a": "1", "b": "1"}, {}, {}, {"a": None, "c": "4"}]
+        self.assertEqual(done, {"results": [*ok(","), {"refused": "no"}, *ok("1", ",,")], "separate_writes": writes})
+        self.assertEqual(self.replica.execute("get c", separate_writes=True), {"results": ok("4"), "separate_writes": [{}]})
+        self.assertEqual(self.replica.questions, [])
+
+    def test_separate_writes_of_one_key_all_count_towards_the_limit(self):
+        self.assertEqual(self.replica.execute(*["set a " + "x" * MIB] * 8, separate_writes=True), {"too_large": True})
 
     def test_a_call_that_does_not_succeed_is_undone(self):
         done = self.replica.execute("set a 1", "set a 2;refuse", "delete a;fail", "set b 3;abort", "fail", "get a;get b")

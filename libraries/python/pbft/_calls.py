@@ -63,7 +63,9 @@ def run_calls(stored: Stored, execute: Execute, request: Message, *, read: bool)
 
     prefetcher = Prefetcher(stored, calls, dry_run)
     results: list[Message | None] = []
+    separate_writes: list[Entries] | None = [] if request.get("separate_writes") else None
     size = 0
+    count = 0
     for position, fields in enumerate(calls):
         # This happens between calls, so that the function never runs inside itself.
         if position and stored.has_missed:
@@ -77,16 +79,28 @@ def run_calls(stored: Stored, execute: Execute, request: Message, *, read: bool)
         else:
             results.append({kind: text})
             size += utf8_size(text)
-            if kind == "ok":
+            if kind != "ok":
+                own.clear()
+            if separate_writes is None:
                 for key, value in own.items():
                     size += utf8_size(value) + (-utf8_size(writes[key]) if key in writes else utf8_size(key))
                     writes[key] = value
-        if size > MAX_DONE_BYTES or len(writes) > MAX_WRITES:
+                count = len(writes)
+            else:
+                for key, value in own.items():
+                    size += utf8_size(key) + utf8_size(value)
+                count += len(own)
+                writes.update(own)
+                separate_writes.append(own.copy())
+        if size > MAX_DONE_BYTES or count > MAX_WRITES:
             return {"too_large": True}
-    if not writes:
-        return {"results": results}
-    stored.remember(writes.items())
-    return {"results": results, "writes": writes}
+    # Even without writes, the separate form tells the replica that a refusal of one call leaves the other results valid.
+    done: Message = {"results": results} if separate_writes is None else {"results": results, "separate_writes": separate_writes}
+    if writes:
+        stored.remember(writes.items())
+        if separate_writes is None:
+            done["writes"] = writes
+    return done
 
 
 def run_call(execute: Execute, state: State, call: Call) -> tuple[str, str]:

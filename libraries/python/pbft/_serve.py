@@ -7,6 +7,7 @@ import signal
 import sys
 from typing import NoReturn
 
+from ._build import build_digest
 from ._calls import Execute, run_calls
 from ._state import Message, Stored
 
@@ -23,7 +24,7 @@ def serve(service: str, execute: Execute, *, version: int = 1) -> NoReturn:
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     replica = Replica()
     stored = Stored(replica.ask)
-    replica.send({"hello": {"protocol": PROTOCOL, "service": service, "version": version}})
+    replica.send({"hello": {"protocol": PROTOCOL, "service": service, "version": version, "build": build_digest()}})
     while True:
         message = replica.receive()
         read = "read" in message
